@@ -1,5 +1,6 @@
 /** Splits a byte stream into Kafka frames, each prefixed with a 4-byte big-endian size. It performs no I/O. */
 
+import { readInt32 } from '../protocol/bytes.ts';
 import { isProduce, ProduceOutline } from './kafka-produce-outline.ts';
 
 const SIZE_BYTES = 4;
@@ -70,6 +71,8 @@ export class FrameReader {
    */
   next(): Uint8Array | undefined {
     for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
+      const whole = this.#wholeFrame(chunk);
+      if (whole) return whole;
       const rest = this.#frameBytes < 0 ? this.#readSize(chunk) : chunk;
       if (this.#outline) this.#readOutline(this.#outline, rest);
       else if (this.#frameBytes >= 0) {
@@ -80,6 +83,17 @@ export class FrameReader {
     return undefined;
   }
 
+  /** Consumes a valid frame that starts the chunk and ends within it, as most small requests do. */
+  #wholeFrame(chunk: Uint8Array): Uint8Array | undefined {
+    if (this.#frameBytes >= 0 || this.#sizeFilled > 0 || chunk.length < SIZE_BYTES) return undefined;
+    const size = readInt32(chunk, 0);
+    if (size < FRAME_BYTES_MIN || size > Math.min(this.frameBytesMax, chunk.length - SIZE_BYTES))
+      return undefined;
+    if (chunk.length === SIZE_BYTES + size) this.#chunks.shift();
+    else this.#advance(chunk, SIZE_BYTES + size);
+    return new Uint8Array(chunk.buffer, chunk.byteOffset + SIZE_BYTES, size);
+  }
+
   /** Consumes bytes of the size prefix and returns the rest of the chunk. */
   #readSize(chunk: Uint8Array): Uint8Array {
     const taken = Math.min(SIZE_BYTES - this.#sizeFilled, chunk.length);
@@ -87,7 +101,7 @@ export class FrameReader {
     this.#sizeFilled += taken;
     const rest = this.#advance(chunk, taken);
     if (this.#sizeFilled < SIZE_BYTES) return rest;
-    const size = new DataView(this.#size.buffer).getInt32(0);
+    const size = readInt32(this.#size, 0);
     if (size > this.frameBytesMax && this.onOutline && isProduce(rest)) this.#outline = new ProduceOutline();
     else if (size < FRAME_BYTES_MIN || size > this.frameBytesMax) throw this.#badSize(size, rest);
     this.#sizeFilled = 0;

@@ -16,6 +16,7 @@ import { CERTIFICATE_ADVICE } from './certificate-advice.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
 import { type BroadcastQueue, frameOf, pongFrameOf } from './ws-broadcast.ts';
 import { fragmentsMax, mergeSmallParts, totalBytes } from './ws-fragments.ts';
+import { COPY_BYTES_MAX, interceptPlainFrames, type Receiver, wholeFrame } from './ws-frames.ts';
 import type { Heartbeat, MonitoredConnection } from './ws-heartbeat.ts';
 
 /** The minimum overhead of a client frame: a 2-byte header and a 4-byte mask. */
@@ -41,6 +42,8 @@ export class WsConnection implements Connection, MonitoredConnection {
   readonly #heartbeat: Heartbeat;
   #handlers: ConnectionHandlers | undefined;
   #socket: Socket | undefined;
+  /** Set if small messages bypass `ws`. Bun replaces that package with one that does not use the socket. */
+  #receiver: Receiver | undefined;
   #opened = false;
   #reading = true;
   #closing = false;
@@ -63,6 +66,9 @@ export class WsConnection implements Connection, MonitoredConnection {
   #framesReceived = 0;
   /** The number of socket reads, if the connection has a buffer budget. */
   #reads = 0;
+  #readBytes = 0;
+  /** The socket whose reads are counted. */
+  #charged: Socket | undefined;
   #share: BudgetShare | undefined;
   /** The number of received bytes that belong to complete messages, pings or pongs. */
   #wholeBytes = 0;
@@ -128,6 +134,11 @@ export class WsConnection implements Connection, MonitoredConnection {
   opened(socket: Socket | undefined): void {
     this.#socket = socket;
     this.#opened = true;
+    const { _socket, _receiver } = this.#ws as { _socket?: Socket; _receiver?: Receiver };
+    if (_receiver && _socket === socket) {
+      this.#receiver = _receiver;
+      interceptPlainFrames(_receiver, (parts) => this.#received(parts, true));
+    }
     if (this.#closing) return;
     if (!this.#reading) this.#ws.pause();
     this.#heartbeat.add(this);
@@ -139,7 +150,8 @@ export class WsConnection implements Connection, MonitoredConnection {
   charge(budget: BufferBudget, socket: Socket): void {
     const share = budget.open(this.remote, (message) => this.fail({ code: 'closed', message }));
     this.#share = share;
-    this.#wholeBytes = socket.bytesRead;
+    this.#charged = socket;
+    this.#wholeBytes = this.#receivedBytes();
     const control = (data: Buffer) => {
       this.#wholeBytes += FRAME_HEADER_BYTES + data.length;
     };
@@ -147,7 +159,10 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#ws.on('pong', control);
     // Update the buffer budget after each socket read. By then `ws` has emitted all complete messages in the
     // chunk, so only the bytes of an incomplete message are counted as buffered input.
-    socket.prependListener('data', () => this.#restriction?.beforeRead());
+    socket.prependListener('data', (chunk) => {
+      this.#readBytes += chunk.length;
+      this.#restriction?.beforeRead();
+    });
     socket.on('data', (chunk) => {
       this.#reads += 1;
       this.#account();
@@ -205,21 +220,27 @@ export class WsConnection implements Connection, MonitoredConnection {
     }
     if (this.#ws.readyState !== this.#ws.OPEN) return;
     this.#cork();
-    this.flushShared();
+    if (this.#shared) this.flushShared();
     this.#drainOwed = true;
     this.#messagesSent += 1;
-    const written = (error?: Error) => {
-      this.#sent();
-      if (!error) onSent?.();
-    };
-    const fragments = mergeSmallParts(parts);
-    const last = fragments.length - 1;
-    for (const [index, fragment] of fragments.entries()) {
-      const options = { binary: true, fin: index === last };
-      if (index === last) this.#ws.send(fragment, options, written);
-      else this.#ws.send(fragment, options);
+    const written = onSent ? this.#written(onSent) : this.#sent;
+    const bytes = totalBytes(parts);
+    if (this.#receiver && bytes <= COPY_BYTES_MAX)
+      this.#socket?.write(wholeFrame(parts, bytes, !this.#receiver._isServer), written);
+    else {
+      const fragments = mergeSmallParts(parts);
+      const last = fragments.length - 1;
+      for (const [index, fragment] of fragments.entries())
+        this.#ws.send(fragment, { binary: true, fin: index === last }, index === last ? written : undefined);
     }
     this.#account();
+  }
+
+  #written(onSent: () => void): (error?: Error | null) => void {
+    return (error) => {
+      this.#sent();
+      if (!error) onSent();
+    };
   }
 
   sendShared(message: SharedMessage): void {
@@ -327,6 +348,8 @@ export class WsConnection implements Connection, MonitoredConnection {
   }
 
   #receivedBytes(): number {
+    // A budget needs this several times per request, and `bytesRead` is a native call.
+    if (this.#charged) return this.#readBytes + (this.#charged.readableLength ?? 0);
     return this.#socket?.bytesRead ?? 0;
   }
 
@@ -337,7 +360,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#share.hold(this.#accountedOutputBytes + this.unfinishedBytes + this.#retainedBytes);
   }
 
-  #received(fragments: Buffer[], isBinary: boolean): void {
+  #received(fragments: Uint8Array[], isBinary: boolean): void {
     if (this.#closing) return;
     this.#messagesReceived += 1;
     this.#framesReceived += 1;
@@ -347,9 +370,11 @@ export class WsConnection implements Connection, MonitoredConnection {
     // more header allows for an empty last frame, which is not among the fragments.
     const bytes = isBinary ? totalBytes(fragments) : 0;
     const messageEnd = this.#wholeBytes + bytes + (fragments.length + 1) * FRAME_HEADER_BYTES_MAX;
-    this.#wholeBytes = this.#restriction
-      ? Math.min(messageEnd, this.#receivedBytes())
-      : this.#receivedBytes();
+    // Outgoing connections have neither a budget nor a restriction.
+    if (this.#receiver?._isServer !== false)
+      this.#wholeBytes = this.#restriction
+        ? Math.min(messageEnd, this.#receivedBytes())
+        : this.#receivedBytes();
     if (!isBinary) {
       this.#cause = {
         code: 'protocol',
@@ -380,12 +405,14 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (this.#corked) return;
     this.#corked = true;
     this.#socket?.cork();
-    nextTick(() => {
-      this.#corked = false;
-      this.#socket?.uncork();
-      this.#sent();
-    });
+    nextTick(this.#uncork);
   }
+
+  readonly #uncork = (): void => {
+    this.#corked = false;
+    this.#socket?.uncork();
+    this.#sent();
+  };
 
   readonly #sent = (): void => {
     const { bufferedAmount } = this.#ws;
@@ -423,7 +450,7 @@ function reasonOf(error: Error & { code?: string; errors?: (Error & { code?: str
  * it in the close frame. test/transport/message-limits.test.ts fails if a release of `ws` breaks this class.
  */
 export class LimitedWebSocket extends WebSocket {
-  declare _receiver: { _maxPayload: number; _maxFragments: number } | null | undefined;
+  declare _receiver: Receiver | null | undefined;
   #limit: MessageLimit | undefined;
   #isExceeded = false;
 

@@ -34,8 +34,15 @@ async function serve() {
     ],
   });
   await server.listen({ host: '', port: 0 });
+  const responded: string[] = [];
   const connect = (clientId: string) => {
-    const connection = { remote: clientId, bufferedBytes: 0, send() {}, setReading() {}, close() {} };
+    const connection = {
+      remote: clientId,
+      bufferedBytes: 0,
+      send: () => void responded.push(clientId),
+      setReading() {},
+      close() {},
+    };
     const handlers = accept(connection);
     const request = { statesFilter: [], typesFilter: [] };
     return () => handlers.onMessage(encodeRequest(ListGroups, 0, 1, clientId, request));
@@ -45,8 +52,14 @@ async function serve() {
     soon = [];
     for (const fn of due) fn();
   };
-  return { connect, turn, started };
+  return { connect, turn, started, responded };
 }
+
+test('a handler that returns no promise responds before the next microtask', async () => {
+  const { connect, responded } = await serve();
+  connect('client')();
+  expect(responded).toEqual(['client']);
+});
 
 test('inter-node requests are served immediately under any client load', async () => {
   const { connect, turn, started } = await serve();
