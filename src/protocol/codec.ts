@@ -15,7 +15,7 @@
  * response, but one with a malformed header cannot.
  */
 
-import type { Api } from './api.ts';
+import type { AnyApi, Api } from './api.ts';
 import { readInt32, writeInt32 } from './bytes.ts';
 import { crc32c } from './crc32c.ts';
 import { type Denial, denial, explainDenials } from './denials.ts';
@@ -38,6 +38,7 @@ const BATCH_LENGTH_AT = 8;
 const BATCH_LENGTH_END = 12;
 const CLIENT_ID_BYTES_MAX = 256;
 const HEADER_ELEMENTS_MAX = 64;
+const NO_BYTES = new Uint8Array(0);
 
 const requestHeader = struct({
   apiKey: int16(),
@@ -113,14 +114,14 @@ function encodeMessage<Header, Body>(
   body: Body,
   version: number,
 ): Uint8Array[] {
-  const parts: Uint8Array[] = [new Uint8Array(0)];
+  const parts: Uint8Array[] = [NO_BYTES];
   const tree = [headerCodec.encode(header, parts, version), bodyCodec.encode(body, parts, version)];
   const hasChecksum = version >= FEATURE_LEVEL.messageChecksums;
   const prefixBytes = hasChecksum ? PREFIX_BYTES + CHECKSUM_BYTES : PREFIX_BYTES;
   const head = packArrays(tree, prefixBytes);
   parts[0] = head;
   writeInt32(head, 0, head.length - prefixBytes + (hasChecksum ? HAS_CHECKSUM : 0));
-  if (hasChecksum) writeInt32(head, PREFIX_BYTES, checksumOf(parts, prefixBytes, head.length - prefixBytes));
+  if (hasChecksum) writeInt32(head, PREFIX_BYTES, checksumOf(crc32c(head, prefixBytes), parts, head.length));
   return parts;
 }
 
@@ -144,7 +145,7 @@ export function decodeRequestBody<Request>(
 ): Request {
   frame.raw.budget = budget;
   const { body } = parsedHead(frame.head, budget);
-  return decodeBody(api.msgpack.request, `${api.name} request`, { body, raw: frame.raw });
+  return decodeBody(api, 'request', body, frame.raw) as Request;
 }
 
 /** Reads the header of a response; `decodeResponseBody` reads the rest, once the request is looked up. */
@@ -156,22 +157,23 @@ export function decodeResponseHeader(parts: readonly Uint8Array[]): ResponseFram
 }
 
 export function decodeResponseBody<Response>(api: Api<unknown, Response>, frame: ResponseFrame): Response {
-  const response = decodeBody(api.msgpack.response, `${api.name} response`, frame);
-  if (frame.denials) explainDenials(response, frame.denials);
+  const response = decodeBody(api, 'response', frame.body, frame.raw) as Response;
+  if (frame.denials?.length) explainDenials(response, frame.denials);
   return response;
 }
 
 function openMessage(parts: readonly Uint8Array[]) {
   const raw = new PartsReader(parts);
-  let headBytes = raw.uint32();
-  const hasChecksum = headBytes >= HAS_CHECKSUM;
-  if (hasChecksum) {
-    headBytes -= HAS_CHECKSUM;
-    const expected = raw.uint32();
-    if (checksumOf(parts, PREFIX_BYTES + CHECKSUM_BYTES, headBytes) !== expected)
-      throw new ProtocolError('the message was corrupted in transit');
-  }
-  return { head: raw.take(headBytes), raw, hasChecksum };
+  const prefix = raw.uint32();
+  const hasChecksum = prefix >= HAS_CHECKSUM;
+  const expected = hasChecksum ? raw.uint32() : 0;
+  const head = raw.take(prefix & ~HAS_CHECKSUM);
+  if (
+    hasChecksum &&
+    checksumOf(crc32c(head), parts, PREFIX_BYTES + CHECKSUM_BYTES + head.length) !== expected
+  )
+    throw new ProtocolError('the message was corrupted in transit');
+  return { head, raw, hasChecksum };
 }
 
 function parsedHead(bytes: Uint8Array, budget?: EntryBudget): { header: unknown; body: unknown } {
@@ -181,27 +183,27 @@ function parsedHead(bytes: Uint8Array, budget?: EntryBudget): { header: unknown;
   return { header: head[0], body: head[1] };
 }
 
-function decodeBody<Body>(codec: Compiled<Body>, name: string, { body, raw }: Undecoded): Body {
-  const value = codec.decode(body, raw);
-  if (raw.remaining > 0) throw new ProtocolError(`${raw.remaining} bytes remain after the ${name}`);
+function decodeBody(api: AnyApi, kind: 'request' | 'response', body: unknown, raw: PartsReader): unknown {
+  const value = api.msgpack[kind].decode(body, raw);
+  if (raw.remaining > 0)
+    throw new ProtocolError(`${raw.remaining} bytes remain after the ${api.name} ${kind}`);
   return value;
 }
 
 /**
- * Computes the checksum of a message, skipping its first `prefixBytes`. TCP's checksum misses corruption
+ * Computes the checksum of a message from that of its head, which ends at `headEnd`. TCP's checksum misses corruption
  * caused by memory or network cards, and a metadata entry, vote or offset with a flipped bit is worse than a
  * lost one.
  *
  * The CRC-32C covers the head and the header of each record batch. A batch's own CRC excludes the first 21
  * header bytes, and readers use the other header fields before verifying it. Records are skipped, since the
  * batch CRC covers them.
- *
- * @throws ProtocolError if the message is shorter than its head
  */
-function checksumOf(parts: readonly Uint8Array[], prefixBytes: number, headBytes: number): number {
+function checksumOf(ofHead: number, parts: readonly Uint8Array[], headEnd: number): number {
+  if (parts.length === 1 && parts[0]?.length === headEnd) return ofHead;
   const reader = new PartsReader(parts);
-  reader.skip(prefixBytes);
-  let sum = reader.checksum(headBytes);
+  reader.skip(headEnd);
+  let sum = ofHead;
   while (reader.remaining >= RECORD_BATCH_HEADER_BYTES) {
     const header = reader.take(RECORD_BATCH_HEADER_BYTES);
     sum = crc32c(header, 0, RECORD_BATCH_HEADER_BYTES, sum);

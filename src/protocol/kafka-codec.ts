@@ -13,7 +13,8 @@ import type { AnyApi, Api } from './api.ts';
 import { writeInt32 } from './bytes.ts';
 import { compileKafka, type KafkaCode, NO_KNOWN_TAGS } from './kafka-compiler.ts';
 import { KafkaReader } from './kafka-reader.ts';
-import { KafkaWriter } from './kafka-writer.ts';
+import { CHUNK_BYTES, KafkaWriter } from './kafka-writer.ts';
+import { messageBytes } from './message-bytes.ts';
 import type { EntryBudget } from './message-limits.ts';
 import { ApiVersions } from './messages/api-versions.ts';
 import { ProtocolError } from './protocol-error.ts';
@@ -109,7 +110,7 @@ export function decodeKafkaResponse<Response>(
 }
 
 function frameOf(write: (writer: KafkaWriter) => void, bytesMax?: number): Uint8Array[] {
-  const writer = new KafkaWriter(bytesMax);
+  const writer = new KafkaWriter(bytesMax, messageBytes(CHUNK_BYTES));
   writer.int32(0);
   write(writer);
   const parts = writer.parts();

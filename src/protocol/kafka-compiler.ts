@@ -12,6 +12,7 @@ import { isNameField } from './message-limits.ts';
 import { ProtocolError } from './protocol-error.ts';
 import type { Marks, Schema, Shape } from './schema.ts';
 import { addRuns, arrayOf, defaultOf, isDefaultOf, scalarCheck, structOf } from './schema-value.ts';
+import { objectReader, objectWriter } from './struct-code.ts';
 
 export interface KafkaCode {
   readonly write: (writer: KafkaWriter, value: unknown) => void;
@@ -266,16 +267,17 @@ function struct(
     const read = plain.find((each) => each.name === name)?.code.read ?? defaultOf(field);
     return [name, read] as const;
   });
+  const readFields = objectReader<KafkaReader>(readers);
+  const writeFields = objectWriter<KafkaWriter>(plain.map(({ name, code }) => [name, code.write]));
   return {
     bytesMin: plain.reduce((sum, { code }) => sum + code.bytesMin, dialect.flexible ? 1 : 0),
     write(writer, value) {
       const source = structOf(value, path);
-      for (const { name, code } of plain) code.write(writer, source[name]);
+      writeFields(writer, source);
       tagged.write(writer, source);
     },
     read(reader) {
-      const value: Record<string, unknown> = {};
-      for (const [name, read] of readers) value[name] = read(reader);
+      const value = readFields(reader);
       tagged.read(reader, value);
       return value;
     },
@@ -311,6 +313,7 @@ function taggedFields(present: readonly Field[]): TaggedFields {
   const ascending = [...byTag].sort(([left], [right]) => left - right);
   return {
     write(writer, source) {
+      if (ascending.length === 0) return writer.int8(0);
       const nonDefault = ascending.filter(([, { name, isDefault }]) => !isDefault(source[name]));
       writer.unsignedVarint(nonDefault.length);
       for (const [tag, { name, code }] of nonDefault) {

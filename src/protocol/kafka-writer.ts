@@ -3,7 +3,7 @@ import { MessageLimitError } from './message-limits.ts';
 import { utf8Bytes, writeUtf8 } from './utf8.ts';
 import { uuidToBytes } from './uuid.ts';
 
-const CHUNK_BYTES = 256;
+export const CHUNK_BYTES = 256;
 
 /**
  * Writes a Kafka message as a list of byte arrays. Ordinary fields go into a growing buffer. Record batches
@@ -11,7 +11,7 @@ const CHUNK_BYTES = 256;
  */
 export class KafkaWriter {
   readonly #parts: Uint8Array[] = [];
-  #chunk = new Uint8Array(CHUNK_BYTES);
+  #chunk: Uint8Array;
   /**
    * The position in `#chunk` of the first byte not yet added to `#parts`. The written data ends at
    * `#position`.
@@ -21,8 +21,9 @@ export class KafkaWriter {
   readonly #bytesMax: number;
   #bytes = 0;
 
-  /** `bytesMax` limits the size of the message, excluding record batches. */
-  constructor(bytesMax = Number.POSITIVE_INFINITY) {
+  /** `bytesMax` limits the size of the message, excluding record batches. `chunk` is the first buffer. */
+  constructor(bytesMax = Number.POSITIVE_INFINITY, chunk: Uint8Array = new Uint8Array(CHUNK_BYTES)) {
+    this.#chunk = chunk;
     this.#bytesMax = bytesMax;
   }
 

@@ -6,8 +6,8 @@
 
 import { readInt8, readInt16, readInt32, readInt64, readUint32 } from './bytes.ts';
 import type { EntryBudget } from './message-limits.ts';
+import { readName } from './names.ts';
 import { FramingError, ProtocolError } from './protocol-error.ts';
-import { readUtf8 } from './utf8.ts';
 
 export { packArrays } from './msgpack-packer.ts';
 
@@ -34,7 +34,10 @@ const NEGATIVE = 0xe0;
  * @throws ProtocolError
  */
 export function readMsgpack(bytes: Uint8Array, budget?: EntryBudget): unknown {
-  return new MsgpackReader(bytes, ELEMENTS_MAX, budget).whole();
+  const reader = new MsgpackReader(bytes, ELEMENTS_MAX, budget);
+  const value = reader.value();
+  if (reader.left > 0) throw new FramingError(`${reader.left} bytes remain after the message`);
+  return value;
 }
 
 /**
@@ -42,7 +45,18 @@ export function readMsgpack(bytes: Uint8Array, budget?: EntryBudget): unknown {
  * @throws ProtocolError
  */
 export function readFirstElement(bytes: Uint8Array, elementsMax: number): unknown {
-  return new MsgpackReader(bytes, elementsMax, undefined).firstElement();
+  const reader = new MsgpackReader(bytes, elementsMax, undefined);
+  const token = reader.length(1);
+  const isFixed = token >= FIXED_ARRAY && token < FIXED_STRING;
+  const count = isFixed
+    ? token & 0x0f
+    : token === 0xdc
+      ? reader.length(2)
+      : token === 0xdd
+        ? reader.length(4)
+        : 0;
+  if (count < 2) throw new ProtocolError('the head must be a header and a body');
+  return reader.value();
 }
 
 class MsgpackReader {
@@ -59,28 +73,11 @@ class MsgpackReader {
     this.#budget = budget;
   }
 
-  firstElement(): unknown {
-    const token = this.#length(1);
-    const isFixed = token >= FIXED_ARRAY && token < FIXED_STRING;
-    const count = isFixed
-      ? token & 0x0f
-      : token === 0xdc
-        ? this.#length(2)
-        : token === 0xdd
-          ? this.#length(4)
-          : 0;
-    if (count < 2) throw new ProtocolError('the head must be a header and a body');
-    return this.#value();
+  get left(): number {
+    return this.#bytes.length - this.#position;
   }
 
-  whole(): unknown {
-    const value = this.#value();
-    const left = this.#bytes.length - this.#position;
-    if (left > 0) throw new FramingError(`${left} bytes remain after the message`);
-    return value;
-  }
-
-  #value(): unknown {
+  value(): unknown {
     const at = this.#position;
     if (at >= this.#bytes.length) throw new FramingError('the message ends in the middle of an array');
     const token = this.#bytes[at] as number;
@@ -104,11 +101,11 @@ class MsgpackReader {
       case 0xc3:
         return true;
       case 0xc4:
-        return this.#copy(this.#length(1));
+        return this.#copy(this.length(1));
       case 0xc5:
-        return this.#copy(this.#length(2));
+        return this.#copy(this.length(2));
       case 0xc6:
-        return this.#copy(this.#length(4));
+        return this.#copy(this.length(4));
       case 0xca:
         return viewOf(bytes).getFloat32(this.#advance(4));
       case 0xcb:
@@ -130,15 +127,15 @@ class MsgpackReader {
       case 0xd3:
         return readInt64(bytes, this.#advance(8));
       case 0xd9:
-        return this.#string(this.#length(1));
+        return this.#string(this.length(1));
       case 0xda:
-        return this.#string(this.#length(2));
+        return this.#string(this.length(2));
       case 0xdb:
-        return this.#string(this.#length(4));
+        return this.#string(this.length(4));
       case 0xdc:
-        return this.#array(this.#length(2));
+        return this.#array(this.length(2));
       case 0xdd:
-        return this.#array(this.#length(4));
+        return this.#array(this.length(4));
       default:
         throw notAllowed(token);
     }
@@ -152,7 +149,7 @@ class MsgpackReader {
     return at;
   }
 
-  #length(bytes: 1 | 2 | 4): number {
+  length(bytes: 1 | 2 | 4): number {
     const at = this.#advance(bytes);
     if (bytes === 1) return this.#bytes[at] as number;
     return bytes === 2 ? readInt16(this.#bytes, at) & 0xffff : readUint32(this.#bytes, at);
@@ -169,7 +166,7 @@ class MsgpackReader {
 
   #string(length: number): string {
     const at = this.#advance(length);
-    return readUtf8(this.#bytes, at, at + length);
+    return readName(this.#bytes, at, at + length);
   }
 
   #count(elements: number): void {
@@ -181,13 +178,13 @@ class MsgpackReader {
 
   #array(count: number): unknown[] {
     // Each element needs at least one byte, so a larger count must be invalid.
-    const left = this.#bytes.length - this.#position;
+    const { left } = this;
     if (count > left) throw new FramingError(`an array of ${count} where ${left} bytes remain`);
     this.#count(count);
     this.#depth++;
     if (this.#depth > DEPTH_MAX) throw new ProtocolError(`arrays are nested deeper than ${DEPTH_MAX}`);
     const values: unknown[] = new Array(count);
-    for (let i = 0; i < count; i++) values[i] = this.#value();
+    for (let i = 0; i < count; i++) values[i] = this.value();
     this.#depth--;
     return values;
   }

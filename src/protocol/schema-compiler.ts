@@ -1,6 +1,7 @@
 /**
  * Compiles a schema into closures that convert a message to and from positional arrays, validating the type,
- * range and length of every value. No code is generated, so this works under any Content Security Policy.
+ * range and length of every value. The closures work under any Content Security Policy. Outside browsers,
+ * `struct-code.ts` unrolls those of structs.
  *
  * A struct is encoded as an array of its fields. Readers ignore extra elements and use defaults for missing
  * ones. Writers send only the fields in the peer's protocol version. A `records` field cannot be added to an
@@ -21,6 +22,7 @@ import {
   takeRuns,
   wrongValue,
 } from './schema-value.ts';
+import { type Code, unrolled } from './struct-code.ts';
 
 export interface Compiled<T> {
   /**
@@ -30,11 +32,6 @@ export interface Compiled<T> {
   encode(value: T, raw: Uint8Array[], version: number): unknown;
   /** Decodes a value, consuming its record bytes from `raw`. */
   decode(wire: unknown, raw: PartsReader): T;
-}
-
-interface Code {
-  readonly encode: (value: unknown, raw: Uint8Array[], version: number) => unknown;
-  readonly decode: (wire: unknown, raw: PartsReader) => unknown;
 }
 
 /** Compiles the codec of a schema. `name` identifies the value in error messages. */
@@ -140,9 +137,7 @@ function struct(fields: Declared, path: string): Code {
   const codes = declared.map(([name, field]) => compileField(field, `${path}.${name}`));
   const defaults = declared.map(([, field]) => defaultOf(field));
   const newest = declared.at(-1)?.[1].marks.sinceProtocol ?? 0;
-  // V8 turns an object into a slow dictionary if that many properties are added by name.
-  const template = names.length > 16 ? Object.fromEntries(names.map((name) => [name, undefined])) : undefined;
-  return {
+  const loops: Code = {
     encode(value, raw, version) {
       const source = structOf(value, path);
       const count = version >= newest ? codes.length : fieldsOf(version, declared, source, path);
@@ -154,9 +149,7 @@ function struct(fields: Declared, path: string): Code {
     },
     decode(wire, raw) {
       if (!Array.isArray(wire)) throw wrongValue(path, 'an array of fields', wire);
-      // Build the object field by field. Cloning a template object would be faster only in a process that
-      // decodes few struct types. With all of the protocol's types in use, cloning is slower.
-      const value: Record<string, unknown> = template ? { ...template } : {};
+      const value: Record<string, unknown> = {};
       for (let i = 0; i < codes.length; i++) {
         value[names[i] as string] =
           i < wire.length ? (codes[i] as Code).decode(wire[i], raw) : (defaults[i] as () => unknown)();
@@ -164,6 +157,7 @@ function struct(fields: Declared, path: string): Code {
       return value;
     },
   };
+  return unrolled(loops, names, codes, defaults, newest);
 }
 
 /**

@@ -4,6 +4,7 @@
  * Policy may forbid code generation, so the browser build uses `records.browser.ts` instead.
  */
 
+import { generated } from '../../../platform/generated.ts';
 import type { Field } from '../../registry/formats/avro/types.ts';
 import type { Reader, Writer } from '../bytes.ts';
 import * as inBrowsers from './records.browser.ts';
@@ -60,18 +61,6 @@ export function recordReader(names: readonly string[], steps: readonly inBrowser
   }`;
   const named = Object.fromEntries(steps.map(({ read }, index) => [`r${index}`, read]));
   return generated(source, named) ?? inBrowsers.recordReader(names, steps);
-}
-
-/**
- * Evaluates `source` with the variables in `named`. Returns undefined under
- * --disallow-code-generation-from-strings.
- */
-function generated<T>(source: string, named: Readonly<Record<string, unknown>>): T | undefined {
-  try {
-    return new Function(...Object.keys(named), source)(...Object.values(named)) as T;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Returns code that writes a 32-bit integer as a zig-zag varint. */

@@ -1,0 +1,3 @@
+/** A page decodes too few messages to need the cache of `names.ts`. */
+
+export { readUtf8 as readName } from './utf8.ts';
