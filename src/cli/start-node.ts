@@ -15,11 +15,12 @@ export function startNode(
   // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
   collectLessOften();
   stayOptimized();
-  optimizeSooner();
   const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
   return exports.main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {
     onReady?.(ports);
     keepCompiled();
+    // Earlier, it would cost a fifth more CPU time, for code that runs only at startup.
+    optimizeSooner();
   });
 }
 
