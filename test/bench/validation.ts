@@ -15,29 +15,13 @@ import { readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
 import { checkRecords } from '../../src/storage/log/record-checks.ts';
+import { jsonValue } from './json-value.ts';
 
 const GB = 1e9;
 const ROUND_BYTES = 40e6;
 const ROUNDS = 3;
 const DISTINCT_BYTES = 2 ** 21;
 const NOW_MS = 1_700_000_000_000;
-
-let state = 1;
-function below(bound: number): number {
-  state = (state * 48_271) % 0x7fff_ffff;
-  return state % bound;
-}
-
-function jsonValue(bytes: number): Uint8Array {
-  let text = '';
-  while (text.length < bytes)
-    text += JSON.stringify({
-      flight: below(5000),
-      status: ['late', 'on time'][below(2)],
-      id: below(2 ** 30).toString(36),
-    });
-  return Buffer.from(text.slice(0, bytes));
-}
 
 function measure(compression: CompressionId, valueBytes: number, batchBytes: number): string {
   const batches = Array.from({ length: DISTINCT_BYTES / batchBytes }, () => {
