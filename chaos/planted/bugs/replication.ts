@@ -46,7 +46,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     name: 'follower fetches before it synced',
     row: 'fsync before acknowledgement',
     file: 'src/storage/replication/replica-fetcher.ts',
-    replace: 'for (const followed of touched) await followed.synced();',
+    replace: 'if (synced) await synced;',
     by: '',
     scenario: 'short',
     seedsMax: 50,

@@ -126,7 +126,7 @@ export class ProducerBatch {
     this.partition = partition;
     this.createdAtMs = nowMs;
     this.firstRecordNumber = firstRecordNumber;
-    this.#builder = new RecordBatchBuilder({ ...format, sizeBytesMax, sizeBytesHint });
+    this.#builder = new RecordBatchBuilder({ sizeBytesMax, sizeBytesHint, ...format });
   }
 
   get count(): number {

@@ -25,7 +25,7 @@ import type { Verification } from '../../storage/replication/types.ts';
 import { IDEMPOTENCY_TOPIC } from './auth/http-access.ts';
 import { admittedProducerId, transactionHolderError } from './auth/producer-access.ts';
 import { plainRecordsOf, withRecords } from './compression/batch-rewrite.ts';
-import { type BrokerContext, currentLeaderOf } from './context.ts';
+import type { BrokerContext } from './context.ts';
 import { hasPartition } from './metadata-catch-up.ts';
 import { isApplication, isAtLeast, isPeer, type RequestContext } from './request-context.ts';
 import type { ScopedCopy, ScopedWrites } from './scoped-writes.ts';
@@ -128,7 +128,6 @@ const STEPS: readonly Step[] = [
   checkTopic,
   checkBatch,
   authorizeWriter,
-  hintCurrentLeader,
   // It comes last, because it may ask the coordinator and add the partition to the transaction.
   checkTransaction,
 ];
@@ -245,10 +244,11 @@ function compressed(write: PartitionWrite, topic: TopicImage, next: Next): Outco
  * do not need this exception, because they restart at sequence 0.
  */
 function trackFirstSequence(write: PartitionWrite, next: Next): Outcome {
-  const { from, name, topicId } = write.shared;
+  const { from } = write.shared;
   if (from.caller.encoding === 'websocket') return next(write);
-  const first = new FirstSequence(from.caller, `${name} ${topicId} ${write.data.index}`, write.sent);
+  const first = new FirstSequence(from.caller, write.shared, write.data.index, write.sent);
   write.firstSequence = first;
+  if (!first.hasSequence) return next(write);
   // Record a failed validation now, without waiting for the append. A transactional batch is appended
   // asynchronously, so the producer's next batch could otherwise pass its sequence check before this
   // rejection is recorded.
@@ -334,22 +334,6 @@ function withTimestamp(produced: Outcome, timestamp: number): Outcome {
       : result;
   return produced instanceof Promise ? produced.then(stamped) : stamped(produced);
 }
-
-/** Adds the leader to a NOT_LEADER_OR_FOLLOWER of the later steps (KIP-951). */
-function hintCurrentLeader(write: PartitionWrite, next: Next): Outcome {
-  const produced = next(write);
-  return produced instanceof Promise
-    ? produced.then((result) => withLeader(write, result))
-    : withLeader(write, produced);
-}
-
-const withLeader = (
-  { shared, topic, data }: PartitionWrite,
-  produced: ProducedPartition,
-): ProducedPartition =>
-  produced.errorCode === ERROR_CODE.NOT_LEADER_OR_FOLLOWER
-    ? { ...produced, currentLeader: currentLeaderOf(shared.context, topic.id, data.index) }
-    : produced;
 
 function checkTransaction(write: PartitionWrite, next: Next): Outcome {
   const { transactionalId } = write.shared.request;

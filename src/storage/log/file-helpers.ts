@@ -186,9 +186,12 @@ export class Coalesced {
 
   #start(): Promise<void> {
     this.#next = undefined;
-    const running = this.#act().finally(() => {
+    const running = this.#act();
+    // These handlers run before those of the callers. `finally` would cost four promises instead of one.
+    const ended = () => {
       if (this.#running === running) this.#running = undefined;
-    });
+    };
+    running.then(ended, ended);
     this.#running = running;
     return running;
   }

@@ -183,7 +183,7 @@ export class GroupCommit {
       if (this.#forJournal.size > 0 && !this.#isScheduled) this.#schedule();
       this.#wakeIdle();
     };
-    this.#journaling = { logs, done: this.#journal.append(writes).then(finish).catch(this.#onError) };
+    this.#journaling = { logs, done: this.#journal.append(writes, finish) };
   }
 
   #flush(log: Flushable): void {
@@ -213,6 +213,7 @@ export class GroupCommit {
 
   #wakeIdle(): void {
     const waiters = this.#idleWaiters;
+    if (waiters.length === 0) return;
     this.#idleWaiters = [];
     for (const wake of waiters) wake();
   }

@@ -90,8 +90,8 @@ export function appendMarker(
 
 /** Appends batches that the leader sent; returns the last offset of the log. */
 export function appendFollowerRecords(state: LogState, records: Uint8Array, nowWallMs: number): number {
-  for (const bytes of asKafkaErrors(() => splitBatches(records))) {
-    const header = asKafkaErrors(() => verifyBatch(bytes));
+  for (const bytes of asKafkaErrors(splitBatches, records)) {
+    const header = asKafkaErrors(verifyBatch, bytes);
     if (header.baseOffset !== state.logEndOffset) {
       throw new KafkaError(
         'CORRUPT_MESSAGE',
@@ -117,11 +117,11 @@ export function appendFollowerRecords(state: LogState, records: Uint8Array, nowW
  * write.
  */
 function checkClientBatch(batch: Uint8Array, config: LogConfig, nowWallMs: number): RecordBatchHeader {
-  const [first] = asKafkaErrors(() => splitBatches(batch));
+  const first = asKafkaErrors(splitBatches, batch)[0];
   if (first === undefined)
     throw new KafkaError('CORRUPT_MESSAGE', `${batch.length} bytes are not a complete record batch`);
   checkTimestampWidth(first, nowWallMs);
-  const header = asKafkaErrors(() => verifyBatch(first));
+  const header = asKafkaErrors(verifyBatch, first);
   if (first.length < batch.length) {
     const others = batch.length - first.length;
     throw new KafkaError(
@@ -166,9 +166,9 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
   if (!Number.isSafeInteger(lastOffsetOf(header))) throw new KafkaError('INVALID_RECORD', 'offset overflow');
 }
 
-function asKafkaErrors<T>(act: () => T): T {
+function asKafkaErrors<T>(read: (bytes: Uint8Array) => T, bytes: Uint8Array): T {
   try {
-    return act();
+    return read(bytes);
   } catch (error) {
     if (error instanceof RecordBatchError)
       throw new KafkaError('CORRUPT_MESSAGE', error.message, { cause: error });

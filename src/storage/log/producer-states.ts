@@ -100,6 +100,7 @@ export class ProducerStates {
   readonly endUsers = new EndUserProducers<ProducerEntry>();
   readonly #producersMax: number;
   readonly #unstable: UnstableTransactions;
+  #newestId = -1;
 
   constructor(producersMax: number, entries: readonly ProducerEntry[] = []) {
     this.#producersMax = producersMax;
@@ -263,7 +264,7 @@ export class ProducerStates {
       producerId,
       epoch: producerEpoch,
       lastAppendMs: nowWallMs,
-      batches: [...batches.slice(1 - BATCHES_PER_PRODUCER), batchOf(header)],
+      batches: withNewest(batches, batchOf(header)),
       coordinatorEpoch,
       txnStartOffset: isFirst ? baseOffset : txnStartOffset,
     });
@@ -283,7 +284,9 @@ export class ProducerStates {
 
   #put(entry: ProducerEntry): void {
     const producers = this.#mapOf(entry.producerId);
-    producers.delete(entry.producerId);
+    // Moving the last entry to the end would only make the map rehash.
+    if (entry.producerId !== this.#newestId) producers.delete(entry.producerId);
+    this.#newestId = entry.producerId;
     producers.set(entry.producerId, entry);
     if (producers.size > this.#producersMax) forgetFirst(producers);
   }
@@ -315,6 +318,14 @@ function batchOf({ baseSequence, baseOffset, lastOffsetDelta }: RecordBatchHeade
     baseOffset,
     lastOffset: baseOffset + lastOffsetDelta,
   };
+}
+
+function withNewest(batches: readonly ProducerBatch[], newest: ProducerBatch): ProducerBatch[] {
+  const kept = Math.min(batches.length, BATCHES_PER_PRODUCER - 1);
+  const next = new Array<ProducerBatch>(kept + 1);
+  for (let i = 0; i < kept; i++) next[i] = batches[batches.length - kept + i] as ProducerBatch;
+  next[kept] = newest;
+  return next;
 }
 
 /** Returns the producer's earlier batch with the same sequence numbers, if there is one. */

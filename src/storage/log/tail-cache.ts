@@ -186,8 +186,9 @@ export class TailBudget {
    * message) alive, so the first batch in a buffer is charged for all of it and later batches are free.
    */
   charge(tail: Tail, bytes: Uint8Array): number {
-    const costBytes = bytes.buffer === this.#newestBuffer ? 0 : bytes.buffer.byteLength;
-    this.#newestBuffer = bytes.buffer;
+    const { buffer } = bytes;
+    const costBytes = buffer === this.#newestBuffer ? 0 : buffer.byteLength;
+    this.#newestBuffer = buffer;
     this.#bytes += costBytes;
     this.#chargedBytes += costBytes;
     // Shrink the cache's target size by half a byte per byte appended. A read sets the target to twice the
@@ -215,6 +216,7 @@ export class TailBudget {
   /** Evicts the oldest written batches until the cache is within its target size. */
   trim(): void {
     const keptBytes = Math.min(Math.max(this.#wantedBytes, KEPT_BYTES_MIN), this.#bytesMax);
+    if (this.#bytes > 0 && this.#bytes <= keptBytes) return;
     const waiting: Tail[] = [];
     while (this.#bytes > keptBytes && this.#queue.length > 0) {
       const tail = this.#queue.shift();

@@ -156,8 +156,10 @@ export class FetchPurgatory {
       if (this.#isClosed || this.#parked.size >= limits.parkedFetchesMax) fetch.isExpired = true;
       if (session && waitMs > limits.fetchWaitMsMax)
         fetch.idleCheckAtMs = this.#options.clock.monotonicMs() + limits.fetchWaitMsMax;
-      const mayLinger = !fetch.isExpired && fetch.named.length === 0;
-      if (mayLinger && session?.linger.begin()) this.#park(fetch, false, waitMs);
+      const mayWait = session && !fetch.isExpired && fetch.named.length === 0;
+      // A follower has usually caught up, and a pass over its partitions would build responses in vain.
+      if (mayWait && (session.linger.begin() || (fetch.minBytes > 0 && !session.hasUpdates)))
+        this.#park(fetch, false, waitMs);
       else this.#read(fetch, waitMs);
     });
   }

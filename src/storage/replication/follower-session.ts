@@ -143,6 +143,11 @@ export class FollowerSession {
     return this.#due.filter(isDue);
   }
 
+  /** False if a read of the due partitions would find no reason to respond. */
+  get hasUpdates(): boolean {
+    return this.#due.some((watch) => isDue(watch) && watch.hasUpdates);
+  }
+
   watch(partition: Partition, entry: FetchEntry): void {
     const watch = this.#watches.get(partition) ?? new Watch(this, partition, entry);
     this.#watches.set(partition, watch);

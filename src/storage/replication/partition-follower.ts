@@ -276,6 +276,7 @@ export class PartitionFollower {
 
   #wakeWaiters(): void {
     const waiters = this.#waiters;
+    if (waiters.length === 0) return;
     this.#waiters = [];
     for (const wake of waiters) wake();
   }

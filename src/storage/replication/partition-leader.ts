@@ -19,7 +19,7 @@ import { PartitionLeaderCore } from './partition-leader-core.ts';
 import { type FetchEntry, PartitionReader } from './partition-reader.ts';
 import { appendRestored } from './restored-records.ts';
 import type { PartitionAssignment, PartitionId, ReplicaLog } from './types.ts';
-import type { PartitionWaiters } from './waiters.ts';
+import type { PartitionWaiters, WaitOutcome } from './waiters.ts';
 
 export type ProducedPartition = ProduceResponse['responses'][number]['partitionResponses'][number];
 export type DeletedRecords = DeleteRecordsResponse['topics'][number]['partitions'][number];
@@ -326,17 +326,26 @@ export class PartitionLeader implements ChangingPartition {
     if (reached >= endOffset) return produced;
     const { events } = this.#host;
     const startedAt = events.meter.now();
-    return (isAll ? this.#waiters.commits : this.#waiters.writes)
-      .wait(endOffset, timeoutMs)
-      .then((outcome) => {
+    const queue = isAll ? this.#waiters.commits : this.#waiters.writes;
+    return new Promise((resolve) =>
+      queue.add(endOffset, timeoutMs, (outcome) => {
         events.produceWait.observe(events.meter.now() - startedAt);
-        if (outcome === 'reached') return produced;
-        if (outcome === 'abandoned') return this.#reject('NOT_LEADER_OR_FOLLOWER');
-        if (isAll && !this.core.hasEnoughReplicas)
-          return this.#reject('NOT_ENOUGH_REPLICAS_AFTER_APPEND', this.core.describeShortage());
-        const where = isAll ? 'every in-sync replica' : `the disk of broker ${this.#host.nodeId}`;
-        return this.#reject('REQUEST_TIMED_OUT', `the records did not reach ${where} within ${timeoutMs} ms`);
-      });
+        // A wait is abandoned in the middle of a role change, and the response must name the new leader.
+        resolve(
+          outcome === 'reached'
+            ? produced
+            : Promise.resolve().then(() => this.#unacknowledged(outcome, isAll, timeoutMs)),
+        );
+      }),
+    );
+  }
+
+  #unacknowledged(outcome: WaitOutcome, isAll: boolean, timeoutMs: number): ProducedPartition {
+    if (outcome === 'abandoned') return this.#reject('NOT_LEADER_OR_FOLLOWER');
+    if (isAll && !this.core.hasEnoughReplicas)
+      return this.#reject('NOT_ENOUGH_REPLICAS_AFTER_APPEND', this.core.describeShortage());
+    const where = isAll ? 'every in-sync replica' : `the disk of broker ${this.#host.nodeId}`;
+    return this.#reject('REQUEST_TIMED_OUT', `the records did not reach ${where} within ${timeoutMs} ms`);
   }
 
   async #untilWritten(

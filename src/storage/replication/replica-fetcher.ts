@@ -177,7 +177,13 @@ export class ReplicaFetcher {
     this.#bytesMax = Math.min(limits.fetchBytesMax, Math.ceil(this.#bytesMax * 1.25));
     this.#state = 'applying';
     this.#isBehind = isFull(response, request.maxBytes, limits.fetchPartitionBytesMax);
-    const progressed = await this.#apply(response, startMs);
+    const touched: PartitionFollower[] = [];
+    const progressed = this.#apply(response, startMs, touched);
+    // Most partitions share the first one's write to the journal, and have nothing left to wait for.
+    for (const followed of touched) {
+      const synced = followed.synced();
+      if (synced) await synced;
+    }
     if (cycle !== this.#cycle) return;
     this.#state = 'idle';
     this.#sessionId = Math.min(response.sessionId ?? 0, NEW_SESSION);
@@ -188,10 +194,10 @@ export class ReplicaFetcher {
     else this.#sendFetch();
   }
 
-  async #apply({ responses }: FetchResponse, startMs: number): Promise<boolean> {
+  /** Returns whether any partition has progressed, and adds those that must be synced to `touched`. */
+  #apply({ responses }: FetchResponse, startMs: number, touched: PartitionFollower[]): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     let progressed = false;
-    const touched: PartitionFollower[] = [];
     for (const { topicId, partitions } of responses) {
       for (const result of partitions) {
         const isLast = endsWatch(result);
@@ -212,7 +218,6 @@ export class ReplicaFetcher {
         else if (applied?.progressed) touched.push(followed);
       }
     }
-    for (const followed of touched) await followed.synced();
     return progressed;
   }
 

@@ -116,14 +116,18 @@ export class AckQueue {
 
   /** Resolves once `reach` is called with `offset` or more, the time is up, or the queue is abandoned. */
   wait(offset: number, timeoutMs: number): Promise<WaitOutcome> {
-    return new Promise((resolve) => {
-      const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
-      this.#insert({ offset, deadlineMs, resolve });
-      this.#armTimer(deadlineMs);
-    });
+    return new Promise((resolve) => this.add(offset, timeoutMs, resolve));
+  }
+
+  /** Like `wait`, without its promise. `resolve` must neither throw nor use the queue. */
+  add(offset: number, timeoutMs: number, resolve: Waiter['resolve']): void {
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    this.#insert({ offset, deadlineMs, resolve });
+    this.#armTimer(deadlineMs);
   }
 
   reach(offset: number): void {
+    if (this.size === 0) return;
     for (
       let next = this.#waiters[this.#head];
       next && next.offset <= offset;

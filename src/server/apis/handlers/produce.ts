@@ -1,7 +1,10 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { allOf, andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { ERROR_CODE } from '../../../protocol/errors.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../../protocol/messages/produce.ts';
-import { leaderEndpoints } from '../context.ts';
+import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import type { ProducedPartition } from '../../../storage/replication/partition-leader.ts';
+import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import {
   admitAndAppend,
   isTransactionalBatch,
@@ -9,6 +12,7 @@ import {
   type Problem,
   type TopicWrite,
 } from '../produce-admission.ts';
+import type { RequestContext } from '../request-context.ts';
 import { ScopedWrites } from '../scoped-writes.ts';
 import { serves } from '../serves.ts';
 
@@ -20,32 +24,68 @@ const ACKS_VALID: ReadonlySet<number> = new Set([-1, 0, 1]);
  * Appends to partitions that this broker leads, and responds once the `acks` requirement is met.
  * `produce-admission.ts` lists the checks for each partition.
  */
-export const produce = serves(Produce, async (context, request, from) => {
+export const produce = serves(Produce, (context, request, from) => {
   const problem = requestProblem(request);
   if (problem?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
     context.audit.denied(Produce.name, from, [
       { operation: 'write', resourceType: 'transactionalId', resource: '' },
     ]);
   const loading = context.decompression.loadCodecs(request);
-  if (loading) await loading;
+  return loading
+    ? loading.then(() => appendAll(context, request, from, problem))
+    : appendAll(context, request, from, problem);
+});
+
+function appendAll(
+  context: BrokerContext,
+  request: ProduceRequest,
+  from: RequestContext,
+  problem: Problem | undefined,
+): MaybePromise<ProduceResponse | undefined> {
   const decompressor = context.decompression.forRequest();
   const scopedWrites = new ScopedWrites(context, from, decompressor);
-  const responses = await Promise.all(
-    request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicResponse> => {
-      const found = resolveTopic(context.image(), topicId, name);
-      const topic: TopicWrite = { context, request, from, problem, scopedWrites, name, topicId, found };
-      const partitionResponses = await Promise.all(
-        partitionData.map((data) => admitAndAppend(topic, data, decompressor)),
-      );
-      return { name, topicId: topic.found?.id ?? topicId, partitionResponses };
-    }),
-  );
+  const topics: TopicWrite[] = [];
+  const outcomes: MaybePromise<ProducedPartition>[] = [];
+  for (const { topicId, name, partitionData } of request.topicData) {
+    const found = resolveTopic(context.image(), topicId, name);
+    const topic: TopicWrite = { context, request, from, problem, scopedWrites, name, topicId, found };
+    topics.push(topic);
+    for (const data of partitionData) outcomes.push(admitAndAppend(topic, data, decompressor));
+  }
+  const respond = (results: ProducedPartition[]) => responseOf(context, request, from, topics, results);
+  const [first] = outcomes;
+  return outcomes.length === 1 && first
+    ? andThen(first, (result) => respond([result]))
+    : andThen(allOf(outcomes), respond);
+}
+
+/** `results` has those of all partitions, in the order of the request. */
+function responseOf(
+  context: BrokerContext,
+  request: ProduceRequest,
+  from: RequestContext,
+  topics: readonly TopicWrite[],
+  results: readonly ProducedPartition[],
+): ProduceResponse | undefined {
+  let end = 0;
+  const responses = request.topicData.map(({ name, topicId, partitionData }, at): TopicResponse => {
+    const found = topics[at]?.found;
+    const partitionResponses = results.slice(end, end + partitionData.length);
+    end += partitionData.length;
+    return { name, topicId: found?.id ?? topicId, partitionResponses };
+  });
+  if (results.every(isAppended))
+    return request.acks === 0 ? undefined : { responses, throttleTimeMs: 0, nodeEndpoints: [] };
   const leaders = new Set<number>();
-  let rejected = 0;
-  for (const { partitionResponses } of responses) {
-    for (const { errorCode, currentLeader } of partitionResponses) {
-      if (errorCode === ERROR_CODE.NONE) continue;
-      rejected++;
+  for (const { topicId = ZERO_UUID, partitionResponses } of responses) {
+    for (const [at, result] of partitionResponses.entries()) {
+      if (isAppended(result)) continue;
+      // KIP-951
+      const isElsewhere = result.errorCode === ERROR_CODE.NOT_LEADER_OR_FOLLOWER;
+      const currentLeader = isElsewhere
+        ? currentLeaderOf(context, topicId, result.index)
+        : result.currentLeader;
+      partitionResponses[at] = { ...result, currentLeader };
       leaders.add(currentLeader.leaderId);
     }
   }
@@ -53,10 +93,11 @@ export const produce = serves(Produce, async (context, request, from) => {
     return { responses, throttleTimeMs: 0, nodeEndpoints: leaderEndpoints(context, leaders, from) };
   context.rejections.inResponse(Produce.name, request, { responses }, from);
   // With `acks=0` there is no response, so a failed write closes the connection, as in Kafka.
-  if (rejected > 0 && from.caller.encoding === 'kafka')
-    from.caller.close('a produce request with acks=0 failed');
+  if (from.caller.encoding === 'kafka') from.caller.close('a produce request with acks=0 failed');
   return undefined;
-});
+}
+
+const isAppended = ({ errorCode }: ProducedPartition): boolean => errorCode === ERROR_CODE.NONE;
 
 function requestProblem({ acks, transactionalId, topicData }: ProduceRequest): Problem | undefined {
   // Transactional writes are authorized by their transactional id (KIP-98), so the id must be present.

@@ -48,15 +48,16 @@ export class DecompressionLimiter {
    * requests wait, so that they keep their order.
    */
   loadCodecs({ topicData }: Pick<ProduceRequest, 'topicData'>): Promise<unknown> | undefined {
-    const missing = new Set<number>();
+    let missing: Set<number> | undefined;
     for (const { partitionData } of topicData) {
       for (const { records } of partitionData) {
         const [batch] = records;
         if (batch === undefined || batch.length < RECORD_BATCH_HEADER_BYTES) continue;
-        if (!hasCodec(compressionOf(batch))) missing.add(compressionOf(batch));
+        if (!hasCodec(compressionOf(batch)))
+          missing = (missing ?? new Set<number>()).add(compressionOf(batch));
       }
     }
-    if (missing.size === 0) return this.#loading;
+    if (!missing) return this.#loading;
     // Ignore a codec that fails to load here. The log later rejects the batches that need it.
     const loading = Promise.allSettled([this.#loading, ...[...missing].map(loadCodec)]).then(() => {
       if (this.#loading === loading) this.#loading = undefined;

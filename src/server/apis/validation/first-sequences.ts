@@ -19,34 +19,58 @@ const REJECTED_MAX = 10_000;
 /** For each connection, the base sequences of rejected batches, by partition and producer. */
 const rejectedOn = new WeakMap<RequestContext['caller'], Map<string, number>>();
 
+/** A topic as the client named it. */
+interface NamedTopic {
+  readonly name: string;
+  readonly topicId: string;
+}
+
 export class FirstSequence {
-  readonly #rejected: Map<string, number>;
-  readonly #key: string;
+  readonly #caller: RequestContext['caller'];
+  readonly #topic: NamedTopic;
+  readonly #partition: number;
+  readonly #producerId: number;
   readonly #sequence: number;
 
-  /** `partition` is a key that identifies the partition as the client named it. */
-  constructor(caller: RequestContext['caller'], partition: string, batch: Uint8Array | undefined) {
+  constructor(
+    caller: RequestContext['caller'],
+    topic: NamedTopic,
+    partition: number,
+    batch: Uint8Array | undefined,
+  ) {
     const isWhole = batch !== undefined && batch.length >= RECORD_BATCH_HEADER_BYTES;
-    this.#rejected = rejectedOn.get(caller) ?? new Map();
-    rejectedOn.set(caller, this.#rejected);
-    this.#key = `${partition} ${isWhole ? readInt64(batch, FIELD.producerId) : -1}`;
+    this.#caller = caller;
+    this.#topic = topic;
+    this.#partition = partition;
+    this.#producerId = isWhole ? readInt64(batch, FIELD.producerId) : -1;
     this.#sequence = isWhole ? readInt32(batch, FIELD.baseSequence) : -1;
+  }
+
+  /** If false, the result of the batch does not matter. */
+  get hasSequence(): boolean {
+    return this.#sequence >= 0;
   }
 
   /** True when a log that does not know the producer may accept the batch, whatever its sequence is. */
   get isAcceptable(): boolean {
-    return (this.#rejected.get(this.#key) ?? this.#sequence) >= this.#sequence;
+    return (rejectedOn.get(this.#caller)?.get(this.#key) ?? this.#sequence) >= this.#sequence;
   }
 
   /** Records whether the batch was rejected. Call it before the connection's next request is handled. */
   recordResult(isRejected: boolean): void {
-    if (this.#sequence < 0) return;
-    if (!isRejected) this.#rejected.delete(this.#key);
-    else if (this.isAcceptable) this.#rejected.set(this.#key, this.#sequence);
-    if (this.#rejected.size <= REJECTED_MAX) return;
-    for (const oldest of this.#rejected.keys()) {
-      this.#rejected.delete(oldest);
-      return;
+    if (!isRejected) {
+      const rejected = rejectedOn.get(this.#caller);
+      if (rejected?.delete(this.#key) && rejected.size === 0) rejectedOn.delete(this.#caller);
+    } else if (this.isAcceptable) {
+      const rejected = rejectedOn.get(this.#caller) ?? new Map<string, number>();
+      rejectedOn.set(this.#caller, rejected.set(this.#key, this.#sequence));
+      const [oldest] = rejected.keys();
+      if (oldest !== undefined && rejected.size > REJECTED_MAX) rejected.delete(oldest);
     }
+  }
+
+  /** Only a connection with rejected batches pays for building it. */
+  get #key(): string {
+    return `${this.#topic.name} ${this.#topic.topicId} ${this.#partition} ${this.#producerId}`;
   }
 }

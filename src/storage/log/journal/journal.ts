@@ -146,19 +146,21 @@ export class Journal {
     };
   }
 
-  /** Makes writes durable, at most one per log. Returns false if the disk is full. */
-  async append(writes: readonly JournalWrite[]): Promise<boolean> {
+  /**
+   * Makes writes durable, at most one per log, and then calls `done`, with false if the disk is full. Other
+   * errors go to `onError`.
+   */
+  append(writes: readonly JournalWrite[], done: (isDurable: boolean) => void): Promise<void> {
     for (const write of writes) this.#writes.push(write);
-    try {
-      await this.#frames.run();
-    } catch (error) {
-      if (isDiskFull(error)) return false;
-      throw error;
-    }
-    this.#entryCount.add(writes.length);
-    if (this.#sizeBytes >= this.#bytesMax / 2 && !this.#isTrimming)
-      this.trim().catch(unlessFull).catch(this.#options.onError);
-    return true;
+    const { onError } = this.#options;
+    const written = () => {
+      this.#entryCount.add(writes.length);
+      if (this.#sizeBytes >= this.#bytesMax / 2 && !this.#isTrimming)
+        this.trim().catch(unlessFull).catch(onError);
+      done(true);
+    };
+    const failed = (error: unknown) => (isDiskFull(error) ? done(false) : onError(error));
+    return this.#frames.run().then(written, failed).catch(onError);
   }
 
   /** Durably writes a log's overlay to its segment. Returns undefined if there is nothing to write. */
