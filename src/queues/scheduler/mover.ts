@@ -84,6 +84,8 @@ export class Mover {
   #timer: Timer | undefined;
   /** Invariant: a move starts only while no other runs, and none has an open transaction in the log. */
   #isMoving = false;
+  /** True if the last tick found no work, and the log has not changed since. */
+  #wasIdle = false;
   #turn = 0;
   // These five times are monotonic.
   #lingerUntilMs = Number.NEGATIVE_INFINITY;
@@ -98,7 +100,8 @@ export class Mover {
   /** The position of a running search for schedules that a clock has left in the future. */
   #rewindAfter: DuePosition | undefined;
 
-  constructor(host: DelayHost, log: DelayLog) {
+  /** `onChange` is called when `idleUntilMs` may have decreased. */
+  constructor(host: DelayHost, log: DelayLog, onChange: () => void) {
     this.#host = host;
     this.#log = log;
     this.#readAhead = new ReadAhead(log);
@@ -107,7 +110,13 @@ export class Mover {
       { length: WRITERS },
       (_, i) => new TransactionalWriter(host, `delay.${log.topic.id}.${i}`),
     );
-    log.onChange = () => this.#schedule();
+    log.onChange = () => {
+      // An idle topic has no ticks, which would have noted that it was not stalled.
+      if (this.#wasIdle) this.#progressAtMs = host.clock.monotonicMs();
+      this.#wasIdle = false;
+      onChange();
+      this.#schedule();
+    };
   }
 
   /** The lateness of the next record. For one without a delay, it is the time since the last progress. */
@@ -127,16 +136,20 @@ export class Mover {
     return this.#isMoving || index.hasOpenMove || index.nextDueMs <= this.#nowMs;
   }
 
-  /** True if the topic has nothing to do before the next tick, so that a node with many queues can pass it over. */
-  isIdle(nowMs: number): boolean {
+  /** The job time until which the topic needs no `tick`, unless its log or its metadata changes. */
+  get idleUntilMs(): number {
     const { index, isLoaded } = this.#log;
-    if (!isLoaded || this.#isMoving || index.hasOpenMove || this.#rewindAfter) return false;
     const { job, schedule } = index.tables;
-    return job.blocked + schedule.blocked === 0 && index.nextWorkMs > nowMs + IDLE_MS;
+    const isBusy = !isLoaded || this.#isMoving || index.hasOpenMove || this.#rewindAfter;
+    return isBusy || job.blocked + schedule.blocked > 0
+      ? Number.NEGATIVE_INFINITY
+      : index.nextWorkMs - IDLE_MS;
   }
 
   tick(): void {
-    if (!this.#hasWork) this.#progressAtMs = this.#host.clock.monotonicMs();
+    const isIdle = !this.#hasWork;
+    if (isIdle || this.#wasIdle) this.#progressAtMs = this.#host.clock.monotonicMs();
+    this.#wasIdle = isIdle;
     if (!this.#log.isLeading) return;
     for (const writer of this.#writers) writer.recover();
     this.#log.follow();
@@ -226,7 +239,8 @@ export class Mover {
     for (const entry of entries) log.index.release(entry);
     // Moves that ran back to back would take most of the node's time, and slow down the producers.
     const isStream = log.index.nextDueMs === IMMEDIATE && entries.length < MOVE_ENTRIES_MAX.job;
-    const lingerMs = isStream ? Math.min(2 * (clock.monotonicMs() - this.#startedAtMs), LINGER_MS_MAX) : 0;
+    const pauseMs = Math.max(MOVE_INTERVAL_MS, 2 * (clock.monotonicMs() - this.#startedAtMs));
+    const lingerMs = isStream ? Math.min(pauseMs, LINGER_MS_MAX) : 0;
     this.#lingerUntilMs = clock.monotonicMs() + lingerMs;
     this.#isMoving = false;
     log.changed();

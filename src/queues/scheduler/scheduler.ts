@@ -6,7 +6,7 @@
  * through `transactional-writer.ts`.
  */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter, Sample } from '../../platform/ports.ts';
@@ -30,8 +30,11 @@ import { SCHEDULER_METRICS } from './metrics.ts';
 import { Mover, TICK_MS } from './mover.ts';
 import { TransactionalWriter } from './transactional-writer.ts';
 
-/** The interval at which idle delay topics are checked too, for example for a predecessor's open transaction. */
-const FULL_TICK_MS = 2_000;
+/**
+ * The interval at which idle delay topics are checked too. The shorter one applies if a topic has changed, the clock
+ * has gone back, or a transaction is open, which may be a predecessor's.
+ */
+const FULL_TICK_MS = { min: 2_000, max: 60_000 };
 const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
 /** The longest time that a request waits for a job that is being moved. */
 const MOVE_WAIT_MS = 1_000;
@@ -68,7 +71,15 @@ interface LedTopic {
 export class Scheduler {
   readonly #host: SchedulerOptions & DelayHost;
   readonly #topics: LedTopics<LedTopic>;
-  #fullTickAtMs = 0;
+  /** The ids of the topics that the next tick checks. */
+  readonly #active = new Set<string>();
+  /** Invariant: all other topics are idle until this job time. */
+  #idleUntilMs = Number.POSITIVE_INFINITY;
+  #fullTick: { readonly atMs: number; readonly topics?: MetadataImage['topics'] } = {
+    atMs: Number.NEGATIVE_INFINITY,
+  };
+  /** The latest job time that a tick has seen since the last full one. */
+  #latestMs = 0;
   #hasClockJumped = false;
 
   constructor(options: SchedulerOptions) {
@@ -100,7 +111,10 @@ export class Scheduler {
 
   /** Starts and stops leading delay topics. Call it after the replica manager has seen the same changes. */
   onAssignments(changed: readonly PartitionId[]): void {
-    for (const { topicId } of changed) this.#topics.sync(topicId)?.mover.tick();
+    for (const { topicId } of changed) {
+      this.#topics.sync(topicId)?.mover.tick();
+      if (this.#topics.assigned.has(topicId)) this.#active.add(topicId);
+    }
   }
 
   /** Appends a batch to a delay topic. Errors are returned as error codes. */
@@ -187,14 +201,20 @@ export class Scheduler {
   }
 
   #open(topic: TopicImage, partition: Partition): LedTopic | undefined {
+    const activate = () => void this.#active.add(topic.id);
+    activate();
     if (!partition.led || !partition.log) return undefined;
     const host = this.#host;
     const log = new DelayLog(host, topic, partition, partition.led, partition.log);
-    return { log, intake: new Intake(host, log, () => this.#roomIn(log)), mover: new Mover(host, log) };
+    return {
+      log,
+      intake: new Intake(host, log, () => this.#roomIn(log)),
+      mover: new Mover(host, log, activate),
+    };
   }
 
   #tick(): void {
-    const { clock, jobClock, logger } = this.#host;
+    const { jobClock, logger } = this.#host;
     const stepMs = Math.round(jobClock.unconfirmedMs);
     if (stepMs !== 0 && !this.#hasClockJumped && this.#topics.assigned.size > 0)
       logger.warn(
@@ -203,10 +223,33 @@ export class Scheduler {
       );
     this.#hasClockJumped = stepMs !== 0;
     const nowMs = jobClock.nowMs();
-    const isFull = clock.monotonicMs() >= this.#fullTickAtMs;
-    if (isFull) this.#fullTickAtMs = clock.monotonicMs() + FULL_TICK_MS;
-    for (const [topicId, led] of this.#topics.assigned)
-      if (isFull || !led?.mover.isIdle(nowMs)) this.#topics.sync(topicId)?.mover.tick();
+    const isFull = this.#startsFullTick(nowMs);
+    if (isFull || nowMs >= this.#idleUntilMs) {
+      this.#idleUntilMs = Number.POSITIVE_INFINITY;
+      for (const topicId of this.#topics.assigned.keys())
+        if (isFull || !this.#rests(topicId, nowMs)) this.#active.add(topicId);
+    }
+    for (const topicId of this.#active) {
+      this.#topics.sync(topicId)?.mover.tick();
+      if (!this.#topics.assigned.has(topicId) || this.#rests(topicId, nowMs)) this.#active.delete(topicId);
+    }
+  }
+
+  #startsFullTick(nowMs: number): boolean {
+    const { topics, openTransactions } = this.#host.image();
+    const atMs = this.#host.clock.monotonicMs();
+    const hasCause = topics !== this.#fullTick.topics || openTransactions.size > 0 || nowMs < this.#latestMs;
+    const isDue = atMs >= this.#fullTick.atMs + (hasCause ? FULL_TICK_MS.min : FULL_TICK_MS.max);
+    this.#latestMs = isDue ? nowMs : Math.max(this.#latestMs, nowMs);
+    if (isDue) this.#fullTick = { atMs, topics };
+    return isDue;
+  }
+
+  /** Returns true if a topic is idle, and notes until when. */
+  #rests(topicId: string, nowMs: number): boolean {
+    const untilMs = this.#topics.assigned.get(topicId)?.mover.idleUntilMs ?? nowMs;
+    if (untilMs > nowMs) this.#idleUntilMs = Math.min(this.#idleUntilMs, untilMs);
+    return untilMs > nowMs;
   }
 
   #roomIn({ topic, index }: DelayLog): AdmissionContext['room'] {

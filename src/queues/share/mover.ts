@@ -42,6 +42,8 @@ interface MoverOptions extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'c
 export class ShareMover implements RecordMover {
   readonly #options: MoverOptions;
   readonly #movers = new Map<MoveSource, readonly PartitionMover[]>();
+  /** The partitions that the next tick must check. An idle one is not among them. */
+  readonly #woken = new Set<MoveSource>();
   readonly #budget = new TokenBucket();
   #timer: Timer | undefined;
 
@@ -60,20 +62,27 @@ export class ShareMover implements RecordMover {
       this.#movers.set(source, movers);
     }
     for (const mover of movers) mover.wake();
+    this.#woken.add(source);
     this.#timer ??= this.#options.timers.set(TICK_MS, () => this.#tick());
   }
 
   #tick(): void {
     this.#timer = undefined;
-    for (const [source, movers] of this.#movers) {
+    // Any open transaction may be one that a former leader has abandoned.
+    const checksAll = this.#options.image().openTransactions.size > 0;
+    for (const source of checksAll ? this.#movers.keys() : this.#woken) {
+      const movers = this.#movers.get(source) ?? [];
       if (!source.isClosed) for (const mover of movers) mover.recover();
       this.wake(source);
+      if (movers.every(({ isIdle }) => isIdle)) this.#woken.delete(source);
     }
+    if (this.#movers.size > 0) this.#timer ??= this.#options.timers.set(TICK_MS, () => this.#tick());
   }
 
   #remove(source: MoveSource): void {
     for (const mover of this.#movers.get(source) ?? []) mover.close();
     this.#movers.delete(source);
+    this.#woken.delete(source);
     if (this.#movers.size > 0 || this.#timer === undefined) return;
     this.#options.timers.clear(this.#timer);
     this.#timer = undefined;
@@ -104,6 +113,10 @@ class PartitionMover {
     // The next leader uses the same name, which fences this one.
     this.#writer = options.writer(`${kind}.${source.topicId}.${source.partition}.${source.groupId}`);
     this.#writer.recover();
+  }
+
+  get isIdle(): boolean {
+    return this.#state === 'idle' && this.#blocked.size === 0;
   }
 
   wake(): void {

@@ -44,6 +44,8 @@ export class Partition implements PartitionOwner {
    */
   #busy: Promise<void> | undefined;
   #retryAtMs = 0;
+  /** True if a tick has found this leader without followers, so that later ones need to look only for corruption. */
+  #isAlone = false;
 
   constructor(host: PartitionHost, assignment: PartitionAssignment) {
     this.topicId = assignment.topicId;
@@ -130,6 +132,7 @@ export class Partition implements PartitionOwner {
     const before = this.#assignment;
     if (this.#state === 'closed' || isOlder(assignment, before)) return;
     this.#assignment = assignment;
+    this.#isAlone = false;
     if (assignment.logConfig !== before.logConfig) this.#log?.setConfig(assignment.logConfig);
     if (this.#log) this.#reportIsrToLog(this.#log);
     const keepsRole =
@@ -172,6 +175,8 @@ export class Partition implements PartitionOwner {
    */
   tick(nowMs: number, interval: number): void {
     if (this.#log?.failed && !this.#busy) this.#goOffline();
+    if (this.#isAlone && this.#led) return;
+    this.#isAlone = this.#led !== undefined && this.#assignment.replicas.length === 1 && !this.isRetrying;
     this.#led?.tick(nowMs);
     this.#followed?.tick();
     this.#resignation.tick(interval);

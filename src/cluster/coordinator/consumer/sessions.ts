@@ -69,6 +69,8 @@ export class Sessions {
   readonly #limits: GroupLimits;
   readonly #groups = new Map<string, Map<string, Session>>();
   #checkedAtMs: number | undefined;
+  /** Invariant: no session expires before this time, so most ticks need not look at any. */
+  #firstExpiryMs = Number.POSITIVE_INFINITY;
 
   constructor(limits: GroupLimits) {
     this.#limits = limits;
@@ -84,6 +86,7 @@ export class Sessions {
     const before = new Map(this.#groups);
     this.#groups.clear();
     this.#checkedAtMs = nowMs;
+    this.#firstExpiryMs = nowMs;
     const { groupTakeoverGraceMs } = this.#limits;
     for (const { id, members } of groups.values()) {
       for (const member of [...members.values()].sort((a, b) => (a.memberId < b.memberId ? -1 : 1))) {
@@ -117,6 +120,7 @@ export class Sessions {
     const session = this.#session(groupId, member.memberId);
     session.silentAtMs = nowMs + this.#silenceMs(member);
     session.expiresAtMs = usesServerTimeouts ? nowMs + this.#timeoutMs(member) : session.silentAtMs;
+    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, session.expiresAtMs);
     session.connectionIds.heartbeat = Math.max(session.connectionIds.heartbeat, connectionId);
     session.lastConnectionId = connectionId;
     session.endsWithConnection = usesServerTimeouts && member.instanceId === null;
@@ -200,6 +204,7 @@ export class Sessions {
     const graceMs = this.#limits.groupDisconnectGraceMs + session.reconnectMs;
     session.silentAtMs = Math.min(session.silentAtMs, nowMs + graceMs);
     if (session.endsWithConnection) session.expiresAtMs = Math.min(session.expiresAtMs, session.silentAtMs);
+    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, session.expiresAtMs);
   }
 
   /**
@@ -234,9 +239,12 @@ export class Sessions {
   /** Returns the members whose sessions have expired, by group. */
   overdue(nowMs: number): { groupId: string; members: Overdue[] }[] {
     const found: { groupId: string; members: Overdue[] }[] = [];
+    if (nowMs < this.#firstExpiryMs) return found;
+    this.#firstExpiryMs = Number.POSITIVE_INFINITY;
     for (const [groupId, sessions] of this.#groups) {
       const members: Overdue[] = [];
       for (const [memberId, session] of sessions) {
+        this.#firstExpiryMs = Math.min(this.#firstExpiryMs, session.expiresAtMs);
         if (session.expiresAtMs > nowMs) continue;
         const reason = isRevocationOverdue(session, nowMs) ? 'rebalance timeout' : 'session expired';
         members.push({ memberId, reason });
