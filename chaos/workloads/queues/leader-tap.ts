@@ -9,16 +9,21 @@ import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   type AcknowledgementBatch,
+  type ShareAcknowledgeRequest,
 } from '../../../src/protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../../src/protocol/messages/share-fetch.ts';
 import { splitBatches } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../src/protocol/record-decoder.ts';
 import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import type { Confirmations } from '../../../src/queues/share/confirmations.ts';
 import type { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { type Acknowledge, positionOf } from '../../checker/queues/history.ts';
 import { jobName, type QueueRun, SCHEDULE } from './queue-run.ts';
 
 const KINDS = new Map(Object.entries<number>(ACKNOWLEDGE_TYPE).map(([kind, type]) => [type, kind]));
+
+/** The unconfirmed acknowledgements that the fetches of each session have carried. */
+const carried = new WeakMap<Confirmations, { readonly number: number; readonly events: Acknowledge[] }[]>();
 
 const includes = (ranges: readonly OffsetRange[], offset: number): boolean =>
   ranges.some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset);
@@ -68,11 +73,27 @@ function tapFetches(run: QueueRun, node: OdradekNode): void {
       }
   };
   node.shares.fetch = (request) => {
+    const { session } = request;
+    if (session.groupId !== run.name) return fetch(request);
+    const events = recordAcknowledgements(run, node, session.memberId, request.request).flat();
+    const number = request.request.acknowledgementNumber ?? 0;
+    const { confirmations } = session;
+    if (number > 0) carried.set(confirmations, [...(carried.get(confirmations) ?? []), { number, events }]);
     const response = fetch(request);
-    if (request.session.groupId === run.name)
-      run.watch(response.then((fetched) => record(request.session.memberId, fetched)));
+    run.watch(
+      response.then((fetched) => {
+        record(session.memberId, fetched);
+        noteConfirmed(confirmations);
+      }),
+    );
     return response;
   };
+}
+
+function noteConfirmed(confirmations: Confirmations): void {
+  const pending = carried.get(confirmations) ?? [];
+  while (pending[0] && pending[0].number <= confirmations.confirmedNumber)
+    for (const event of pending.shift()?.events ?? []) event.isConfirmed = true;
 }
 
 function headerOf({ headers }: RecordData, name: string): string {
@@ -92,27 +113,37 @@ function jobIn(record: RecordData) {
   };
 }
 
-/** Odradek's client acknowledges only with ShareAcknowledge, never within a fetch. */
+/** Returns the events by partition. */
+function recordAcknowledgements(
+  run: QueueRun,
+  node: OdradekNode,
+  member: string,
+  { topics }: Pick<ShareAcknowledgeRequest, 'topics'>,
+): Acknowledge[][] {
+  const wallMs = node.platform.clock.wallMs() - run.clocks.ignoredMs(node.config.nodeId);
+  return topics.flatMap(({ topicId, partitions }) =>
+    partitions.map(({ partitionIndex, acknowledgementBatches }) => {
+      const leader = leaderState(node, member, topicId, partitionIndex);
+      return acknowledgementBatches
+        .flatMap(offsetsIn)
+        .map((each) =>
+          run.record<Acknowledge>({ type: 'acknowledge', ...each, ...leader, wallMs, isConfirmed: false }),
+        );
+    }),
+  );
+}
+
 function tapAcknowledgements(run: QueueRun, node: OdradekNode): void {
   const acknowledge = node.shares.acknowledge.bind(node.shares);
   node.shares.acknowledge = async (session, request) => {
     if (session.groupId !== run.name) return acknowledge(session, request);
-    const wallMs = node.platform.clock.wallMs() - run.clocks.ignoredMs(node.config.nodeId);
-    const byPartition = request.topics.flatMap(({ topicId, partitions }) =>
-      partitions.map(({ partitionIndex, acknowledgementBatches }) => {
-        const leader = leaderState(node, session.memberId, topicId, partitionIndex);
-        return acknowledgementBatches
-          .flatMap(offsetsIn)
-          .map((each) =>
-            run.record<Acknowledge>({ type: 'acknowledge', ...each, ...leader, wallMs, isConfirmed: false }),
-          );
-      }),
-    );
+    const byPartition = recordAcknowledgements(run, node, session.memberId, request);
     if (request.isReport) {
       const kept = byPartition.flat().map(positionOf);
       run.record({ type: 'disconnect', member: session.memberId, node: node.config.nodeId, kept });
     }
     const response = await acknowledge(session, request);
+    if (request.confirmsFetches) noteConfirmed(session.confirmations);
     const results = response.responses.flatMap(({ partitions }) => partitions);
     for (const [index, { errorCode, notAcquired = [] }] of results.entries())
       for (const event of byPartition[index] ?? [])

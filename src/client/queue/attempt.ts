@@ -371,7 +371,11 @@ export class Attempt<V, R> {
       if (delivery.error) await tracked.release();
       else if (error) this.#obey(await tracked.fail(error, this.#willRetry));
       else if (this.#postponeMs !== undefined) this.#obey(await tracked.postpone(this.#postponeMs));
-      else this.#obey(await tracked.complete(this.#result));
+      else {
+        const outcome = await tracked.complete(this.#result);
+        delivery.isRecorded = outcome.verdict === JOB_VERDICT.applied;
+        this.#obey(outcome);
+      }
     }
     this.#isReporting = false;
     if (isCommitted) this.#announce();

@@ -44,6 +44,8 @@ const REQUEST_JOBS_MAX = 2_000;
 /** The outcome of a command. The job's later changes have at least `statusOffset` in the status topic. */
 export interface CommandResult extends JobResult {
   readonly statusOffset: number;
+  /** See `UpdateJobs`. */
+  readonly hasPlaced: boolean;
 }
 
 /** A result that the queue's serde has serialized. The bytes are in base64. */
@@ -128,6 +130,8 @@ export class StatusTopic {
   readonly #reports: Lane;
   /** A start does not wait for the disk, so it must not wait behind a request that does. */
   readonly #starts: Lane;
+  /** True if the previous start waited for the disk anyway, because its ticket was new. */
+  #startsWait = false;
 
   constructor(calls: AdminCalls, queue: string) {
     this.name = statusTopicOf(queue);
@@ -145,9 +149,12 @@ export class StatusTopic {
     return (command.lease ? this.#reports : this.#ordered).send(command, deadline);
   }
 
-  /** Sends the first `start` of an attempt. */
-  start(command: JobCommandInput): Promise<CommandResult> {
-    return this.#starts.send(command);
+  /** Sends the first `start` of an attempt, together with the outcome of the previous job if that costs no time. */
+  async start(command: JobCommandInput): Promise<CommandResult> {
+    const lane = this.#startsWait && this.#reports.isCollecting ? this.#reports : this.#starts;
+    const result = await lane.send(command);
+    this.#startsWait = result.hasPlaced;
+    return result;
   }
 
   /** Resolves once the jobs that were added so far are in their queues, with `busy` if a transaction still moves some. */
@@ -280,6 +287,8 @@ export class StatusTopic {
 /** Has one request in flight, which keeps the order through retries. Commands that arrive meanwhile share the next. */
 class Lane {
   running: Promise<void> | undefined;
+  /** True if a request is about to leave, and a further command would be part of it. */
+  isCollecting = false;
   readonly #calls: AdminCalls;
   readonly #topic: string;
   #pending: Pending[] = [];
@@ -292,19 +301,21 @@ class Lane {
   send(command: JobCommandInput, deadline?: WriteDeadline): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ command, deadline, resolve, reject });
+      this.isCollecting ||= this.running === undefined;
       this.running ??= Promise.resolve().then(() => this.#run());
     });
   }
 
   async #run(): Promise<void> {
+    this.isCollecting = false;
     while (this.#pending.length > 0) {
       const batch = this.#take();
       try {
-        const { results, offset } = await this.#request(batch);
+        const { results, offset, hasPlaced = false } = await this.#request(batch);
         for (const [at, { resolve, reject }] of batch.entries()) {
           const { errorCode, verdict, text, grant = null, number = -1 } = results[at] as JobResult;
           if (errorCode === ERROR_CODE.NONE)
-            resolve({ errorCode, verdict, text, grant, number, statusOffset: offset });
+            resolve({ errorCode, verdict, text, grant, number, statusOffset: offset, hasPlaced });
           else reject(errorFor(errorCode, text));
         }
       } catch (error) {
@@ -323,7 +334,7 @@ class Lane {
         if (deadline?.isExpired && !deadline.maybeWritten) pending.reject(deadline.error(this.#topic));
         else batch.push(pending);
       }
-      if (batch.length === 0) return { results: [], offset: -1 };
+      if (batch.length === 0) return { results: [], offset: -1, hasPlaced: false };
       const unsent = batch.flatMap(({ deadline }) => (deadline && !deadline.maybeWritten ? deadline : []));
       for (const deadline of unsent) deadline.maybeWritten = true;
       const request = { topic: this.#topic, commands: batch.map(({ command }) => command) };

@@ -236,12 +236,14 @@ export class TrackedJobs<R> {
     }
   }
 
+  /** Returns a promise if `encode` has to wait. Results have the schema of replies, so that one subject serves both. */
+  prepareResult(): Promise<void> | undefined {
+    return this.#queue.result.prepare?.(this.#queue.topics.replies);
+  }
+
   /** Returns the fields of a `complete` command. @throws Error if the result cannot be stored */
-  async encode(result: R): Promise<Pick<JobCommandInput, 'text' | 'isSerialized'>> {
-    if (result === undefined) return { text: null };
-    // Results have the schema of replies, so that one registered subject serves both.
+  encode(result: R): Pick<JobCommandInput, 'text' | 'isSerialized'> {
     const { topics, result: serde, hasResultSerde: isSerialized } = this.#queue;
-    await serde.prepare?.(topics.replies);
     const value = serde.serialize(result, topics.replies);
     const wrapped = (): SerializedResult => ({
       value: toBase64(value),

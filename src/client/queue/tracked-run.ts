@@ -176,8 +176,11 @@ export class TrackedRun<R> {
 
   async complete(result: R | undefined): Promise<Verdict> {
     try {
-      const encoded = result === undefined ? undefined : await this.#host.tracked.encode(result);
-      return this.#report(JOB_COMMAND.complete, encoded);
+      if (result === undefined) return this.#report(JOB_COMMAND.complete, undefined);
+      // Without a wait, the outcome can share its request with the start of the next job.
+      const preparing = this.#host.tracked.prepareResult();
+      if (preparing) await preparing;
+      return this.#report(JOB_COMMAND.complete, this.#host.tracked.encode(result));
     } catch (cause) {
       const text = `its handler succeeded, but the result could not be stored: ${errorText(cause)}`;
       this.#host.report(new ClientError('SERIALIZATION_FAILED', `the job ${this.#id}: ${text}`, { cause }));

@@ -16,6 +16,9 @@ export interface SharePartition {
   readonly priority: number;
 }
 
+export const isSamePartition = (a: SharePartition, b: SharePartition): boolean =>
+  a.topicId === b.topicId && a.partition === b.partition;
+
 /** The records of one partition that the member holds on one leader. */
 export interface HeldPartition extends SharePartition {
   topicId: string;
@@ -52,6 +55,8 @@ export class Delivery {
   request: object | undefined;
   /** True if an earlier request may have applied the acknowledgement. */
   isRepeated = false;
+  /** True if the outcome is durable elsewhere, so that no work is repeated if the acknowledgement is lost. */
+  isRecorded = false;
   /** True once the leader has added the record to a transaction, which ends its lock. */
   isPrepared = false;
   /** Set if the delivery ended without a confirmed acknowledgement. */

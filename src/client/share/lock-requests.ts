@@ -40,7 +40,11 @@ export function topicsFor(
 }
 
 /** Sorts the deliveries of a partition, and merges adjacent ones that have the same outcome. */
-function batchesOf(deliveries: Delivery[], isRenewal: boolean, hasLeases: boolean): AcknowledgementBatch[] {
+export function batchesOf(
+  deliveries: Delivery[],
+  isRenewal: boolean,
+  hasLeases: boolean,
+): AcknowledgementBatch[] {
   const batches: AcknowledgementBatch[] = [];
   let last: AcknowledgementBatch | undefined;
   for (const delivery of deliveries.sort((a, b) => a.record.offset - b.record.offset)) {

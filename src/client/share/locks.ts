@@ -4,23 +4,26 @@
  * Without leases, a lock ends with its connection or leader. With leases, it ends only when it expires or the leader
  * has given the record to another member. After any other failure, the session reports its locks again, and the
  * acknowledgements are repeated.
+ *
+ * With leases, a fetch can *carry* acceptances. A later response confirms them, so the next job waits for no write.
  */
 
 import { asError } from '../../platform/as-error.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   LEASE_GRACE_MS,
   type ShareAcknowledgeRequest,
   type ShareAcknowledgeResponse,
 } from '../../protocol/messages/share-acknowledge.ts';
+import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
 import type { Time } from '../cluster/rpc.ts';
 import { isRetriable, isTokenUnavailable } from '../errors.ts';
 import { addTo } from '../grouping.ts';
 import type { OpenTransaction } from '../producer/transactional-producer.ts';
 import { Alarm } from '../waiting.ts';
-import type { Delivery, HeldPartition, SharePartition } from './delivery.ts';
+import { type Delivery, type HeldPartition, isSamePartition, type SharePartition } from './delivery.ts';
 import { addFailures, type Failures, NotHeldError, topicsFor } from './lock-requests.ts';
 
 export type Acknowledgements = Omit<ShareAcknowledgeRequest, 'groupId' | 'memberId' | 'shareSessionEpoch'>;
@@ -31,6 +34,7 @@ interface LocksHost {
   hasLeases(): boolean;
   /** False while the locks must be reported before any other request. */
   isOpen(): boolean;
+  isFetching(): boolean;
   /** Returns the assigned partitions that this node leads. */
   assigned(): readonly SharePartition[];
   send(request: Acknowledgements): Promise<ShareAcknowledgeResponse>;
@@ -38,6 +42,14 @@ interface LocksHost {
   onInterrupted(error: Error): void;
   /** Schedules a call of `flush`. */
   wake(): void;
+}
+
+/** The acceptances that one fetch carries. */
+export interface Carried {
+  readonly number: number;
+  readonly deliveries: readonly Delivery[];
+  /** True once a request has asked for the confirmation. */
+  isAwaited: boolean;
 }
 
 /** An acknowledgement takes a replicated write, so several requests overlap. */
@@ -71,6 +83,11 @@ export class Locks {
   >();
   /** The acknowledgement requests whose responses are awaited. */
   readonly #requests = new Set<object>();
+  /** The unconfirmed acceptances that fetches have carried, oldest first. */
+  #carried: Carried[] = [];
+  #carriedNumber = 0;
+  /** True if the leader has shown since the last report that it confirms what a fetch carries. */
+  #mayCarry = false;
   readonly #alarm: Alarm;
   #checkAtMs = Number.POSITIVE_INFINITY;
   #durationMs = 0;
@@ -87,7 +104,8 @@ export class Locks {
 
   /** True if no acknowledgement is waiting to be sent or confirmed. */
   get isFlushed(): boolean {
-    return this.#requests.size === 0 && this.#all().every(({ state }) => state !== 'queued');
+    const isOpen = ({ state, request }: Delivery) => state === 'queued' || (state === 'sent' && request);
+    return this.#requests.size === 0 && !this.#all().some(isOpen);
   }
 
   /** True if the member holds no record here. */
@@ -143,8 +161,49 @@ export class Locks {
 
   flush(): void {
     if (!this.#host.isOpen()) return;
-    while (this.#queued.length > 0 && this.#requests.size < REQUESTS_IN_FLIGHT_MAX)
+    while (this.#queued.length > 0 && this.#requests.size < REQUESTS_IN_FLIGHT_MAX && !this.#mayWait)
       void this.#sendQueued(this.#queued.splice(0, RECORDS_PER_REQUEST_MAX));
+    if (this.#carried.at(-1)?.isAwaited === false && !this.#host.isFetching()) void this.#awaitCarried();
+  }
+
+  /** Takes the queued acknowledgements for a fetch of these partitions. If it cannot carry all, they are sent first. */
+  carry(partitions: readonly SharePartition[]): Carried | undefined {
+    const deliveries = this.#queued;
+    if (deliveries.length === 0) return undefined;
+    const nowMs = this.#nowMs();
+    const count = this.#carried.reduce((sum, each) => sum + each.deliveries.length, deliveries.length);
+    // Only an acknowledgement that is almost certain to succeed is carried, because a failure costs a report.
+    const isPlain = (delivery: Delivery) =>
+      delivery.type === ACKNOWLEDGE_TYPE.accept &&
+      delivery.state === 'queued' &&
+      !delivery.isRepeated &&
+      this.isExclusive(delivery, nowMs) &&
+      partitions.some((each) => isSamePartition(each, delivery.source));
+    if (!(this.#mayCarry && this.hasLeases && count < RECORDS_PER_REQUEST_MAX && deliveries.every(isPlain))) {
+      this.flush();
+      return undefined;
+    }
+    const carried = { number: ++this.#carriedNumber, deliveries, isAwaited: false };
+    markSent(deliveries, carried);
+    this.#queued = [];
+    this.#carried.push(carried);
+    return carried;
+  }
+
+  /** Applies the response to a fetch, and to what it has `carried`. */
+  onFetched({ confirmedNumber = -1, responses }: ShareFetchResponse, carried: Carried | undefined): void {
+    this.#mayCarry = confirmedNumber >= 0;
+    if (this.#carried.length === 0) return;
+    // Authorization can reject a part of the request. ShareAcknowledge then gives each record its own result.
+    const isRejected = responses.some(({ partitions }) =>
+      partitions.some(({ acknowledgeErrorCode }) => acknowledgeErrorCode !== ERROR_CODE.NONE),
+    );
+    for (const delivery of (isRejected && carried?.deliveries) || []) {
+      if (delivery.request !== carried) continue;
+      this.#interrupt(delivery);
+      this.#queued.push(delivery);
+    }
+    this.#concludeCarried(confirmedNumber);
   }
 
   /**
@@ -153,6 +212,8 @@ export class Locks {
    */
   async report(): Promise<void> {
     this.#requests.clear();
+    this.#carried = [];
+    this.#mayCarry = false;
     for (const delivery of this.#all()) {
       this.#interrupt(delivery);
       // The report returns the records that it does not list.
@@ -183,6 +244,9 @@ export class Locks {
 
   loseAll(cause: Error): void {
     for (const delivery of this.#unsent()) delivery.lose(cause);
+    for (const carried of this.#carried.splice(0))
+      for (const delivery of carried.deliveries) if (delivery.request === carried) delivery.settle(cause);
+    this.#mayCarry = false;
     for (const { deliveries } of this.#partitions.values()) deliveries.clear();
     this.#checkAtMs = Number.POSITIVE_INFINITY;
     this.#alarm.clear();
@@ -191,6 +255,12 @@ export class Locks {
   /** A lock is renewed at this age, and checked twice as often, so at least four checks can try before it expires. */
   get #renewalMs(): number {
     return Math.min(this.#durationMs / 3, this.hasLeases ? LEASE_RENEWAL_MS : Number.POSITIVE_INFINITY);
+  }
+
+  /** True if the queued acknowledgements can wait for an unconfirmed one, and then share a request or a fetch. */
+  get #mayWait(): boolean {
+    const isUnconfirmed = this.#requests.size + this.#carried.length > 0;
+    return isUnconfirmed && !this.isCongested && this.#queued.every(({ isRecorded }) => isRecorded);
   }
 
   #nowMs(): number {
@@ -279,21 +349,41 @@ export class Locks {
     for (const delivery of queued) delivery.expire(nowMs);
     const deliveries = queued.filter(({ state }) => state === 'queued');
     const request = {};
-    for (const delivery of deliveries) {
-      delivery.state = 'sent';
-      delivery.request = request;
-    }
+    markSent(deliveries, request);
     this.#requests.add(request);
     const failures = await this.#exchange(deliveries, {});
     this.#requests.delete(request);
-    for (const delivery of deliveries) {
-      if (delivery.request !== request) continue;
-      const error = failures.size > 0 ? failures.get(delivery) : undefined;
-      if (error === undefined || this.#wasApplied(delivery, error)) delivery.settle();
-      else if (this.#canRepair(error) && isCurrent(delivery)) this.#interrupt(delivery);
-      else delivery.settle(error);
+    for (const delivery of deliveries)
+      if (delivery.request === request)
+        this.#conclude(delivery, failures.size > 0 ? failures.get(delivery) : undefined);
+    this.#host.wake();
+  }
+
+  /** Asks for the confirmations that no fetch is going to bring. */
+  async #awaitCarried(): Promise<void> {
+    const newest = this.#carried.at(-1) as Carried;
+    newest.isAwaited = true;
+    try {
+      const { wantsReport } = await this.#host.send({ topics: [], confirmsFetches: true });
+      if (!wantsReport) this.#concludeCarried(newest.number);
+    } catch (error) {
+      this.#concludeCarried(newest.number, asError(error));
+    }
+  }
+
+  #concludeCarried(number: number, error?: Error): void {
+    for (let first = this.#carried[0]; first && first.number <= number; first = this.#carried[0]) {
+      this.#carried.shift();
+      for (const delivery of first.deliveries)
+        if (delivery.request === first) this.#conclude(delivery, error);
     }
     this.#host.wake();
+  }
+
+  #conclude(delivery: Delivery, error: Error | undefined): void {
+    if (error === undefined || this.#wasApplied(delivery, error)) delivery.settle();
+    else if (this.#canRepair(error) && isCurrent(delivery)) this.#interrupt(delivery);
+    else delivery.settle(error);
   }
 
   /** True if the record's outcome comes from this member's earlier request. */
@@ -342,6 +432,13 @@ export class Locks {
       for (const delivery of deliveries) failures.set(delivery, asError(error));
     }
     return failures;
+  }
+}
+
+function markSent(deliveries: readonly Delivery[], request: object): void {
+  for (const delivery of deliveries) {
+    delivery.state = 'sent';
+    delivery.request = request;
   }
 }
 

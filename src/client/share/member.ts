@@ -12,11 +12,11 @@ import { uuidFrom } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { closedError } from '../errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../waiting.ts';
-import type { SharePartition } from './delivery.ts';
+import { isSamePartition, type SharePartition } from './delivery.ts';
 import { DeliveryBuffer } from './delivery-buffer.ts';
 import { LEASE_RENEWAL_MS } from './locks.ts';
 import { Membership } from './membership.ts';
-import { type FetchPlan, isSamePartition, type SessionHost, ShareSession } from './session.ts';
+import { type FetchPlan, type SessionHost, ShareSession } from './session.ts';
 import { Suspects } from './suspects.ts';
 
 interface MemberOptions {
@@ -44,6 +44,10 @@ const CLOSE_TIMEOUT_MS = 10_000;
 const ALL_PRIORITIES = Number.POSITIVE_INFINITY;
 /** A connection has at most 64 requests in flight, and long polls must leave room for acknowledgements. */
 const MEMBERS_PER_CONNECTION = 16;
+/** The periodic requests of this many members leave together, so they share system calls and warm caches. */
+const MEMBERS_PER_BURST = 4 * MEMBERS_PER_CONNECTION;
+/** The golden ratio spreads any number of bursts evenly over their period. */
+const BURST_PHASE = 0.618;
 /** The numbers of each client's open members, which select their connections. */
 const memberNumbers = new WeakMap<Cluster, Set<number>>();
 
@@ -87,6 +91,11 @@ export class ShareMember {
       channel: `shares ${Math.floor(number / MEMBERS_PER_CONNECTION)}`,
       renewsLocks: options.renewsLocks,
       hasLeases: false,
+      align: (pauseMs) => {
+        if (numbers.size === 1) return pauseMs;
+        const phaseMs = Math.floor(number / MEMBERS_PER_BURST) * BURST_PHASE * pauseMs;
+        return Math.ceil(pauseMs - ((cluster.runtime.realTime.clock.monotonicMs() + phaseMs) % pauseMs));
+      },
       hasOtherWork: () => this.#suspects.members.size > 1 || this.#leaders().length > 1,
       onMetadataStale: () => {
         cluster.requestUpdate();
@@ -153,7 +162,7 @@ export class ShareMember {
     const { runtime } = this.#cluster;
     const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
     this.buffer.release();
-    for (const { locks } of this.#sessions.values()) locks.flush();
+    this.#flush();
     const isFlushed = () => [...this.#sessions.values()].every(({ locks }) => locks.isFlushed);
     while (!isFlushed() && !this.#cluster.closed && runtime.clock.monotonicMs() < deadlineMs)
       await this.#flushed.next(deadlineMs);
@@ -242,10 +251,11 @@ export class ShareMember {
     for (const session of this.#sessions.values()) {
       if (this.#hasLeases && nowMs >= session.reportAtMs) void session.report();
       if (this.#hasLeases) reportAtMs = Math.min(reportAtMs, session.reportAtMs);
-      session.locks.flush();
+      if (session.locks.isCongested) session.locks.flush();
     }
     const startAtMs = this.#closing === undefined ? (this.#startAtMs ?? 0) : Number.POSITIVE_INFINITY;
     if (nowMs < startAtMs) {
+      this.#flush();
       this.#alarm.set(Math.ceil(Math.min(startAtMs, reportAtMs)));
       this.#flushed.notify();
       return;
@@ -255,6 +265,7 @@ export class ShareMember {
     const demand = mayFetch ? this.#options.demand() : 0;
     if (demand <= 0) this.#drained.clear();
     else if (sessions.every((session) => probeEndMs(session) <= nowMs)) this.#plan(sessions, demand, nowMs);
+    this.#flush();
     const times = sessions.flatMap((session) => [session.pausedUntilMs, probeEndMs(session)]);
     // A new leader waits for every member, so one that does not fetch must also notice it.
     for (const session of this.#hasLeases && demand <= 0 ? sessions : []) {
@@ -264,6 +275,11 @@ export class ShareMember {
     }
     const nextMs = Math.min(this.buffer.releaseAtMs, reportAtMs, ...times.filter((ms) => ms > nowMs));
     this.#alarm.set(Math.ceil(nextMs));
+  }
+
+  /** Sends the acknowledgements that no fetch has carried. */
+  #flush(): void {
+    for (const { locks } of this.#sessions.values()) locks.flush();
   }
 
   #plan(sessions: readonly ShareSession[], recordsMax: number, nowMs: number): void {

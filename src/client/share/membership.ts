@@ -74,7 +74,9 @@ export class Membership {
         this.assignment = response.assignment?.topicPartitions ?? this.assignment;
         this.#onAssignment();
       }
-      pauseMs = this.#isWanted ? HEARTBEAT_PAUSE_MS_MIN : response.heartbeatIntervalMs;
+      const { heartbeatIntervalMs } = response;
+      if (this.#isWanted) pauseMs = HEARTBEAT_PAUSE_MS_MIN;
+      else pauseMs = this.#host.hasLeases ? this.#host.align(heartbeatIntervalMs) : heartbeatIntervalMs;
     } catch (error) {
       if (this.#isStopped) return;
       pauseMs = retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);

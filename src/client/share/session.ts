@@ -21,8 +21,9 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable, isTokenUnavailable } from '../errors.ts';
 import { addTo, topicsOf } from '../grouping.ts';
 import { acquire, type FetchedPartition } from './acquired-records.ts';
-import type { Delivery, SharePartition } from './delivery.ts';
-import { Locks, SESSION_ERRORS } from './locks.ts';
+import { type Delivery, isSamePartition, type SharePartition } from './delivery.ts';
+import { batchesOf } from './lock-requests.ts';
+import { type Carried, Locks, SESSION_ERRORS } from './locks.ts';
 
 export interface SessionHost {
   readonly cluster: Cluster;
@@ -33,6 +34,8 @@ export interface SessionHost {
   readonly renewsLocks: boolean;
   /** True once the coordinator has confirmed that the member's locks are leases. */
   hasLeases: boolean;
+  /** Shortens the pause before a periodic request, so that it ends together with those of the client's other members. */
+  align(pauseMs: number): number;
   /** See `ShareAcknowledge`. */
   hasOtherWork(): boolean;
   /** Called when a leader reports that the member's topics or their leaders may have changed. */
@@ -107,6 +110,7 @@ export class ShareSession {
       wake,
       hasLeases: () => host.hasLeases && !this.#isClosed,
       isOpen: () => this.isOpen,
+      isFetching: () => this.fetching !== undefined,
       assigned: () => this.partitions,
       onInterrupted: (error) => {
         host.cluster.requestUpdate();
@@ -161,19 +165,24 @@ export class ShareSession {
     this.fetching = plan;
     this.fetchedAtMs = this.#nowMs();
     try {
-      const response = await this.#send(ShareFetch, this.#request(plan, partitions), this.#waitMs);
+      const waitMs = this.#waitMs;
+      const carried = this.locks.carry(partitions);
+      const request = this.#request(plan, partitions, carried);
+      const response = await this.#send(ShareFetch, request, waitMs);
       const runs = response.responses.flatMap((topic) => topic.partitions.flatMap(({ records }) => records));
       // If a codec cannot be loaded, decoding reports the error.
       for (const id of new Set(runs.flatMap((run) => [...compressionsIn(run)])))
         if (id !== COMPRESSION.none && !hasCodec(id)) await loadCodec(id).catch(() => {});
       if (generation !== this.#generation) return result;
       this.#registered = partitions;
+      this.locks.onFetched(response, carried);
       this.#receive(response, partitions, result);
-      if (this.#host.hasLeases && plan.waits && result.deliveries.length === 0)
-        this.#waitMs = Math.min(
-          IDLE_WAIT_MS_MAX,
-          Math.max(WAIT_MS_MAX, IDLE_WAIT_GROWTH * (response.waitedMs ?? 0)),
-        );
+      if (this.#host.hasLeases && plan.waits && result.deliveries.length === 0) {
+        const { waitedMs = 0 } = response;
+        // A poll that was shortened for alignment counts in full.
+        const idleMs = waitedMs >= request.maxWaitMs ? Math.max(waitMs, waitedMs) : waitedMs;
+        this.#waitMs = Math.min(IDLE_WAIT_MS_MAX, Math.max(WAIT_MS_MAX, IDLE_WAIT_GROWTH * idleMs));
+      }
       const bytes = runs.reduce((sum, run) => sum + run.length, 0);
       result.isFull = result.deliveries.length >= plan.recordsMax || bytes >= FETCH_BYTES_MAX / 2;
     } catch (error) {
@@ -221,30 +230,42 @@ export class ShareSession {
     await this.#send(ShareAcknowledge, request).catch(() => {});
   }
 
-  #request(plan: FetchPlan, partitions: readonly SharePartition[]): ShareFetchRequest {
+  #request(
+    plan: FetchPlan,
+    partitions: readonly SharePartition[],
+    carried: Carried | undefined,
+  ): ShareFetchRequest {
     const wanted = new Map<string, SharePartition[]>();
     for (const each of partitions) addTo(wanted, each.topicId, each);
     const forgotten = new Map<string, number[]>();
     for (const { topicId, partition } of this.#registered ?? [])
       if (!wanted.get(topicId)?.some((each) => each.partition === partition))
         addTo(forgotten, topicId, partition);
+    const waitMs = this.#waitMs === IDLE_WAIT_MS_MAX ? this.#host.align(IDLE_WAIT_MS_MAX) : this.#waitMs;
     return {
       groupId: this.#host.groupId,
       memberId: this.#host.memberId,
       shareSessionEpoch: this.#registered === undefined ? SHARE_SESSION_EPOCH.open : CONTINUE_EPOCH,
-      maxWaitMs: plan.waits ? this.#waitMs : 0,
+      maxWaitMs: plan.waits ? waitMs : 0,
       minBytes: 1,
       maxBytes: FETCH_BYTES_MAX,
       maxRecords: plan.recordsMax,
       batchSize: plan.recordsMax,
       shareAcquireMode: SHARE_ACQUIRE_MODE.recordLimit,
       excludesSuspects: !plan.includesSuspects,
+      acknowledgementNumber: carried?.number ?? 0,
       topics: [...wanted].map(([topicId, ofTopic]) => ({
         topicId,
         priority: ofTopic[0]?.priority ?? 0,
-        partitions: ofTopic.map(({ partition }) => ({
-          partitionIndex: partition,
-          acknowledgementBatches: [],
+        partitions: ofTopic.map((each) => ({
+          partitionIndex: each.partition,
+          acknowledgementBatches: carried
+            ? batchesOf(
+                carried.deliveries.filter(({ source }) => isSamePartition(source, each)),
+                false,
+                true,
+              )
+            : [],
         })),
       })),
       forgottenTopicsData: topicsOf(forgotten),
@@ -356,9 +377,6 @@ export class ShareSession {
     return this.#host.cluster.runtime.realTime.clock.monotonicMs();
   }
 }
-
-export const isSamePartition = (a: SharePartition, b: SharePartition): boolean =>
-  a.topicId === b.topicId && a.partition === b.partition;
 
 /** With the default backoff, this many consecutive failures take about 10 s, which is longer than a failover. */
 const QUIET_FAILURES_MAX = 14;

@@ -97,6 +97,8 @@ export const ShareAcknowledge = api({
     isReport: bool().notInKafka().optional().sinceProtocol(LEASES),
     /** True if the member's process also runs records of other leaders or groups, any of which may crash it. */
     hasOtherWork: bool().notInKafka().optional().sinceProtocol(LEASES),
+    /** If true, a response without `wantsReport` also confirms the acknowledgements of all earlier fetches. */
+    confirmsFetches: bool().notInKafka().optional().sinceProtocol(20),
   }),
   response: struct({
     throttleTimeMs: int32(),

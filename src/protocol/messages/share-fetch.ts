@@ -5,6 +5,7 @@ import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
 import { acknowledgementBatches, leaseNotices } from './share-acknowledge.ts';
 
 const IGNORABLE = [FEATURE_LEVEL.jobLeases, { ignorable: true }] as const;
+const CARRIED = [20, { ignorable: true }] as const;
 
 /** Whether a fetch may exceed `maxRecords` to complete a batch (KIP-1206). */
 export const SHARE_ACQUIRE_MODE = { batchOptimized: 0, recordLimit: 1 } as const;
@@ -55,6 +56,14 @@ export const ShareFetch = api({
      * holds only one suspect in total.
      */
     excludesSuspects: bool().notInKafka().optional(),
+    /**
+     * A member with leases may number the fetches that carry acknowledgements, in ascending order from 1. The response
+     * then does not wait for them. If one fails, the leader asks for a report.
+     */
+    acknowledgementNumber: int64()
+      .notInKafka()
+      .optional()
+      .sinceProtocol(...CARRIED),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -107,6 +116,12 @@ export const ShareFetch = api({
       .notInKafka()
       .optional()
       .sinceProtocol(...IGNORABLE),
+    /** The acknowledgements up to this `acknowledgementNumber` are durable. It is -1 if the leader ignores the numbers. */
+    confirmedNumber: int64()
+      .default(-1)
+      .notInKafka()
+      .optional()
+      .sinceProtocol(...CARRIED),
   }),
   errorResponse: ({ topics }, { code, message }) => ({
     throttleTimeMs: 0,

@@ -205,6 +205,8 @@ export const UpdateJobs = api({
     results: array(jobResult),
     /** Every later change of these jobs has at least this offset in the status topic. */
     offset: int64(),
+    /** True if a `start` had to store its ticket's position. Such a start loses no time if it travels with an outcome. */
+    hasPlaced: bool().optional().sinceProtocol(20, { ignorable: true }),
   }),
 });
 

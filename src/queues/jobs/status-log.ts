@@ -97,6 +97,7 @@ export interface StatusHost extends RelayHost {
 export interface UpdatedJobs {
   readonly results: JobResult[];
   readonly offset: number;
+  readonly hasPlaced: boolean;
 }
 
 export class StatusLog implements RelaySource {
@@ -192,6 +193,7 @@ export class StatusLog implements RelaySource {
         type === JOB_COMMAND.flush ? moving?.size : type === JOB_COMMAND.start && moving?.has(token);
       return isMoving ? BUSY : this.#execute(command, false);
     });
+    const updated = { results, offset, hasPlaced: unplaced.length > 0 };
     // A job may start before that is durable, because the worker repeats the command while the job runs.
     const mayRun = (at: number) =>
       commands[at]?.type === JOB_COMMAND.start && results[at]?.verdict === JOB_VERDICT.applied;
@@ -201,11 +203,11 @@ export class StatusLog implements RelaySource {
       const isPlaced = () => starting.every(({ placedOffset }) => placedOffset <= this.#log.highWatermark);
       if (!isPlaced()) await this.#placing;
       if (this.isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-      if (isPlaced() && this.#isLeading) return { results, offset };
+      if (isPlaced() && this.#isLeading) return updated;
     }
     await this.#append(true);
     await this.#untilRelayed(commands);
-    return { results, offset };
+    return updated;
   }
 
   /**

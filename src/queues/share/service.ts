@@ -4,7 +4,7 @@
  * - `window.ts` is the pure core, with `range-list.ts` and `selection.ts`. `share-partition.ts` is its shell.
  * - `sessions.ts` tracks the members, and `waiting-fetch.ts` acquires records for them from `batch-cache.ts`.
  * - `takeover.ts` keeps the members' leases through a leader change, and `slots.ts` applies a concurrency limit.
- * - `pending-writes.ts` and `state-writer.ts` store outcomes in the metadata log.
+ * - `pending-writes.ts` and `state-writer.ts` store outcomes in the metadata log, and `confirmations.ts` confirms those of fetches.
  *
  * Membership is the group coordinator's job, and authorization is the broker's.
  */
@@ -14,6 +14,7 @@ import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { areAscending, type OffsetRange } from '../../cluster/metadata/share-ranges.ts';
+import { asError } from '../../platform/as-error.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Meter, Sample, Timer } from '../../platform/ports.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
@@ -137,11 +138,12 @@ export class ShareService {
 
   /**
    * Applies the acknowledgements of a fetch and acquires records. The request must list each partition of the
-   * session once. The response is returned when the acknowledgements are durable.
+   * session once. The response is returned when the acknowledgements are durable, unless the request numbers them.
    */
   async fetch(fetch: SessionFetch): Promise<ShareFetchResponse> {
     const { session, request } = fetch;
-    const acknowledging: Promise<void>[] = [];
+    const number = (session.leaseId && request.acknowledgementNumber) || 0;
+    const acknowledging: Promise<boolean>[] = [];
     const targets: FetchTarget[] = [];
     this.#scheduleTick();
     const responses = request.topics.map(({ topicId, partitions }) => ({
@@ -152,21 +154,30 @@ export class ShareService {
         if (topic?.partitions.has(requested.partitionIndex))
           targets.push({ topicId, priority: topic.priority, response });
         if (requested.acknowledgementBatches.length === 0) return response;
-        // This response cannot list stale offsets, so Kafka's rules apply on both listeners.
-        const acknowledged = this.#acknowledge(session, request, topicId, requested, true).then((result) => {
-          response.acknowledgeErrorCode = result.errorCode;
-          response.acknowledgeErrorMessage = result.errorMessage;
-        });
-        acknowledging.push(acknowledged);
+        // This response cannot list stale offsets, so without a number Kafka's rules apply on both listeners.
+        const acknowledged = this.#acknowledge(session, request, topicId, requested, number <= 0);
+        acknowledging.push(
+          acknowledged.then(({ errorCode, errorMessage, notAcquired }) => {
+            if (number <= 0) {
+              response.acknowledgeErrorCode = errorCode;
+              response.acknowledgeErrorMessage = errorMessage;
+            }
+            return errorCode === ERROR_CODE.NONE && notAcquired.length === 0;
+          }),
+        );
         return response;
       }),
     }));
     if (request.shareSessionEpoch === SHARE_SESSION_EPOCH.close) this.sessions.end(session, 'closed');
     const acquires = session.topics.size > 0 && request.maxRecords > 0;
-    const [waited] = await Promise.all([
-      acquires ? this.#acquire(fetch, targets) : undefined,
-      ...acknowledging,
-    ]);
+    if (number > 0)
+      session.confirmations.add(number, acknowledging.splice(0)).then(
+        () => session.confirmations.hasNews && session.wakeFetch?.(),
+        (error: unknown) => this.#options.crash(asError(error)),
+      );
+    const acquiring = acquires ? this.#acquire(fetch, targets) : undefined;
+    if (acknowledging.length > 0) await Promise.all([acquiring, ...acknowledging]);
+    const waited = await acquiring;
     const { hasSuspects = false, rateLimitedMs = 0, waitedMs = 0 } = waited ?? {};
     const { deliveryCountLimit } = shareConfigOf(this.#host.image(), session.groupId);
     return {
@@ -176,6 +187,7 @@ export class ShareService {
       rateLimitedMs,
       waitedMs,
       deliveryCountLimit,
+      confirmedNumber: session.confirmations.announce(),
     };
   }
 
@@ -195,7 +207,10 @@ export class ShareService {
       return { topicId, partitions: await Promise.all(results) };
     });
     if (request.shareSessionEpoch === SHARE_SESSION_EPOCH.close) this.sessions.end(session, 'closed');
-    return { responses: await Promise.all(responses), ...this.#success(session, request) };
+    const confirming = request.confirmsFetches && session.confirmations.settled();
+    const results = await Promise.all(responses);
+    if (confirming) await confirming;
+    return { responses: results, ...this.#success(session, request) };
   }
 
   /**
@@ -345,7 +360,7 @@ export class ShareService {
   #success(session: ShareSession, { topics }: Pick<ShareAcknowledgeRequest, 'topics'>) {
     const { groupId, leaseId } = session;
     const acquisitionLockTimeoutMs = shareConfigOf(this.#host.image(), groupId).lockDurationMs;
-    let wantsReport = false;
+    let wantsReport = session.confirmations.hasFailed;
     for (const each of this.#partitions.ofGroup(groupId))
       wantsReport ||=
         !each.isClosed &&

@@ -3,6 +3,7 @@
 import { KafkaError } from '../../protocol/errors.ts';
 import { LEASE_GRACE_MS, SHARE_SESSION_EPOCH } from '../../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchRequest } from '../../protocol/messages/share-fetch.ts';
+import { Confirmations } from './confirmations.ts';
 import type { Holder } from './range-list.ts';
 import { leaseIdOf } from './takeover.ts';
 
@@ -38,6 +39,8 @@ export class ShareSession implements Holder {
   /** Set by the member's first report. */
   leaseId: string | undefined;
   hasOtherWork = false;
+  /** A report replaces it, because the member then repeats its unconfirmed acknowledgements. */
+  confirmations: Confirmations = new Confirmations();
   /**
    * Set while a session with leases has no connection: the `awakeMs` at which the member is presumed dead. It
    * is infinite if the member was merely silent, in which case its locks run until they expire.
@@ -110,6 +113,7 @@ export class ShareSessions {
     this.#checkOrder(key, caller);
     const session = this.#open(key, request, caller);
     session.leaseId = leaseIdOf(session.memberId, caller.principal);
+    session.confirmations = new Confirmations();
     this.#attach(session, caller, nowMs);
     return session;
   }

@@ -340,7 +340,7 @@ export class SharePartition implements MoveSource {
     }
     const hasOutcomes = window.ranges.lastChange > lastChange;
     if (hasOutcomes && this.#mayLinger(holder, acknowledgements))
-      this.#linger.extend(this.#writes.hasWaiters);
+      this.#linger.extend(this.#writes.hasWaiters || this.log.logEndOffset > window.ranges.endOffset);
     else if (hasOutcomes) this.#linger.stop();
     if (this.#needsWrite) this.#host.writer.enqueue(this);
     // The outcome of a repeated acknowledgement may still be on its way to the controller.

@@ -116,7 +116,8 @@ export class WaitingFetch {
         if (permits && permitted === 0 && pass.count > 0) this.#requestPermits(permits, pass, nowMs);
         if (this.hasSuspects && request.excludesSuspects)
           deadlineMs = Math.min(deadlineMs, startMs + SUSPECT_NOTICE_MS);
-        if (session.leaseId && session.isMetadataStale) deadlineMs = Math.min(deadlineMs, nowMs);
+        if (session.leaseId && (session.isMetadataStale || session.confirmations.hasNews))
+          deadlineMs = Math.min(deadlineMs, nowMs);
         const endMs = deadlineMs + (pass.isBusy && pass.count === 0 ? BUSY_WAIT_MS_MAX : 0);
         if (pass.isFinal || nowMs >= endMs || this.#isEnough(pass, permitted)) {
           permits?.use(pass.count);

@@ -17,13 +17,13 @@ export class WriteLinger {
   #state: 'idle' | 'lingering' | 'stopped' = 'idle';
 
   /**
-   * Counts an acknowledgement whose write may be delayed. The delay starts only if acknowledgements are concurrent:
-   * another one is waiting now, or the previous write stored several. A worker that awaits each acknowledgement
-   * before it sends the next is therefore never delayed.
+   * Counts an acknowledgement whose write may be delayed. The delay starts only if another one is waiting or expected
+   * now, or the previous write stored several. A program that awaits each acknowledgement before it adds the next job
+   * is therefore never delayed.
    */
-  extend(isAnotherWaiting: boolean): void {
+  extend(hasAnother: boolean): void {
     this.#waiting++;
-    if (this.#state === 'idle' && (isAnotherWaiting || this.#written > 1)) this.#state = 'lingering';
+    if (this.#state === 'idle' && (hasAnother || this.#written > 1)) this.#state = 'lingering';
   }
 
   /** Lets the next write start at once. */
