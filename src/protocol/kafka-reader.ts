@@ -1,7 +1,7 @@
 import { readInt8, readInt16, readInt32, readInt64 } from './bytes.ts';
 import type { EntryBudget } from './message-limits.ts';
-import { readName } from './names.ts';
 import { ProtocolError } from './protocol-error.ts';
+import { readUtf8 } from './utf8.ts';
 import { uuidFromBytes } from './uuid.ts';
 
 const VARINT_BYTES_MAX = 5;
@@ -72,7 +72,7 @@ export class KafkaReader {
 
   utf8(length: number): string {
     const start = this.#advance(length);
-    return readName(this.#bytes, start, start + length);
+    return readUtf8(this.#bytes, start, start + length);
   }
 
   /** Returns a view of the next `length` bytes, without copying. */

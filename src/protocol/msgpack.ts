@@ -6,8 +6,8 @@
 
 import { readInt8, readInt16, readInt32, readInt64, readUint32 } from './bytes.ts';
 import type { EntryBudget } from './message-limits.ts';
-import { readName } from './names.ts';
 import { FramingError, ProtocolError } from './protocol-error.ts';
+import { readUtf8 } from './utf8.ts';
 
 export { packArrays } from './msgpack-packer.ts';
 
@@ -166,7 +166,7 @@ class MsgpackReader {
 
   #string(length: number): string {
     const at = this.#advance(length);
-    return readName(this.#bytes, at, at + length);
+    return readUtf8(this.#bytes, at, at + length);
   }
 
   #count(elements: number): void {

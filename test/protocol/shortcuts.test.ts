@@ -1,4 +1,4 @@
-/** Checks that generated code, cached names and pooled bytes change no result. */
+/** Checks that generated code and pooled bytes change no result. */
 
 import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -7,11 +7,9 @@ import { KafkaReader } from '../../src/protocol/kafka-reader.ts';
 import { KafkaWriter } from '../../src/protocol/kafka-writer.ts';
 import { messageBytes } from '../../src/protocol/message-bytes.ts';
 import { PartsReader } from '../../src/protocol/message-parts.ts';
-import { readName } from '../../src/protocol/names.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import type { Schema } from '../../src/protocol/schema.ts';
 import { compile } from '../../src/protocol/schema-compiler.ts';
-import { readUtf8 } from '../../src/protocol/utf8.ts';
 import { anyDraft } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';
 
@@ -62,14 +60,6 @@ test('the codecs of all APIs work alike where code generation is forbidden', () 
     }
   }
   expect(forbidden).toHaveBeenCalled();
-});
-
-test('a cached name equals the decoded one, also if their hashes collide', () => {
-  const texts = ['Aa', 'BB', 'Aa', '', 'é', 'x'.repeat(64), 'x'.repeat(65), ...fc.sample(fc.string(), 3000)];
-  const inputs = [...texts.map((text) => Buffer.from(`..${text}.`)), Buffer.of(0, 0, 0xe9, 0)];
-  const all = (read: typeof readName) =>
-    [...inputs, ...inputs].map((bytes) => read(bytes, 2, bytes.length - 1));
-  expect(all(readName)).toEqual(all(readUtf8));
 });
 
 test('the bytes of messages start as zeros and never overlap', () => {
