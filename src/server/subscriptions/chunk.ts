@@ -45,8 +45,6 @@ interface Selected {
 interface Hit {
   readonly id: number;
   readonly records: Selected[];
-  /** The delivery for live readers whose filters have no other hit. */
-  delivery: Delivery | undefined;
 }
 
 export class FeedChunk<Reader> {
@@ -126,10 +124,8 @@ export class FeedChunk<Reader> {
   ): Delivery | undefined {
     const endOffset = Math.max(this.endOffset, targetOffset);
     const hits = group && (this.matches.get(group) ?? []);
-    // Most readers are live and have one hit. It holds their delivery, which saves building an id for each.
-    const only = offset === this.from.offset && endOffset === this.endOffset && hits?.length === 1 && hits[0];
-    const id = only ? '' : `${offset} ${endOffset} ${hits?.map((hit) => hit.id) ?? 'all'}`;
-    const known = only ? only.delivery : this.#deliveries.get(id);
+    const id = `${offset} ${endOffset} ${hits?.map((hit) => hit.id) ?? 'all'}`;
+    const known = this.#deliveries.get(id);
     if (known) return known;
     if (hits?.length && this.copiedBytes >= COPIED_BYTES_MAX) return undefined;
     const records = hits
@@ -137,29 +133,29 @@ export class FeedChunk<Reader> {
       : this.#visible.filter(({ header }) => lastOffsetOf(header) >= offset).map(({ bytes }) => bytes);
     const { partitionIndex, logStartOffset } = this.#fetched;
     const delivery = new Delivery([entryAt(partitionIndex, this.next, endOffset, logStartOffset, records)]);
-    if (only) only.delivery = delivery;
-    else this.#deliveries.set(id, delivery);
+    this.#deliveries.set(id, delivery);
     return delivery;
   }
 
   #copy(hits: readonly Hit[], offset: number): Uint8Array[] {
-    // The records of one hit are in order already. Several hits may have selected the same record.
-    const selected =
-      hits.length === 1 ? (hits[0] as Hit).records : hits.flatMap(({ records }) => records).sort(byPlace);
-    const batches: Uint8Array[] = [];
-    let ranges: Selected[] = [];
-    for (let index = 0; index < selected.length; index++) {
-      const record = selected[index] as Selected;
-      const following = selected[index + 1];
-      this.copiedBytes += Math.max(RECORD_COST_BYTES_MIN, record.end - record.start);
-      if (following !== record) ranges.push(record);
-      if (following?.batch === record.batch) continue;
-      const lastOffset = lastOffsetOf(record.batch.header);
-      // An unreadable batch, which lies beyond the chunk's end, may have been scanned in part.
-      if (lastOffset >= offset && lastOffset < this.next.offset) batches.push(batchOf(record.batch, ranges));
-      ranges = [];
+    const byBatch = new Map<Selected['batch'], Set<Selected>>();
+    for (const { records } of hits) {
+      for (const record of records) {
+        this.copiedBytes += Math.max(RECORD_COST_BYTES_MIN, record.end - record.start);
+        const lastOffset = lastOffsetOf(record.batch.header);
+        // An unreadable batch, which lies beyond the chunk's end, may have been scanned in part.
+        if (lastOffset >= offset && lastOffset < this.next.offset)
+          byBatch.set(record.batch, (byBatch.get(record.batch) ?? new Set<Selected>()).add(record));
+      }
     }
-    return batches;
+    return [...byBatch]
+      .sort(([left], [right]) => left.header.baseOffset - right.header.baseOffset)
+      .map(([batch, records]) =>
+        batchOf(
+          batch,
+          [...records].sort((left, right) => left.start - right.start),
+        ),
+      );
   }
 
   /** Looks up each key of a batch once, and returns the batch's decompressed size. */
@@ -182,7 +178,7 @@ export class FeedChunk<Reader> {
   #hitOf(groups: Linked<Reader>): Hit {
     const known = this.#hits.get(groups);
     if (known) return known;
-    const hit = { id: this.#hits.size, records: [], delivery: undefined };
+    const hit = { id: this.#hits.size, records: [] };
     this.#hits.set(groups, hit);
     for (const group of groupsIn(groups)) {
       const hits = this.matches.get(group);
@@ -192,9 +188,6 @@ export class FeedChunk<Reader> {
     return hit;
   }
 }
-
-const byPlace = (left: Selected, right: Selected): number =>
-  left.batch.header.baseOffset - right.batch.header.baseOffset || left.start - right.start;
 
 /** Builds an uncompressed batch of the selected records. Like a compacted batch, it keeps its offset range. */
 function batchOf(

@@ -44,10 +44,7 @@ export class Delivery {
   readonly bytes: number = 0;
   /** The error that has closed the subscription. */
   readonly error: KafkaError | undefined;
-  /** The encoded messages by subscription id. Nearly all readers of a delivery have the same id. */
-  #firstId = 0;
-  #first: SharedMessage | undefined;
-  #others: Map<number, SharedMessage> | undefined;
+  #encoded: Map<number, SharedMessage> | undefined;
 
   constructor(partitions: PushedPartition[], error?: KafkaError) {
     this.partitions = partitions;
@@ -57,7 +54,8 @@ export class Delivery {
 
   /** Returns the Push message, which is encoded once per subscription id. */
   encode(subscriptionId: number): SharedMessage {
-    const known = subscriptionId === this.#firstId ? this.#first : this.#others?.get(subscriptionId);
+    this.#encoded ??= new Map();
+    const known = this.#encoded.get(subscriptionId);
     if (known) return known;
     const body = {
       subscriptionId,
@@ -68,13 +66,7 @@ export class Delivery {
     // Every subscriber can read the version that introduced the message.
     const parts = encodeResponse(Push, PUSH_CORRELATION_ID, body, Push.since);
     const message = { parts, bytes: sizeOf(parts), framed: undefined };
-    if (this.#first) {
-      this.#others ??= new Map();
-      this.#others.set(subscriptionId, message);
-    } else {
-      this.#firstId = subscriptionId;
-      this.#first = message;
-    }
+    this.#encoded.set(subscriptionId, message);
     return message;
   }
 

@@ -155,10 +155,9 @@ export class Feed {
     ahead: readonly Cursor[],
   ): Generator<void> {
     const { from } = chunk;
-    let whole: Delivery | undefined;
+    const whole = chunk.deliveryFor(undefined, from.offset);
     for (const subscription of readers) {
       const { group, hasCredit } = subscription;
-      if (!group) whole ??= chunk.deliveryFor(undefined, from.offset);
       if (!group) this.#deliver(subscription, whole, from);
       else this.#deliver(subscription, hasCredit ? chunk.deliveryFor(group, from.offset) : undefined, from);
       yield;
