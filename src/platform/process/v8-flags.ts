@@ -27,8 +27,8 @@ export function stayOptimized(): void {
 }
 
 /**
- * Optimizes a function after a sixth of the usual work. Node.js 20 has no mid-tier compiler and waits for about 10,000
- * calls, which takes minutes for code that runs once per batched request. Until then a request costs twice the CPU time.
+ * Optimizes a function after a sixth of the usual work. Node.js 20 has no mid-tier compiler and waits for thousands of
+ * calls, which takes minutes for code that runs once per batched request. Until then a request costs up to twice the CPU time.
  */
 export function optimizeSooner(): void {
   if (Number.parseInt(process.versions.v8, 10) < 12) setFlagsFromString('--interrupt-budget=12000');

@@ -137,3 +137,24 @@ describe('the session at the leader', () => {
     expect(result.producerSnapshot?.byteLength).toBeGreaterThan(0);
   });
 });
+
+test('the leader reads nothing for a follower that has caught up, until there are records', async () => {
+  const cluster = await SimCluster.start({ limits: { replicaLagTimeMaxMs: 500 } });
+  cluster.cut.add('3>1');
+  await cluster.run(2_000);
+  const replicaState = { replicaId: 3, replicaEpoch: cluster.broker(3).manager.brokerEpoch };
+  const epoch = cluster.assignment(0).leaderEpoch;
+  const request = fetchRequest({ offset: 0, epoch, maxWaitMs: 1_000, replicaState });
+  let reservations = 0;
+  const fetch = () =>
+    cluster.broker(1).manager.fetch(request, (bytesMax) => {
+      reservations++;
+      return bytesMax;
+    });
+  const waiting = fetch();
+  expect(reservations).toBe(0);
+  void cluster.produce(1);
+  expect(partitionIn(await cluster.world.settle(waiting, 10)).records).toHaveLength(1);
+  // The same position is now behind.
+  expect(partitionIn(await cluster.world.settle(fetch(), 10)).records).toHaveLength(1);
+});

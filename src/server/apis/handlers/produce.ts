@@ -2,7 +2,7 @@ import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { allOf, andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { ERROR_CODE } from '../../../protocol/errors.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../../protocol/messages/produce.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import type { Complete } from '../../../protocol/schema.ts';
 import type { ProducedPartition } from '../../../storage/replication/partition-leader.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import {
@@ -38,7 +38,7 @@ export const produce = serves(Produce, (context, request, from) => {
 
 function appendAll(
   context: BrokerContext,
-  request: ProduceRequest,
+  request: Complete<ProduceRequest>,
   from: RequestContext,
   problem: Problem | undefined,
 ): MaybePromise<ProduceResponse | undefined> {
@@ -62,7 +62,7 @@ function appendAll(
 /** `results` has those of all partitions, in the order of the request. */
 function responseOf(
   context: BrokerContext,
-  request: ProduceRequest,
+  request: Complete<ProduceRequest>,
   from: RequestContext,
   topics: readonly TopicWrite[],
   results: readonly ProducedPartition[],
@@ -77,10 +77,10 @@ function responseOf(
   if (results.every(isAppended))
     return request.acks === 0 ? undefined : { responses, throttleTimeMs: 0, nodeEndpoints: [] };
   const leaders = new Set<number>();
-  for (const { topicId = ZERO_UUID, partitionResponses } of responses) {
+  for (const { topicId, partitionResponses } of responses) {
     for (const [at, result] of partitionResponses.entries()) {
       if (isAppended(result)) continue;
-      // KIP-951
+      // The response names the leader, so that the client needs no Metadata request (KIP-951).
       const isElsewhere = result.errorCode === ERROR_CODE.NOT_LEADER_OR_FOLLOWER;
       const currentLeader = isElsewhere
         ? currentLeaderOf(context, topicId, result.index)
