@@ -108,6 +108,8 @@ export const FEATURE_LEVEL = {
   clusterDefaults: 20, // An older node would ignore them.
   /** The topic config `compression.type` takes effect, also on topics that already have it. */
   topicCompression: 20, // An older leader would ignore it.
+  /** The topic config `key.partitioner`. */
+  keyPartitioner: 20, // An older leader would accept misplaced keys.
 };
 
 /** The start of a message, such as "backups require". */

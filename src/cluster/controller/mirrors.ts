@@ -319,6 +319,9 @@ export function promoteMirror(
     const { restoredMs, origins } = topic.lineage;
     const origin = { topicId: topic.sourceTopicId, restoredMs, endOffsets, resumeOffsets };
     movePastGaps(draft, topicId, origin);
+    // A former source has the config, but its mirrored records were not checked.
+    if (draft.image.topics.get(topicId)?.config.placesKeys)
+      draft.push({ type: 'Config', topicId, name: 'key.partitioner', value: null });
     draft.push(
       { type: 'TopicMirrored', topicId, isMirrored: false },
       // Sinks identify the records that they have written by the source's topic id.

@@ -244,6 +244,7 @@ function alterOne(
   const protective = protectiveConfigs(draft.image, changed, topic);
   const all = [...records, ...markInitialMinIsr(draft.image, id, initialMinIsr), ...protective];
   checkFlush(draft.image, topic, records);
+  checkKeyPartitioner(topic, records);
   checkDelayConfigs(records, topic);
   checkStatusConfigs(records, topic);
   checkTieringConfigs(draft.image, config, [...records, ...protective], topic);
@@ -256,6 +257,18 @@ function alterOne(
   applyTopicConfig(draft, topic);
   const configs = changes.map(({ name }) => name);
   draft.note({ topic: topic.name, topicId: topic.id, configs }, 'Altered the configs of a topic');
+}
+
+/** Lookups rely on the config for all records of the topic, and the existing ones were not checked. */
+function checkKeyPartitioner(topic: TopicImage, records: readonly RecordOf<'Config'>[]): void {
+  if (
+    !topic.config.placesKeys &&
+    records.some(({ name, value }) => name === 'key.partitioner' && value === 'murmur2')
+  )
+    throw new KafkaError(
+      'INVALID_CONFIG',
+      `key.partitioner=murmur2 can be set only when a topic is created, because ${topic.name} may have keys in other partitions`,
+    );
 }
 
 /**

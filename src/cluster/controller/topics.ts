@@ -351,6 +351,11 @@ export class Topics {
         'INVALID_PARTITIONS',
         `the topic ${topic.name} has ${before} partitions; the new count must be higher, not ${requested.count}`,
       );
+    if (topic.config.placesKeys && !topic.isMirrored)
+      throw new KafkaError(
+        'INVALID_PARTITIONS',
+        `added partitions would move the keys of ${topic.name}; set key.partitioner=any first, which cannot be undone`,
+      );
     checkPartitionCount(this.#config.topicPolicy, topic.name, requested.count);
     this.#checkBudget(budget, count);
     const existingReplicas = topic.partitions.map(targetReplicasOf);

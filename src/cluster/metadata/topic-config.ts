@@ -257,6 +257,13 @@ const TABLE = {
     featureLevel: FEATURE_LEVEL.keyLookups,
     doc: `Whether each replica keeps an index from keys to offsets, so that lookups, tables and subscriptions by key do not scan the log. Existing records are indexed in the background. Requires feature level ${FEATURE_LEVEL.keyLookups}.`,
   },
+  'key.partitioner': {
+    type: 'enum',
+    default: 'any',
+    values: ['any', 'murmur2'],
+    featureLevel: FEATURE_LEVEL.keyPartitioner,
+    doc: `With murmur2, a record is rejected unless it is in the partition that the default partitioner chooses for its key. Lookups then read only that partition, so they work while others are offline. Only a new topic can get murmur2, and it cannot gain partitions until the value is any. Requires feature level ${FEATURE_LEVEL.keyPartitioner}.`,
+  },
   'keep.tombstones': {
     type: 'boolean',
     default: 'false',
@@ -397,6 +404,8 @@ export interface TopicConfig {
   readonly schemaValidation?: SchemaValidation;
   /** True if `key.index.enable` is set. The field is absent otherwise. */
   readonly hasKeyIndex?: boolean;
+  /** True if `key.partitioner` is murmur2. The field is absent otherwise. */
+  readonly placesKeys?: boolean;
   /** True if `keep.tombstones` is set. The field is absent otherwise. */
   readonly keepsTombstones?: boolean;
   /** The share group whose job queue this topic is. The field is absent for other topics. */
@@ -556,6 +565,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     }),
     ...((key ?? value) && { schemaValidation: { key, value } }),
     ...(text('key.index.enable') === 'true' && { hasKeyIndex: true }),
+    ...(text('key.partitioner') === 'murmur2' && { placesKeys: true }),
     ...(text('keep.tombstones') === 'true' && { keepsTombstones: true }),
     ...(text('queue.group') !== '' && { queueGroup: text('queue.group') }),
     ...(text('errors.deadletterqueue.group.enable') === 'true' && { holdsDeadLetters: true }),

@@ -13,6 +13,7 @@ import type {
   LookupPage,
   LookupPosition,
 } from '../../protocol/messages/lookup-keys.ts';
+import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { failedPage } from '../../storage/replication/key-reader.ts';
@@ -63,6 +64,30 @@ interface ClientCall {
 
 const hasNews = ({ errorCode, records, isComplete, compactedOffset, endOffset }: LookupPage): boolean =>
   errorCode !== ERROR_CODE.NONE || records.length > 0 || !isComplete || compactedOffset > endOffset;
+
+/** Returns the only partitions that can hold the keys of a request, if the topic guarantees that. */
+function ownPartitionsOf(
+  topic: TopicImage,
+  { keys, keyPrefixes }: LookupKeysRequest,
+): LookupPosition[] | undefined {
+  if (!topic.config.placesKeys || topic.isMirrored || keys.length === 0 || keyPrefixes.length > 0)
+    return undefined;
+  const own = new Set(keys.map((key) => partitionOfKey(key, topic.partitions.length)));
+  return Array.from(own, (partition) => ({ partition, currentLeaderEpoch: -1, offset: -1, leaderEpoch: -1 }));
+}
+
+/**
+ * A client retries a failed partition before it returns any key of the request. After an error that is not retriable,
+ * clients of all releases split the request instead, until the keys of other partitions no longer share it.
+ */
+function checkAvailable({ name }: TopicImage, pages: readonly LookupPage[]): void {
+  const failed = pages.find(({ errorCode }) => errorCode !== ERROR_CODE.NONE);
+  if (failed)
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      `${name}-${failed.partition} is unavailable; look up its keys in a request of their own`,
+    );
+}
 
 export class KeyLookups {
   readonly #options: KeyLookupsOptions;
@@ -124,18 +149,20 @@ export class KeyLookups {
       quota.pushAllowance(from)?.bytes ?? Infinity,
     );
     const maxBytes = Math.max(from.reserveResponse(wanted), Math.min(wanted, RESPONSE_BYTES_MIN));
-    return andThen(this.#fromLeaders(topic, request, maxBytes), ({ topicId, costBytes, partitions: all }) => {
-      // No read continues from the complete page of such a request, so an empty one says nothing.
-      const isFinal = request.isBackward && request.skipsOpenTransactions && request.partitions.length === 0;
+    // No read continues from a complete page of such a request, so the pages without records can be omitted.
+    const isFinal = request.isBackward && request.skipsOpenTransactions && request.partitions.length === 0;
+    const own = isFinal ? ownPartitionsOf(topic, request) : undefined;
+    const routed = own ? { ...request, partitions: own } : request;
+    return andThen(this.#fromLeaders(topic, routed, maxBytes), ({ topicId, costBytes, partitions: all }) => {
       const pages = isFinal ? all.filter(hasNews) : all;
       const partitions = isScoped && isStatusTopic(topic) ? pages.map(publicPage) : pages;
       let bytes = 0;
       for (const { records } of partitions) for (const { length } of records) bytes += length;
       if (bytes > 0 && !isPeer(from)) quota.chargePush(from, bytes);
-      if (user === undefined) return { topicId, costBytes, partitions };
-      endUsers.charge(user, { workMs: costBytes / COST_BYTES_PER_MS, roundTrips: 2 });
+      if (user !== undefined) endUsers.charge(user, { workMs: costBytes / COST_BYTES_PER_MS, roundTrips: 2 });
+      if (own && own.length > 1) checkAvailable(topic, partitions);
       // The cost depends on the records of other users.
-      return { topicId, costBytes: 0, partitions };
+      return { topicId, costBytes: user === undefined ? costBytes : 0, partitions };
     });
   }
 

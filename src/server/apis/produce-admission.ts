@@ -32,6 +32,7 @@ import type { ScopedCopy, ScopedWrites } from './scoped-writes.ts';
 import { verifyTransaction } from './transactions/verification.ts';
 import { sharedOnce } from './validation/decompression-limiter.ts';
 import { FirstSequence } from './validation/first-sequences.ts';
+import { placementError } from './validation/key-placement.ts';
 import { narrowedRecords, narrowHeader } from './wide-timestamps.ts';
 
 export type PartitionData = ProduceRequest['topicData'][number]['partitionData'][number];
@@ -118,6 +119,7 @@ const STEPS: readonly Step[] = [
   narrowTimestamps,
   // It precedes every step that decompresses the batch of a key-scoped writer.
   copyScoped,
+  checkPlacement,
   // It too may wait, and resumes its batches in order.
   validateSchemas,
   // So may this one. It follows the steps that replace the batch.
@@ -189,6 +191,16 @@ function copyScoped(write: PartitionWrite, next: Next): Outcome {
     write.data = { ...data, records: [write.scoped.bytes] };
     write.rejection = write.scoped.misplaced;
   }
+  return next(write);
+}
+
+function checkPlacement(write: PartitionWrite, next: Next): Outcome {
+  const { found } = write.shared;
+  const [batch] = write.data.records;
+  // `copyScoped` has checked the keys of a key-scoped writer.
+  if (!found?.config.placesKeys || !batch || write.scoped) return next(write);
+  write.decompressor = sharedOnce(write.decompressor);
+  write.rejection = placementError(batch, write.data.index, found.partitions.length, write.decompressor);
   return next(write);
 }
 

@@ -16,9 +16,9 @@ import { topics } from './topics.ts';
 
 const since = FEATURE_LEVEL.mirrors;
 
-/** These configs describe a cluster's replicas and disks, so the target of a mirror has its own. */
+/** These configs describe a cluster's replicas, disks and own checks, so the target of a mirror has its own. */
 export const CLUSTER_SPECIFIC_CONFIGS =
-  /^(min\.insync\.replicas|unclean\.leader\..*|flush(\..*)?|remote\..*|local\.retention\..*|.*\.throttled\.replicas)$/;
+  /^(min\.insync\.replicas|key\.partitioner|unclean\.leader\..*|flush(\..*)?|remote\..*|local\.retention\..*|.*\.throttled\.replicas)$/;
 
 const records = {
   Mirror: { id: 131, since, fields: struct(mirrorFields) },

@@ -1,0 +1,70 @@
+/** With `key.partitioner=murmur2`, a lookup needs only the partition of its key. */
+
+import { expect, test } from 'vitest';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { setCodecLoader } from '../../../src/protocol/compression.ts';
+import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
+import { numbers, simulatedLive } from '../../client/live/simulated-live.ts';
+
+setCodecLoader(nodeCodecs(silentLogger));
+
+const CONFIGS = { 'key.index.enable': 'true', 'key.partitioner': 'murmur2' };
+const KEYS = numbers(30);
+const partitionOf = (key: string) => partitionOfKey(Buffer.from(key), 3);
+
+test('an offline partition delays only its own keys, also within one request', async () => {
+  const { backend, admin, run, wait, cluster } = await simulatedLive(3);
+  await run(admin.createTopic({ name: 'single', partitions: 3, replicationFactor: 1, configs: CONFIGS }));
+  const written = KEYS.slice(0, 20);
+  await run(backend.producer().sendMany(written.map((key) => ({ topic: 'single', key, value: key }))));
+  const [topic] = await run(admin.describeTopics(['single']));
+  const leader = cluster.member(topic?.partitions[1]?.leader ?? -1);
+  const getAll = () =>
+    run(
+      Promise.all(
+        KEYS.map((key) =>
+          backend.get('single', key, { timeoutMs: 5_000 }).then(
+            (record) => record?.value,
+            (error) => error.code,
+          ),
+        ),
+      ),
+    );
+  const values = KEYS.map((key) => (written.includes(key) ? key : undefined));
+  cluster.kill(leader, 'process');
+  await wait(5_000);
+  expect(await getAll()).toEqual(KEYS.map((key, at) => (partitionOf(key) === 1 ? 'TIMED_OUT' : values[at])));
+  const online = written.find((key) => partitionOf(key) !== 1) ?? '';
+  expect(await run(backend.getLast('single', online, 5))).toMatchObject([{ value: online }]);
+  cluster.start(leader);
+  await wait(5_000);
+  expect(await getAll()).toEqual(values);
+});
+
+test.each(['none', 'gzip'] as const)(
+  'a misplaced key is rejected until the config is removed (compression: %s)',
+  async (compression) => {
+    const { backend, admin, run, write } = await simulatedLive(1, 3, {}, CONFIGS);
+    const partition = (partitionOf('a') + 1) % 3;
+    const value = 'v'.repeat(1000);
+    const send = (key: string | null) =>
+      run(backend.producer({ compression }).send({ topic: 't', partition, key, value }));
+    await write('a', 'own');
+    await send(null);
+    await expect(send('a')).rejects.toMatchObject({
+      cause: { code: 'INVALID_RECORD' },
+      message: expect.stringContaining('key.partitioner=murmur2'),
+    });
+    await expect(run(admin.createPartitions('t', 4))).rejects.toThrow('key.partitioner');
+    await run(admin.alterConfigs('t', { 'key.partitioner': 'murmur2' }));
+    await run(admin.alterConfigs('t', { 'key.partitioner': 'any' }));
+    await send('a');
+    expect((await run(backend.get('t', 'a')))?.value).toBe(value);
+    await expect(run(admin.alterConfigs('t', { 'key.partitioner': 'murmur2' }))).rejects.toThrow('created');
+  },
+);
+
+test('the config requires that every node enforces it', async () => {
+  await expect(simulatedLive(1, 3, { catalogueVersion: 19 }, CONFIGS)).rejects.toThrow('feature level 20');
+});
