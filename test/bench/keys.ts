@@ -26,7 +26,7 @@ const CHUNK = 500;
 const ROUNDS = 3;
 const TABLE = { rows: 20, recordBytes: 1000, loads: 200 };
 const CONCURRENT_GETS = 64;
-const GET_ROUND_MS = Math.max(500, scaled(3000));
+const GET_ROUND_MS = Math.min(8000, Math.max(500, scaled(3000)));
 
 /** One measure, for the subject and for what it is compared with. */
 interface Row {
@@ -140,6 +140,9 @@ async function lookups(): Promise<Part> {
   await odradek.createTopic('values', COMPACTED);
   await fill(odradek.client, 'values', keys, VALUE_BYTES);
   await using jetStream = await startJetStreamStore(keys, keyAt, VALUE_BYTES);
+  // The index may still be catching up or merging.
+  await get(odradek.client, 'values', keyAt(0));
+  await untilQuiet(odradek.pids);
 
   const trial = (pids: readonly number[], lookUp: (key: string) => Promise<void>) => async () => {
     const run = async (concurrency: number, durationMs: number) => {

@@ -12,6 +12,7 @@ import type { KeyRun } from './run.ts';
 /** These minimum costs keep a page short even if the index changes under every step. */
 const RETRY_COST_BYTES = 256 * 2 ** 10;
 const CATCH_UP_BYTES_MIN = 4096;
+const NONE_SKIPPED: ReadonlyMap<number, number> = new Map();
 
 export interface LookupLog extends ScannedLog {
   readonly keys: KeyIndex;
@@ -48,13 +49,13 @@ class Lookup implements Search {
   readonly query: KeyQuery;
   readonly budget: LookupBudget;
   readonly page: Page;
-  readonly skipped = new Map<number, number>();
   readonly #log: LookupLog;
   readonly #index: KeyIndex | undefined;
   /** The range that is left. */
   #from: number;
   #to: number;
   readonly #start: number;
+  #skipped: Map<number, number> | undefined;
   #scan: KeyScan | undefined;
   /** A run that has too many matches to be of use. */
   #dense: KeyRun | undefined;
@@ -69,6 +70,11 @@ class Lookup implements Search {
     this.#from = from;
     this.#to = to;
     this.#start = this.#edge;
+  }
+
+  get skipped(): Map<number, number> {
+    this.#skipped ??= new Map();
+    return this.#skipped;
   }
 
   run(): MaybePromise<LookupResult> {
@@ -110,7 +116,7 @@ class Lookup implements Search {
       records: this.page.encode(this.#log),
       nextOffset: this.#edge,
       isComplete: this.#from >= this.#to || this.page.hasAllKeys,
-      skipped: this.skipped,
+      skipped: this.#skipped ?? NONE_SKIPPED,
     };
   }
 

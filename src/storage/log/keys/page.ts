@@ -20,8 +20,8 @@ const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 export class Page {
   readonly #query: KeyQuery;
   readonly #budget: LookupBudget;
-  /** The matches in the order in which they were added: by key if `newestOnly`, otherwise by offset. */
-  readonly #matches = new Map<string | number, Match>();
+  /** The matches in the order in which they were added: by key if `newestOnly`, otherwise by offset. Most pages have none. */
+  #matches: Map<string | number, Match> | undefined;
 
   constructor(query: KeyQuery, budget: LookupBudget) {
     this.#query = query;
@@ -30,24 +30,27 @@ export class Page {
 
   /** The number of records that may still be added. */
   get room(): number {
-    return this.#budget.responseBytes > 0 ? this.#query.maxRecords - this.#matches.size : 0;
+    return this.#budget.responseBytes > 0 ? this.#query.maxRecords - (this.#matches?.size ?? 0) : 0;
   }
 
   /** True if a backward lookup of exact keys has found all of them, so that older records cannot matter. */
   get hasAllKeys(): boolean {
     const { filter, isBackward, newestOnly } = this.#query;
-    return isBackward && newestOnly && filter?.prefixes.size === 0 && this.#matches.size === filter.keys.size;
+    return (
+      isBackward && newestOnly && filter?.prefixes.size === 0 && this.#matches?.size === filter.keys.size
+    );
   }
 
   /** True if the page has the key already, and therefore takes no older record of it. */
   isReplaced(key: string): boolean {
-    return this.#query.isBackward && this.#query.newestOnly && this.#matches.has(key);
+    return this.#query.isBackward && this.#query.newestOnly && this.#matches?.has(key) === true;
   }
 
   /** Adds a match, which must follow the previous one in the direction of the lookup. */
   add(key: string | undefined, match: Match): void {
     if (key !== undefined && this.isReplaced(key)) return;
     const id = this.#query.newestOnly && key !== undefined ? key : match.offset;
+    this.#matches ??= new Map();
     const replaced = this.#matches.get(id);
     if (replaced) {
       this.#matches.delete(id);
@@ -59,7 +62,8 @@ export class Page {
 
   encode(log: { epochAt(offset: number): number }): Uint8Array[] {
     const batches: Uint8Array[] = [];
-    for (const match of this.#matches.values()) batches.push(batchOf(match, log.epochAt(match.offset)));
+    for (const match of this.#matches?.values() ?? [])
+      batches.push(batchOf(match, log.epochAt(match.offset)));
     return batches;
   }
 }
