@@ -12,6 +12,8 @@ const CACHE_HIT_MS_MAX = 0.04;
 /** Misses may block for this share of the time, and for `BURST_MS` and one more read in a row. */
 const BLOCKED_SHARE = 0.2;
 const BURST_MS = 1;
+/** A read through the pool occupies the event loop for about this long, so each blocking read earns that time. */
+const POOLED_READ_MS = 0.025;
 /** A disk that has hung once is tried again after this long. */
 const PAUSE_MS_MAX = 10_000;
 
@@ -51,6 +53,7 @@ export class BlockingReads {
       this.#allowedAtMs =
         Math.max(this.#allowedAtMs, fullAtMs) + Math.min(elapsedMs / BLOCKED_SHARE, elapsedMs + PAUSE_MS_MAX);
     }
+    this.#allowedAtMs -= POOLED_READ_MS / BLOCKED_SHARE;
     this.#wasSlow = isSlow;
     return bytes;
   }

@@ -29,6 +29,10 @@ test('occasional cache misses send no read to the thread pool', () => {
   expect(simulate(10_000, (index) => (index % 200 === 0 ? 0.3 : HIT_MS)).reads).toBe(10_000);
 });
 
+test('reads stay synchronous while their misses cost less than the thread pool would', () => {
+  expect(simulate(10_000, (index) => (index % 5 === 0 ? 0.1 : HIT_MS)).reads).toBe(10_000);
+});
+
 test('preemption does not count as a cache miss', () => {
   expect(simulate(10_000, (index) => (index % 200 === 0 ? 8 : HIT_MS), false).reads).toBe(10_000);
 });
@@ -37,8 +41,8 @@ test.each([
   [0.2, true],
   [10, true],
   [10, false],
-])('misses of %d ms block for a fifth of the time (the kernel counts them: %s)', (missMs, countsBlocks) => {
-  expect(simulate(100_000, () => missMs, countsBlocks).blockedShare).toBeLessThan(0.22);
+])('misses of %d ms block for at most a quarter of the time (the kernel counts them: %s)', (missMs, countsBlocks) => {
+  expect(simulate(100_000, () => missMs, countsBlocks).blockedShare).toBeLessThan(0.25);
   expect(simulate(100, () => missMs, countsBlocks).reads).toBeLessThanOrEqual(Math.max(2, 2 / missMs));
 });
 
