@@ -48,7 +48,8 @@ export class BlockingReads {
     }
     const elapsedMs = host.nowMs() - startMs;
     const isSlow = elapsedMs > CACHE_HIT_MS_MAX;
-    if (isSlow && this.#hasMissed()) {
+    // Some file systems do not count blocks, but preemption rarely hits two reads in a row.
+    if (isSlow && (this.#wasSlow || this.#hasReadDisk())) {
       const fullAtMs = startMs - BURST_MS / BLOCKED_SHARE;
       this.#allowedAtMs =
         Math.max(this.#allowedAtMs, fullAtMs) + Math.min(elapsedMs / BLOCKED_SHARE, elapsedMs + PAUSE_MS_MAX);
@@ -58,11 +59,10 @@ export class BlockingReads {
     return bytes;
   }
 
-  /** Some file systems do not count blocks, but preemption rarely hits two reads in a row. */
-  #hasMissed(): boolean {
+  #hasReadDisk(): boolean {
     const before = this.#diskBlocks;
     this.#diskBlocks = this.#host.diskBlocks();
-    return this.#wasSlow || this.#diskBlocks > before;
+    return this.#diskBlocks > before;
   }
 }
 

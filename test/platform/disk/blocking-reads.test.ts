@@ -41,10 +41,13 @@ test.each([
   [0.2, true],
   [10, true],
   [10, false],
-])('misses of %d ms block for at most a quarter of the time (the kernel counts them: %s)', (missMs, countsBlocks) => {
-  expect(simulate(100_000, () => missMs, countsBlocks).blockedShare).toBeLessThan(0.25);
-  expect(simulate(100, () => missMs, countsBlocks).reads).toBeLessThanOrEqual(Math.max(2, 2 / missMs));
-});
+])(
+  'misses of %d ms block for at most a quarter of the time (the kernel counts them: %s)',
+  (missMs, countsBlocks) => {
+    expect(simulate(100_000, () => missMs, countsBlocks).blockedShare).toBeLessThan(0.25);
+    expect(simulate(100, () => missMs, countsBlocks).reads).toBeLessThanOrEqual(Math.max(2, 2 / missMs));
+  },
+);
 
 test('reads block again once the data is cached', () => {
   expect(simulate(10_000, (index) => (index < 1000 ? 0.2 : HIT_MS)).reads).toBeGreaterThan(8900);
