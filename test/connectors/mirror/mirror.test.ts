@@ -79,6 +79,16 @@ test(
 );
 
 test(
+  'a copy does not get key.partitioner, because nothing checks the keys of mirrored records',
+  between(async ({ source, target, start }) => {
+    await source.admin.createTopic({ name: 'placed', configs: { 'key.partitioner': 'murmur2' } });
+    await source.write('placed', 'a');
+    await (await start()).stop();
+    expect(target.image().topicByName('placed')?.configs.has('key.partitioner')).toBe(false);
+  }),
+);
+
+test(
   'a promotion waits for the lag, for new topics and for active groups',
   between(async ({ source, start, promote }) => {
     await (await start()).stop();
