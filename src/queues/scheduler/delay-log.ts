@@ -44,7 +44,7 @@ export interface DelayHost extends WriterHost {
 export class DelayLog {
   readonly index: DelayIndex;
   readonly leader: PartitionLeader;
-  /** Called after the index has changed. */
+  /** Called after the index has changed, or has failed to follow the log. */
   onChange: () => void = () => {};
   readonly #host: DelayHost;
   readonly #partition: Partition;
@@ -86,6 +86,11 @@ export class DelayLog {
     return this.#log.logEndOffset;
   }
 
+  /** True if the log has records that the index lacks. */
+  get isBehind(): boolean {
+    return this.#nextOffset < this.endOffset;
+  }
+
   /** True once the index has reached the log end for the first time. */
   get isLoaded(): boolean {
     this.#isLoaded ||= this.#nextOffset >= this.endOffset;
@@ -124,6 +129,8 @@ export class DelayLog {
     this.atEnd(() => {}).catch((err: unknown) => {
       if (this.isLeading)
         this.#host.logger.error({ topic: this.topic.name, err }, 'Cannot read a delay topic');
+      // The next tick tries again, and an idle topic would have none.
+      this.onChange();
     });
   }
 

@@ -138,9 +138,9 @@ export class Mover {
 
   /** The job time until which the topic needs no `tick`, unless its log or its metadata changes. */
   get idleUntilMs(): number {
-    const { index, isLoaded } = this.#log;
+    const { index, isBehind } = this.#log;
     const { job, schedule } = index.tables;
-    const isBusy = !isLoaded || this.#isMoving || index.hasOpenMove || this.#rewindAfter;
+    const isBusy = isBehind || this.#isMoving || index.hasOpenMove || this.#rewindAfter;
     return isBusy || job.blocked + schedule.blocked > 0
       ? Number.NEGATIVE_INFINITY
       : index.nextWorkMs - IDLE_MS;
