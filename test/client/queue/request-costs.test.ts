@@ -5,6 +5,7 @@ import { ShareGroups } from '../../../src/cluster/coordinator/share/share-groups
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { StatusLog } from '../../../src/queues/jobs/status-log.ts';
+import { DelayLog } from '../../../src/queues/scheduler/delay-log.ts';
 import { Mover } from '../../../src/queues/scheduler/mover.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
 import type { SessionFetch } from '../../../src/queues/share/waiting-fetch.ts';
@@ -103,6 +104,24 @@ describe('an acknowledgement that a fetch carries', () => {
     expect(w).toMatchObject({ started: ['a#1'], lost: [], errors: [] });
   });
 
+  test('is not held back by a quota that another worker of its client has exceeded', async () => {
+    const { add, work, until, run, sleep, wait, client } = await simulatedQueue();
+    await run(client.admin().alterQuotas({ clientId: 'odradek-client' }, { consumer_byte_rate: 1_000 }));
+    const w = work(() => sleep(2_000));
+    const large = vi.fn();
+    await run(w.client.queue('large').work(large).ready());
+    await add('a');
+    await until(() => w.started.length === 1);
+    await run(client.queue('large').add('x'.repeat(20_000)));
+    await until(() => large.mock.calls.length === 1, 1_000);
+    await add('b');
+    await wait(3_000);
+    expect(await run(client.queue('jobs').describe())).toMatchObject({ waiting: 1, running: 0 });
+    expect(w).toMatchObject({ started: ['a#1'], completed: ['a#1'], lost: [] });
+    await until(() => w.completed.length === 2, 60_000);
+    expect(w).toMatchObject({ started: ['a#1', 'b#1'], lost: [] });
+  });
+
   test('is confirmed before the worker has closed', async () => {
     const { add, work, until, run } = await simulatedQueue();
     let closed: Promise<string[]> | undefined;
@@ -184,5 +203,21 @@ describe('idle queues', () => {
     expect(ticks).not.toHaveBeenCalled();
     await until(() => w.completed.length === 1);
     expect(Math.abs(startedAtMs - dueAtMs)).toBeLessThan(50);
+  });
+
+  test('are checked while a new delayed job cannot be read', async () => {
+    const { queue, run, wait, work, until } = await simulatedQueue();
+    const w = work();
+    await run(queue.add('a', { delayMs: 1 }));
+    await wait(5_000);
+    const { atEnd } = DelayLog.prototype;
+    const reads = vi
+      .spyOn(DelayLog.prototype, 'atEnd')
+      .mockRejectedValue(new Error('EIO'))
+      .mockImplementationOnce(atEnd);
+    await run(queue.add('b', { delayMs: 1_000 }));
+    await wait(500);
+    reads.mockRestore();
+    await until(() => w.completed.length === 2, 3_000);
   });
 });

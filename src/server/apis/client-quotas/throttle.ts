@@ -17,7 +17,7 @@ import type { AnyApi } from '../../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../../protocol/messages/fetch.ts';
 import { Produce, type ProduceRequest } from '../../../protocol/messages/produce.ts';
-import { ShareFetch } from '../../../protocol/messages/share-fetch.ts';
+import { ShareFetch, type ShareFetchRequest } from '../../../protocol/messages/share-fetch.ts';
 import { addedBytesOf, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
 import { rejectionFor } from '../../../protocol/rejection.ts';
 import { loggable } from '../logging/loggable.ts';
@@ -122,9 +122,16 @@ export class ClientThrottle {
     from: RequestContext,
   ): Promise<unknown> {
     const { clock, image, defaultPartitions } = this.#options;
+    let pause = this.#pauseOf(api, from.caller);
+    // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
+    if (
+      pause &&
+      api.key === ShareFetch.key &&
+      ((request as ShareFetchRequest).acknowledgementNumber ?? 0) > 0
+    )
+      request = { ...(request as ShareFetchRequest), maxRecords: 0 };
     // Check again after each pause: an earlier waiting request may have exhausted the quota again.
-    for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
-      await pause;
+    else for (; pause; pause = this.#pauseOf(api, from.caller)) await pause;
     const mutations = mutationsOf(api, request, image(), defaultPartitions);
     const isRejectable = mutations && isAtLeast(from, mutations.rejectedSince);
     if (isRejectable) {
