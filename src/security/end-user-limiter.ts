@@ -6,7 +6,7 @@
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Metric, ThreadLoad, Timers } from '../platform/ports.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
-import { errorDefinition } from '../protocol/errors.ts';
+import { errorDefinition, KafkaError } from '../protocol/errors.ts';
 import { PrincipalLogLimiter } from './principal-log-limiter.ts';
 
 /** The defaults of the config keys under `limits`. `endUser…` limits each end user, and `endUsers…` all together. */
@@ -57,6 +57,9 @@ export function isViolation(errorCode: number): boolean {
   const { retriable, name } = errorDefinition(errorCode);
   return !retriable && !/^(NONE|UNKNOWN_SERVER_ERROR|BROKER_NOT_AVAILABLE)$/.test(name);
 }
+
+/** An error that is no violation despite its code, because the node chose that code only for the client's reaction. */
+export class BlamelessError extends KafkaError {}
 
 /** Replicating, indexing and delivering 16 KiB, or 100 records, takes about as long as another round trip. */
 export const roundTripsOfWrite = (bytes: number, records: number): number =>

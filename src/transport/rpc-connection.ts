@@ -16,6 +16,7 @@ import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
 import { negotiatedVersion } from '../protocol/protocol-version.ts';
+import { BlamelessError } from '../security/end-user-limiter.ts';
 import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
 import type { Slot } from './connection-gate.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';
@@ -533,7 +534,7 @@ export class RpcConnection implements Caller, PushChannel {
     const { apiKey, apiVersion, clientId } = request;
     const code = codeOf(error);
     this.#options.metrics.failed(api, code);
-    guard?.responded(code);
+    if (!(error instanceof BlamelessError)) guard?.responded(code);
     const message = error.message.slice(0, ERROR_MESSAGE_CHARS_MAX);
     const { limits } = this.#options;
     const response = request.encodeRejection({ code, message }, api, this.#protocolVersion, {

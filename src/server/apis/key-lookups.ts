@@ -15,7 +15,7 @@ import type {
 } from '../../protocol/messages/lookup-keys.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { JobTracker } from '../../queues/jobs/tracker.ts';
-import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
+import { BlamelessError, type EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { failedPage } from '../../storage/replication/key-reader.ts';
 import { LeaderLookups, type LeaderLookupsOptions } from '../../storage/replication/leader-lookups.ts';
 import { publicPage } from '../subscriptions/status-feed.ts';
@@ -83,7 +83,7 @@ function ownPartitionsOf(
 function checkAvailable({ name }: TopicImage, pages: readonly LookupPage[]): void {
   const failed = pages.find(({ errorCode }) => errorCode !== ERROR_CODE.NONE);
   if (failed)
-    throw new KafkaError(
+    throw new BlamelessError(
       'INVALID_REQUEST',
       `${name}-${failed.partition} is unavailable; look up its keys in a request of their own`,
     );

@@ -1,10 +1,12 @@
 /** With `key.partitioner=murmur2`, a lookup needs only the partition of its key. */
 
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
 import { setCodecLoader } from '../../../src/protocol/compression.ts';
 import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
+import { EndUserLimiter } from '../../../src/security/end-user-limiter.ts';
+import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
 import { numbers, simulatedLive } from '../../client/live/simulated-live.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));
@@ -40,6 +42,29 @@ test('an offline partition delays only its own keys, also within one request', a
   cluster.start(leader);
   await wait(5_000);
   expect(await getAll()).toEqual(values);
+});
+
+test('the requests that an offline partition splits are not violations of an end user', async () => {
+  const { admin, run, wait, cluster, page } = await simulatedLive(3);
+  await run(admin.createTopic({ name: 'single', partitions: 3, replicationFactor: 1, configs: CONFIGS }));
+  const [topic] = await run(admin.describeTopics(['single']));
+  cluster.kill(cluster.member(topic?.partitions[1]?.leader ?? -1), 'process');
+  await wait(5_000);
+  const endUser = vi.spyOn(AccessControl.prototype, 'endUserOfClient').mockReturnValue('User:eve');
+  const charge = vi.spyOn(EndUserLimiter.prototype, 'charge');
+  onTestFinished(() => {
+    endUser.mockRestore();
+    charge.mockRestore();
+  });
+  const { live } = page();
+  const outcomes = await run(
+    Promise.allSettled(KEYS.map((key) => live.get('single', key, { timeoutMs: 5_000 }))),
+  );
+  expect(outcomes.map(({ status }) => status === 'rejected')).toEqual(
+    KEYS.map((key) => partitionOf(key) === 1),
+  );
+  expect(charge).toHaveBeenCalledWith('User:eve', expect.objectContaining({ requests: 1 }));
+  expect(charge.mock.calls.filter(([, { violations }]) => violations)).toHaveLength(0);
 });
 
 test.each(['none', 'gzip'] as const)(
