@@ -19,6 +19,7 @@ import type { TargetFacts } from './target-facts.ts';
 export const SCHEMAS_TOPIC = '_schemas';
 const MIN_INSYNC = 'min.insync.replicas';
 const CLEANUP = 'cleanup.policy';
+const PARTITIONER = 'key.partitioner';
 const TIERING_CONFIG = /^(remote|local\.retention)\./;
 
 /** How one topic is created. */
@@ -82,7 +83,13 @@ export function planSettings(
     adaptConfigs({ name, source, configs, replicationFactor }, target, warnOfTopic);
     if (options.pauseSchedules && configs.has('delay.targets')) configs.set('delay.schedules.paused', 'true');
     const requested = requestedConfigs(name, options);
+    const wasPlaced = configs.get(PARTITIONER) === 'murmur2';
     for (const [key, value] of requested) configs.set(key, canonicalTopicConfig(key, value));
+    // Restored records are not checked, and lookups would miss those in other partitions.
+    if (!wasPlaced && configs.get(PARTITIONER) === 'murmur2')
+      throw new RestoreError(
+        `${name} cannot get ${PARTITIONER}=murmur2, because it may have keys in other partitions`,
+      );
     adaptLocalRetention(configs, defaults, requested, warnOfTopic);
     return {
       name,
@@ -189,6 +196,9 @@ function adaptConfigs(
     for (const key of configs.keys()) if (TIERING_CONFIG.test(key)) configs.delete(key);
     warn('The cluster has no tiered storage, so all records will be on local disks');
   }
+  // A former source keeps the config while it is a mirror, whose records are not checked.
+  if (source.isMirrored && source.config.placesKeys && configs.delete(PARTITIONER))
+    warn(`The topic was a mirror, so it is restored without ${PARTITIONER}`);
   // A copy of a delay topic would deliver its jobs to the original queue a second time.
   if (name !== source.name)
     for (const key of [
