@@ -15,7 +15,7 @@ import type { DelayIndex } from './delay-index.ts';
 import { type DelayRecord, textHeader } from './delay-record.ts';
 import type { Digest } from './due-table.ts';
 import { type CheckAdd, tickCommand } from './job-commands.ts';
-import type { RecordContent } from './routing.ts';
+import { type RecordContent, whyMisplaced } from './routing.ts';
 
 /** The size of a batch header and of the record headers that a move adds, rounded up. */
 const MOVE_OVERHEAD_BYTES = 192;
@@ -172,7 +172,7 @@ function targetFault(record: DelayRecord, { image, topic }: AdmissionContext): s
     return `the topic ${name} has no partition ${record.partition}`;
   if (target?.config.isCompacted && record.targetKey === null)
     return `the compacted topic ${name} requires the header ${DELAY_HEADER.key}`;
-  return undefined;
+  return target && whyMisplaced(target, { key: record.targetKey, partition: record.partition });
 }
 
 function trackFault(

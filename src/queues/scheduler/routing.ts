@@ -39,6 +39,8 @@ export function route(image: MetadataImage, record: OutgoingRecord, turn: number
     );
   if (config.isCompacted && record.key === null)
     return new KafkaError('INVALID_RECORD', `the compacted topic ${name} requires a key`);
+  const misplaced = whyMisplaced(topic, record);
+  if (misplaced !== undefined) return new KafkaError('INVALID_RECORD', misplaced);
   const fixed = record.partition ?? (record.key && partitionOfKey(record.key, partitions.length));
   if (fixed !== null && fixed >= partitions.length)
     return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `the topic ${name} has no partition ${fixed}`);
@@ -47,6 +49,16 @@ export function route(image: MetadataImage, record: OutgoingRecord, turn: number
     if (isWritable(topic, partition)) return partition;
   }
   return notWritable(fixed === null ? name : `${name}-${fixed}`);
+}
+
+/** Returns why a topic with `key.partitioner=murmur2` would reject a record that names its partition. */
+export function whyMisplaced(
+  { name, config, partitions }: TopicImage,
+  { key, partition }: Pick<OutgoingRecord, 'key' | 'partition'>,
+): string | undefined {
+  if (!config.placesKeys || !key || partition === undefined) return undefined;
+  if (partition === partitionOfKey(key, partitions.length)) return undefined;
+  return `the key does not belong to partition ${partition} of ${name}, which has key.partitioner=murmur2; omit the partition`;
 }
 
 export const notWritable = (name: string): KafkaError =>

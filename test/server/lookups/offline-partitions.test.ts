@@ -93,3 +93,22 @@ test.each(['none', 'gzip'] as const)(
 test('the config requires that every node enforces it', async () => {
   await expect(simulatedLive(1, 3, { catalogueVersion: 19 }, CONFIGS)).rejects.toThrow('feature level 20');
 });
+
+test('a delayed record for the wrong partition is rejected when it is sent', async () => {
+  const { backend, admin, run, wait } = await simulatedLive(3);
+  await run(admin.createTopic({ name: 'placed', partitions: 3, configs: CONFIGS }));
+  await run(admin.createTopic({ name: 'later', partitions: 1, configs: { 'delay.targets': 'placed' } }));
+  const producer = backend.producer();
+  const sendTo = (partition: number) => {
+    const headers = {
+      'odradek.delay.ms': '100',
+      'odradek.delay.key': 'a',
+      'odradek.delay.partition': `${partition}`,
+    };
+    return run(producer.send({ topic: 'later', key: `id-${partition}`, value: 'due', headers }));
+  };
+  await expect(sendTo((partitionOf('a') + 1) % 3)).rejects.toThrow('key.partitioner=murmur2');
+  await sendTo(partitionOf('a'));
+  await wait(1_000);
+  expect(await run(backend.get('placed', 'a'))).toMatchObject({ value: 'due' });
+});
