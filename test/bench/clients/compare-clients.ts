@@ -18,8 +18,8 @@ interface Client {
   readonly program: string;
   /** Undefined if the package cannot be installed. */
   readonly directory: string | undefined;
-  /** The Node.js executable for this client. Defaults to the current one. */
-  readonly node?: string | undefined;
+  /** The Node.js executable for this client, or null if none is new enough. Defaults to the current one. */
+  readonly node?: string | null;
   readonly isOurs?: boolean;
 }
 
@@ -33,7 +33,7 @@ const CLIENTS: readonly Client[] = [
   {
     program: 'platformatic',
     directory: npmPackage('@platformatic/kafka', '2.15.0'),
-    node: nodeSince(22),
+    node: nodeSince(22) ?? null,
   },
   { program: 'confluent', directory: npmPackage('@confluentinc/kafka-javascript', '1.11.1', 'with scripts') },
 ];
@@ -58,7 +58,7 @@ async function measure(
   client: Odradek,
   records: number,
 ): Promise<Measured | undefined> {
-  if (directory === undefined || !existsSync(directory)) return undefined;
+  if (node === null || directory === undefined || !existsSync(directory)) return undefined;
   const topic = `client-${program}`;
   for (const each of [topic, `${topic}-paced`])
     await client.admin().createTopic({ name: each, partitions: 6, replicationFactor: 3 });
