@@ -54,3 +54,10 @@ test('version 1 replaces older keys of version 2, and its tables require no snap
     expect([snapshot, outdated, fingerprint]).toEqual([undefined, undefined, known?.fingerprint]);
   }
 });
+
+test('a position keeps what walRetentionMs has stored in it', async () => {
+  const { state } = fixture.records;
+  const retention = { stateTopicId: 'an id', checkpoints: [{ atMs: 1_790_000_000_000, lsn: '0/1A2B3C' }] };
+  const position = { ...state.position, retention };
+  expect((await opened({ ...fixture.records, state: { ...state, position } })).position).toEqual(position);
+});

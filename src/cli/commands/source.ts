@@ -19,7 +19,7 @@ import { UsageError } from '../run.ts';
 interface SourceOptions
   extends CommonOptions,
     EndpointOptions,
-    Readonly<Record<'check' | 'resync' | 'remove' | 'outboxSql', boolean | undefined>> {
+    Readonly<Record<'check' | 'replay' | 'resync' | 'remove' | 'outboxSql', boolean | undefined>> {
   readonly config: string;
 }
 
@@ -44,8 +44,14 @@ export function sourceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         })
         .option('check', {
           type: 'boolean',
-          conflicts: ['resync', 'remove'],
+          conflicts: ['replay', 'resync', 'remove'],
           describe: 'Check the settings, privileges and tables of the database, and exit',
+        })
+        .option('replay', {
+          type: 'boolean',
+          conflicts: ['resync', 'remove'],
+          describe:
+            'Accept a restored position, so that the next start delivers the retained changes, and exit',
         })
         .option('resync', {
           type: 'boolean',
@@ -58,7 +64,7 @@ export function sourceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         })
         .option('outbox-sql', {
           type: 'boolean',
-          conflicts: ['check', 'resync', 'remove'],
+          conflicts: ['check', 'replay', 'resync', 'remove'],
           describe: 'Print the SQL that creates the outbox table, for a migration, and exit',
         })
         .example(example('$0 source postgres --config shop.yaml', 'Capture changes from PostgreSQL')),
@@ -67,9 +73,9 @@ export function sourceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
 }
 
 function run(options: SourceOptions): Promise<void> {
-  const { config: file, bootstrap, json, check, resync, remove, outboxSql } = options;
+  const { config: file, bootstrap, json, check, replay, resync, remove, outboxSql } = options;
   return withSourceConfig(file, async (config) => {
-    const { checkSource, removeSource } = await import('../../connectors/sources/index.ts');
+    const { checkSource, removeSource, replaySource } = await import('../../connectors/sources/index.ts');
     const report = (result: object, text: string): void =>
       json ? sayJson({ source: config.name, ...result }) : say(text);
     if (outboxSql) {
@@ -83,6 +89,12 @@ function run(options: SourceOptions): Promise<void> {
       report(
         { removed: true },
         `The slot and the publication of ${config.name} are removed. Its topics remain.`,
+      );
+    } else if (replay) {
+      await withConnection(bootstrap, ({ client }) => replaySource(client, config));
+      report(
+        { replayed: true },
+        `The source ${config.name} continues from the restored position at its next start.`,
       );
     } else if (resync) {
       await runResync(bootstrap, config);

@@ -10,7 +10,7 @@ import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
-import { check, remove, resync } from './postgres/maintenance.ts';
+import { check, remove, replay, resync } from './postgres/maintenance.ts';
 import { PostgresSource } from './postgres/source.ts';
 import { type SourceConfig, settingsOf } from './settings.ts';
 import { checkWithTable, resyncTable, TableOutboxSource, tableOutboxOf } from './table-outbox/source.ts';
@@ -82,6 +82,16 @@ export async function resyncSource(client: Odradek, config: SourceConfig): Promi
   const context = contextOf(client, config, {});
   await resync(context).catch(rethrow);
   if (tableOutboxOf(context.settings)) await resyncTable(context).catch(rethrow);
+}
+
+/**
+ * Makes a stopped source continue from the position in its restored topics. Its next start delivers every later change
+ * again, without a snapshot. The source must have run with `walRetentionMs`, and one restore must have returned all of
+ * its topics without gaps.
+ * @throws SourceError `SOURCE_RUNNING`, or `POSITION_LOST` if the slot no longer has those changes or a topic was left out
+ */
+export async function replaySource(client: Odradek, config: SourceConfig): Promise<void> {
+  await replay(contextOf(client, config, {})).catch(rethrow);
 }
 
 /**

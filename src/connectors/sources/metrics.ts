@@ -37,6 +37,13 @@ export const SOURCE_METRICS = {
     help: '1 while the slot is ahead of `standbyMirror`, because `standbyWalBytesMax` was reached',
     worry: 'it is 1: a forced promotion would lose changes',
   },
+  earlyReleases: {
+    name: 'odradek_source_wal_early_releases_total',
+    type: 'counter',
+    labels: ['source'],
+    help: 'Times that the slot released WAL before `walRetentionMs`, because `walRetentionBytesMax` was reached',
+    worry: 'it grows: a restore may lose changes',
+  },
   outboxBacklog: {
     name: 'odradek_source_outbox_backlog_rows',
     type: 'gauge',

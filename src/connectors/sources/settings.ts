@@ -151,6 +151,20 @@ export const sourceKeys = {
     .min(1)
     .default(2 ** 30)
     .describe('The most WAL that the slot keeps for `standbyMirror`; keep it below `max_slot_wal_keep_size`'),
+  walRetentionMs: z
+    .int()
+    .min(1)
+    .optional()
+    .describe(
+      'The time for which the slot keeps delivered changes, so that `--replay` can deliver them again after a restore',
+    ),
+  walRetentionBytesMax: z
+    .int()
+    .min(1)
+    .default(2 ** 30)
+    .describe(
+      'The most WAL that the slot keeps for `walRetentionMs`; keep it well below half of `max_slot_wal_keep_size`',
+    ),
   partitions: z
     .int()
     .min(1)

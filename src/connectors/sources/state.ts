@@ -68,6 +68,13 @@ const table = z.object({
   missing: z.array(z.object({ key: z.array(z.string()), reason: z.string().optional() })).optional(),
 });
 
+const retention = z.object({
+  /** Another id shows that the state was restored or promoted. */
+  stateTopicId: z.string(),
+  /** Earlier positions that the slot has yet to reach, each with a time by which it was stored. */
+  checkpoints: z.array(z.object({ atMs: z.number(), lsn })),
+});
+
 const schema = z.object({
   /** Version 2 stores each table under a key of its own, so that a commit writes only what has changed. */
   version: z.literal([1, 2]),
@@ -85,6 +92,8 @@ const schema = z.object({
       partial: z.object({ commitLsn: lsn, changes: z.number() }).optional(),
       /** The last transaction that has been written, even in part. Without `micros`, only a bound for it is known. */
       last: z.object({ commitLsn: lsn, micros: z.number().optional() }).optional(),
+      /** Present with `walRetentionMs`. */
+      retention: retention.optional(),
     })
     .optional(),
   tables: z.array(table).optional(),
@@ -110,6 +119,8 @@ const index = z.object({
 
 type State = z.infer<typeof schema>;
 export type Position = NonNullable<State['position']>;
+export type Retention = z.infer<typeof retention>;
+export type Checkpoint = Retention['checkpoints'][number];
 export type SnapshotProgress = z.infer<typeof snapshot>;
 export type TableState = z.infer<typeof table>;
 export type Shape = z.infer<typeof shape>;

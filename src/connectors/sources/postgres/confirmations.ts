@@ -1,4 +1,7 @@
-/** Confirms stored positions to the slot: at once, or with `standbyMirror` once the standby cluster has them. */
+/**
+ * Confirms stored positions to the slot. It does so at once, unless `standbyMirror` makes it wait until the standby
+ * cluster has them, or `walRetentionMs` until they are old enough.
+ */
 
 import { asError } from '../../../platform/as-error.ts';
 import type { Sample } from '../../../platform/ports.ts';
@@ -7,9 +10,11 @@ import { sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
 import { DescribeStandbys } from '../../../protocol/messages/standby.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
+import type { Position } from '../state.ts';
 import type { SourceContext } from '../writer.ts';
 import type { ReplicationStream } from './replication.ts';
 import { StandbyHold } from './standby-hold.ts';
+import { WalRetention } from './wal-retention.ts';
 
 /** A standby reports its cut about this often. */
 const POLL_MS = 500;
@@ -20,21 +25,35 @@ export class Confirmations {
   readonly #context: SourceContext;
   readonly #stream: ReplicationStream;
   readonly #hold: StandbyHold | undefined;
+  readonly #retention: WalRetention | undefined;
   #warnAtMs = nodeClock.monotonicMs() + STALLED_MS;
   #problem: string | undefined;
 
-  constructor(context: SourceContext, stream: ReplicationStream, from: bigint, signal: AbortSignal) {
-    const { standbyMirror, standbyWalBytesMax } = context.settings;
+  constructor(
+    context: SourceContext,
+    stream: ReplicationStream,
+    from: bigint,
+    { retention }: Position,
+    signal: AbortSignal,
+  ) {
+    const { name, standbyMirror, standbyWalBytesMax, walRetentionMs, walRetentionBytesMax } =
+      context.settings;
     this.#context = context;
     this.#stream = stream;
+    if (retention && walRetentionMs !== undefined) {
+      this.#retention = new WalRetention(retention.checkpoints, from, walRetentionMs, walRetentionBytesMax);
+      // An alert on an increase needs the zero before it.
+      context.meter.counter(SOURCE_METRICS.earlyReleases, name).add(0);
+    }
     if (standbyMirror === undefined) return;
-    this.#hold = new StandbyHold(from, standbyWalBytesMax);
+    // At the start of a session, all retained WAL counts as held for the standby, which must not look like a release.
+    this.#hold = new StandbyHold(from, Math.max(standbyWalBytesMax, retention ? walRetentionBytesMax : 0));
     void this.#followStandby(this.#hold, signal);
   }
 
   /** `offset` is that of the state record with this position. */
   onStored(lsn: bigint, offset: number): void {
-    const { settings, logger } = this.#context;
+    const { settings, logger, meter } = this.#context;
     const hold = this.#hold;
     const wasReleased = hold?.isReleased;
     hold?.onCommit({ lsn, offset });
@@ -43,7 +62,23 @@ export class Confirmations {
         { mirror: settings.standbyMirror, standbyWalBytesMax: settings.standbyWalBytesMax },
         'Releasing WAL that the standby cluster lacks. Until it has caught up, a forced promotion requires --resync',
       );
-    this.#stream.confirm(hold?.confirmable ?? lsn);
+    const coveredSinceMs = this.#retention?.onStored(lsn, nodeClock.wallMs());
+    if (coveredSinceMs !== undefined) {
+      meter.counter(SOURCE_METRICS.earlyReleases, settings.name).add();
+      logger.warn(
+        {
+          since: new Date(coveredSinceMs).toISOString(),
+          walRetentionBytesMax: settings.walRetentionBytesMax,
+        },
+        'Releasing WAL before walRetentionMs. Restoring a backup from before this time requires --resync',
+      );
+    }
+    this.#confirm(hold?.confirmable ?? lsn);
+  }
+
+  #confirm(lsn: bigint): void {
+    const retained = this.#retention?.confirmable ?? lsn;
+    this.#stream.confirm(retained < lsn ? retained : lsn);
   }
 
   measure(sample: Sample): void {
@@ -64,7 +99,7 @@ export class Confirmations {
       if (typeof offset === 'number') hold.onCut(offset);
       if (isReleased && !hold.isReleased) logger.info({ mirror }, 'The standby cluster has caught up');
       const nowMs = nodeClock.monotonicMs();
-      if (hold.confirmable > confirmable) this.#stream.confirm(hold.confirmable);
+      if (hold.confirmable > confirmable) this.#confirm(hold.confirmable);
       if (hold.confirmable > confirmable || heldBytes === 0) this.#warnAtMs = nowMs + STALLED_MS;
       if (nowMs >= this.#warnAtMs || (problem !== undefined && this.#problem === undefined)) {
         const reason = problem ?? 'its cut does not advance';

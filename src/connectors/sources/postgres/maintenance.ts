@@ -14,7 +14,8 @@ import { guardRemoval, guardStatements } from './guard.ts';
 import { lsnOf } from './pgoutput.ts';
 import { checkServer, preflight, UNGUARDED } from './preflight.ts';
 import { setUpPublication } from './publication.ts';
-import { createSlot, dropSlot, lossOf, lost, readSlot, type Slot, tryLock } from './slot.ts';
+import { adoptRestoredTopics } from './restored-topics.ts';
+import { createSlot, dropSlot, lossOf, lost, readSlot, type Slot, tryLock, verifySlot } from './slot.ts';
 import { withSql } from './table-problems.ts';
 
 /** PostgreSQL releases the lock of an instance a moment after that has disconnected. */
@@ -78,13 +79,32 @@ export function resync(context: SourceContext): Promise<void> {
       const stored = store.position;
       store.position =
         isUsable && stored && (await isIntact(database, slot, stored))
-          ? { ...stored, last: undefined }
+          ? { ...stored, last: undefined, retention: undefined }
           : undefined;
       store.outdateAll('the source was resynchronized');
       store.update({ publication: undefined, ...(store.tables.length === 0 && { isResynced: true }) });
       await writer.commitWith(store.takeChanges());
       // Without a slot, the messages until the next start would be lost too.
       if (!isUsable && settings.outbox && !settings.outbox.table) await keepMessages(context, database);
+    } finally {
+      await writer.close();
+    }
+  });
+}
+
+/** Accepts the restored position, from which the next start reads the slot again. */
+export function replay(context: SourceContext): Promise<void> {
+  const { settings } = context;
+  return exclusively(settings, async (database) => {
+    const writer = new Writer(context);
+    try {
+      await writer.fence();
+      const store = await StateStore.read(context);
+      if (!store?.position?.retention)
+        throw lost(`${settings.stateTopic} has no position that was stored with walRetentionMs`);
+      verifySlot(await readSlot(database, settings), store.position, settings);
+      await adoptRestoredTopics(context, store, store.position.retention);
+      await writer.commitWith(store.takeChanges());
     } finally {
       await writer.close();
     }

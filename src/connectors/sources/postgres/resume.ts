@@ -13,6 +13,7 @@ import type { Connection } from './connection.ts';
 import { lsnOf, lsnText } from './pgoutput.ts';
 import { checkServer } from './preflight.ts';
 import { setUpPublication } from './publication.ts';
+import { retentionOf } from './restored-topics.ts';
 import {
   blockersOf,
   createSlot,
@@ -77,6 +78,7 @@ export async function resume(
     gap = `${dropped} and created again`;
     if (!goesOn) throw lost(gap);
   }
+  const retention = await retentionOf(context, store);
   if (gap) acceptGap(context, store, gap, stored?.last?.micros);
   // This claims the slot before it exists, in case the source crashes right after creating it.
   await writer.commitWith(store.takeChanges());
@@ -98,7 +100,7 @@ export async function resume(
     (await reporting(createSlot(replication, settings, server.version), report));
   closeGap(context, store);
   const last = store.position?.last ?? { commitLsn: lsnText(lsnOf(lsn) - 1n) };
-  const position = { ...store.position, ...end, lsn, last };
+  const position = { ...store.position, ...end, lsn, last, retention };
   store.position = position;
   const oid = (await readServer(database, settings)).publication?.oid;
   if (oid !== store.index.publication) store.update({ publication: oid });

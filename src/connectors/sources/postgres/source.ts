@@ -168,7 +168,7 @@ export class PostgresSource {
     await stream.started;
     // Until now, another client could still advance the slot.
     verifySlot(await readSlot(database, settings), position, settings);
-    const confirmations = new Confirmations(context, stream, from, signal);
+    const confirmations = new Confirmations(context, stream, from, position, signal);
     return {
       database,
       background,
