@@ -12,14 +12,7 @@ interface KnownFailure {
   readonly cause: string;
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = [
-  {
-    cells: ['pipeline/restore', 'pipeline/until'],
-    symptom: /^priced: wrong/,
-    cause:
-      'A snapshot has the lost payments, but not the prices of their time, so an as-of join uses a later one.',
-  },
-];
+export const KNOWN_FAILURES: readonly KnownFailure[] = [];
 
 export function symptomsOf(cell: string): RegExp[] {
   const row = cell.replace(/\/.*/, '/*');

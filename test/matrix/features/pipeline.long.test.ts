@@ -3,7 +3,7 @@ import { json, type Table } from '../../../src/client/live/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import {
   removeSource,
-  resyncSource,
+  replaySource,
   type SourceConfig,
   source,
 } from '../../../src/connectors/sources/index.ts';
@@ -128,6 +128,8 @@ testRow('pipeline', {
       format: 'rows',
       partitions: 2,
       tables,
+      // A snapshot after a restore would have the lost payments, but not the prices of their time.
+      walRetentionMs: 3_600_000,
     };
     let page: Table<unknown>[];
     const removeViews = async ({ admin }: Site) => {
@@ -185,7 +187,7 @@ testRow('pipeline', {
         return problems;
       },
 
-      afterRestore: (site) => resyncSource(site.client('cdc'), config),
+      afterRestore: (site) => replaySource(site.client('cdc'), config),
 
       async afterNewPartitions(site) {
         await removeViews(site);
