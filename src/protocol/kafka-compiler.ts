@@ -79,7 +79,7 @@ function compileShape({ shape, marks }: Schema<unknown>, path: string, dialect: 
       return marks.nullable ? nullableStruct(code) : code;
     }
     default: {
-      const { write, read, bytesMin } = FIXED[shape.kind];
+      const { write, read, bytesMin } = STORED_INT64_FIELDS.has(path) ? UNCLAMPED_INT64 : FIXED[shape.kind];
       const check = scalarCheck(shape, path);
       return { write: (writer, value) => write(writer, check(value)), read, bytesMin };
     }
@@ -104,6 +104,18 @@ const FIXED: Readonly<Record<Fixed, KafkaCode>> = {
   float64: { write: (w, value) => w.float64(value as number), read: (r) => r.float64() + 0, bytesMin: 8 },
   uuid: { write: (w, value) => w.uuid(value as string), read: (r) => r.uuid(), bytesMin: 16 },
 };
+
+/**
+ * The fields whose values are stored. They are not clamped, so that their handlers can reject exactly the values that
+ * are not safe integers. A mark in the schema would add to the browser bundles, which never use this encoding.
+ */
+const STORED_INT64_FIELDS: ReadonlySet<string> = new Set([
+  'OffsetCommit request.topics[].partitions[].committedOffset',
+  'TxnOffsetCommit request.topics[].partitions[].committedOffset',
+  'AlterShareGroupOffsets request.topics[].partitions[].startOffset',
+  'WriteTxnMarkers request.markers[].producerId',
+]);
+const UNCLAMPED_INT64: KafkaCode = { ...FIXED.int64, read: (reader) => reader.unclampedInt64() };
 
 type Sized = Extract<Shape, { readonly kind: 'string' | 'bytes' | 'records' | 'array' }>;
 

@@ -7,6 +7,9 @@ import { uuidFromBytes } from './uuid.ts';
 const VARINT_BYTES_MAX = 5;
 const UUID_BYTES = 16;
 
+export const clampInt64 = (value: number): number =>
+  Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
+
 /** Reads Kafka's primitive types sequentially. Reading past the end throws a `ProtocolError`. */
 export class KafkaReader {
   /**
@@ -45,9 +48,12 @@ export class KafkaReader {
    * below 2^53, and clients send Long.MAX_VALUE to mean "no limit".
    */
   int64(): number {
-    const value = readInt64(this.#bytes, this.#advance(8));
-    if (value > Number.MAX_SAFE_INTEGER) return Number.MAX_SAFE_INTEGER;
-    return Math.max(value, Number.MIN_SAFE_INTEGER);
+    return clampInt64(this.unclampedInt64());
+  }
+
+  /** Reads a 64-bit integer. The result is exact if it is a safe integer, and rounded otherwise. */
+  unclampedInt64(): number {
+    return readInt64(this.#bytes, this.#advance(8));
   }
 
   float64(): number {

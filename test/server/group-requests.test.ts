@@ -1,7 +1,9 @@
 /** Group requests of Kafka clients on a real listener, in cases that no client library produces on demand. */
 
 import { expect, onTestFinished, test } from 'vitest';
+import type { Api } from '../../src/protocol/api.ts';
 import { writeSubscription } from '../../src/protocol/consumer-protocol.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/kafka-codec.ts';
 import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
 import { ConsumerGroupDescribe } from '../../src/protocol/messages/consumer-group-describe.ts';
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
@@ -160,29 +162,68 @@ test('admin requests see the members of a first rebalance, which is not stored y
   expect([await deleted('t'), await deleted('unread')]).toEqual(['GROUP_SUBSCRIBED_TO_TOPIC', 'NONE']);
 });
 
-test('a value that may have been clamped to 53 bits is never stored', async () => {
-  const max = Number.MAX_SAFE_INTEGER;
+/** The encoder rejects unsafe integers, so `callWith` replaces this value in its output. */
+const PLACEHOLDER = 0x12_3456_789a_bcde;
+const LONG_MAX = 2n ** 63n - 1n;
+
+async function callWith<Request, Response>(
+  value: bigint,
+  api: Api<Request, Response>,
+  version: number,
+  request: Request,
+): Promise<Response> {
+  const frame = Buffer.concat(encodeKafkaRequest(api, version, 1, 'peer', request));
+  frame.writeBigInt64BE(value, frame.indexOf(PLACEHOLDER.toString(16).padStart(16, '0'), 0, 'hex'));
+  const connection = peer();
+  connection.raw(frame);
+  return decodeKafkaResponse(api, version, await connection.frame()).body;
+}
+
+/** Returns the errors of the requests that would store a 64-bit integer. */
+async function errorsOfStoring(value: bigint): Promise<string[]> {
   const producer = { producerId: 0, producerEpoch: 0 };
-  for (const offset of [max, -max]) {
-    const request = commit('large', -1, offset);
-    expect(errorOf(await peer().call(OffsetCommit, 9, request))).toBe('OFFSET_OUT_OF_RANGE');
-    const inTransaction = await peer().call(TxnOffsetCommit, 3, {
-      ...request,
-      ...producer,
-      transactionalId: 'x',
-    });
-    expect(errorOf(inTransaction)).toBe('OFFSET_OUT_OF_RANGE');
-  }
-  const topics = [{ topicName: 't', partitions: [{ partitionIndex: 0, startOffset: max }] }];
-  const altered = await peer().call(AlterShareGroupOffsets, 0, { groupId: 'large-share', topics });
-  expect(errorName(altered.errorCode)).toBe('OFFSET_OUT_OF_RANGE');
+  const request = commit(`large${value}`, -1, PLACEHOLDER);
+  const topics = [{ topicName: 't', partitions: [{ partitionIndex: 0, startOffset: PLACEHOLDER }] }];
   const marker = { ...producer, transactionResult: false, coordinatorEpoch: 0, transactionVersion: 0 };
-  const { markers } = await peer().call(WriteTxnMarkers, 1, {
-    markers: [{ ...marker, producerId: max, topics: [{ name: 't', partitionIndexes: [0] }] }],
+  const { markers } = await callWith(value, WriteTxnMarkers, 1, {
+    markers: [{ ...marker, producerId: PLACEHOLDER, topics: [{ name: 'missing', partitionIndexes: [0] }] }],
   });
-  expect(markers.map(errorOf)).not.toContain('NONE');
+  const altered = await callWith(value, AlterShareGroupOffsets, 0, { groupId: `share${value}`, topics });
+  return [
+    errorOf(await callWith(value, OffsetCommit, 9, request)),
+    errorOf(await callWith(value, TxnOffsetCommit, 3, { ...request, ...producer, transactionalId: 'x' })),
+    errorName(altered.errorCode),
+    ...markers.map(errorOf),
+  ];
+}
+
+test.each([2n ** 53n, 2n ** 53n + 1n, LONG_MAX, -(2n ** 53n), -LONG_MAX - 1n])(
+  '%s is not a safe integer, and is never stored',
+  async (value) => {
+    expect(await errorsOfStoring(value)).toEqual([
+      ...Array(3).fill('OFFSET_OUT_OF_RANGE'),
+      'INVALID_REQUEST',
+    ]);
+    expect(await committed(`large${value}`)).toBeUndefined();
+  },
+);
+
+test('2^53 - 1 is stored exactly', async () => {
+  const max = Number.MAX_SAFE_INTEGER;
+  expect(await errorsOfStoring(BigInt(max))).toEqual([
+    'NONE',
+    'INVALID_PRODUCER_ID_MAPPING',
+    'NONE',
+    'UNKNOWN_TOPIC_OR_PARTITION',
+  ]);
+  expect(await committed(`large${max}`)).toBe(max);
   await ownClient().call(OffsetCommit, commit('large', -1, max));
   expect(await committed('large')).toBe(max);
+});
+
+test('a commit may have the retention time Long.MAX_VALUE', async () => {
+  const request = { ...commit('retained', -1, Number.MAX_SAFE_INTEGER), retentionTimeMs: PLACEHOLDER };
+  expect(errorOf(await callWith(LONG_MAX, OffsetCommit, 2, request))).toBe('NONE');
 });
 
 test("only Kafka's plain commits accept the empty group id", async () => {

@@ -1,4 +1,5 @@
 import { api } from '../api.ts';
+import { clampInt64 } from '../kafka-reader.ts';
 import { array, bool, int8, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Sent by the transaction coordinator to make partition leaders write commit or abort markers. */
@@ -47,7 +48,8 @@ export const WriteTxnMarkers = api({
   }),
   errorResponse: ({ markers }, { code }) => ({
     markers: markers.map(({ producerId, topics }) => ({
-      producerId,
+      // The id may be the reason for the error, and only a safe integer can be encoded.
+      producerId: clampInt64(producerId),
       topics: topics.map(({ name, partitionIndexes }) => ({
         name,
         partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode: code })),

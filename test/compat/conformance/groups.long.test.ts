@@ -161,13 +161,13 @@ describe.skipIf(!hasJava)('groups', { timeout: 60_000 }, () => {
 
   test('a large offset is stored exactly, or rejected', async () => {
     const broker = await connect('large');
-    await commit(broker, outsider('large'), '9007199254740990');
+    await commit(broker, outsider('large'), '9007199254740991');
     const outcome = await commit(broker, outsider('large'), LONG_MAX).then(
       () => 'stored',
       ({ type }) => type,
     );
     expect([outcome, await committed(broker, 'large')]).toEqual(
-      IS_KAFKA ? ['stored', LONG_MAX] : ['OFFSET_OUT_OF_RANGE', '9007199254740990'],
+      IS_KAFKA ? ['stored', LONG_MAX] : ['OFFSET_OUT_OF_RANGE', '9007199254740991'],
     );
   });
 

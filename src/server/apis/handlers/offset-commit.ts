@@ -11,7 +11,7 @@ export const offsetCommit = serves(OffsetCommit, (context, request, from) => {
   // Kafka's consumers before 2.2 commit with an empty group id unless they are given one.
   if (request.groupId === '' && caller.encoding !== 'kafka')
     return rejectionFor(OffsetCommit, request, new KafkaError('INVALID_GROUP_ID'));
-  checkExactCommit(request, from);
+  checkExactCommit(request);
   return afterPoolCheck(context, request, 'commit', from, () => {
     const connection = { connectionId: caller.connectionId, isPooled: isPooled(caller) };
     return context.coordinator.commitOffsets(request, connection, ownerOf(context, from));

@@ -40,7 +40,7 @@ export const describeShareGroupOffsets = serves(DescribeShareGroupOffsets, (cont
 
 export const alterShareGroupOffsets = serves(AlterShareGroupOffsets, (context, request, from) => {
   for (const { startOffset } of request.topics.flatMap(({ partitions }) => partitions))
-    checkExact(from, startOffset, 'the start offset', 'OFFSET_OUT_OF_RANGE');
+    checkExact(startOffset, 'the start offset', 'OFFSET_OUT_OF_RANGE');
   return context.coordinator.shares.alterOffsets(request, ownerOf(context, from));
 });
 

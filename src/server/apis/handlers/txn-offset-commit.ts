@@ -11,7 +11,7 @@ const IMPLICIT_ADD_SINCE = 5;
 
 export const txnOffsetCommit = serves(TxnOffsetCommit, (context, request, from) => {
   stopExpectingOffsets(context, request.transactionalId);
-  checkExactCommit(request, from);
+  checkExactCommit(request);
   return context.transactions.commitOffsets(
     request,
     isAtLeast(from, IMPLICIT_ADD_SINCE),

@@ -45,8 +45,7 @@ async function writeMarkers(
   return { markers: await Promise.all(markers) };
 }
 
-export const writeTxnMarkers = serves(WriteTxnMarkers, (context, request, from) => {
-  for (const { producerId } of request.markers)
-    checkExact(from, producerId, 'the producer id', 'INVALID_REQUEST');
+export const writeTxnMarkers = serves(WriteTxnMarkers, (context, request) => {
+  for (const { producerId } of request.markers) checkExact(producerId, 'the producer id', 'INVALID_REQUEST');
   return writeMarkers(context, request);
 });

@@ -1,16 +1,15 @@
 /**
  * Kafka's 64-bit integers are clamped to the safe integer range when they are read. That is harmless for a value
- * that is only compared, but one that is stored must be rejected instead.
+ * that is only compared. One that is stored is read unclamped (`STORED_INT64_FIELDS`), and must be checked here.
  */
 
 import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
-import type { RequestContext } from '../request-context.ts';
 
-/** Throws `code` if `value` may have been clamped. The WebSocket encoding never clamps. */
-export function checkExact({ caller }: RequestContext, value: number, what: string, code: ErrorName): void {
-  const max = Number.MAX_SAFE_INTEGER - 1;
-  if (caller.encoding === 'kafka' && Math.abs(value) > max)
-    throw new KafkaError(code, `${what} must be from -${max} to ${max}`);
+const MAX = Number.MAX_SAFE_INTEGER;
+
+/** Throws `code` if `value` may have been rounded. */
+export function checkExact(value: number, what: string, code: ErrorName): void {
+  if (!Number.isSafeInteger(value)) throw new KafkaError(code, `${what} must be from -${MAX} to ${MAX}`);
 }
 
 interface Commit {
@@ -18,8 +17,8 @@ interface Commit {
 }
 
 /** Rejects a whole commit if one of its offsets cannot be stored exactly. */
-export function checkExactCommit({ topics }: Commit, from: RequestContext): void {
+export function checkExactCommit({ topics }: Commit): void {
   for (const { partitions } of topics)
     for (const { committedOffset } of partitions)
-      checkExact(from, committedOffset, 'a committed offset', 'OFFSET_OUT_OF_RANGE');
+      checkExact(committedOffset, 'a committed offset', 'OFFSET_OUT_OF_RANGE');
 }
