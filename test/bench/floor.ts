@@ -1,7 +1,7 @@
 /**
- * `make bench ONLY=floor [PARTS=cheapest,offset,append,lookup] [BEFORE=path] [SCALE=1]`: measures what one request costs
- * a node, beside a bare `ws` server that makes the same system calls. One caller awaits each response. `BEFORE` is
- * another built checkout to compare with. Requires Linux and strace.
+ * `make bench ONLY=floor [PARTS=cheapest,offset,append,lookup] [BEFORE=path] [SCALE=1] [QUOTA=1]`: measures what one request
+ * costs a node, beside a bare `ws` server that makes the same system calls. One caller awaits each response. `BEFORE` is
+ * another built checkout to compare with. `QUOTA` gives every client quotas that it never reaches. Requires Linux and strace.
  *
  * The servers take turns in short rounds, and CPU time is the median of the rounds. The counts do not depend on the
  * machine's load, so they show gains that its noise hides. Counting slows a process down, so it comes last.
@@ -25,7 +25,12 @@ import { countInside, countSystemCalls, preloadCounters } from './floor/counters
 import { clusterOf, costsOf } from './node-costs.ts';
 
 const { values: options } = parseArgs({
-  options: { parts: { type: 'string' }, before: { type: 'string' }, scale: { type: 'string' } },
+  options: {
+    parts: { type: 'string' },
+    before: { type: 'string' },
+    scale: { type: 'string' },
+    quota: { type: 'string' },
+  },
 });
 
 const PARTS = {
@@ -36,6 +41,7 @@ const PARTS = {
 } as const;
 type Part = keyof typeof PARTS;
 
+const QUOTAS = { producer_byte_rate: 1e9, consumer_byte_rate: 1e9, request_percentage: 1000 };
 const KEYS = 100_000;
 const VALUE = 'x'.repeat(100);
 const REQUESTS_PER_ROUND = Math.ceil(1000 * Number(options.scale || 1));
@@ -94,6 +100,7 @@ async function startOdradek(checkout: string): Promise<Server> {
   const configs = { 'key.index.enable': true, 'cleanup.policy': 'compact' };
   await client.admin().createTopic({ name: 'log', partitions: 1 });
   await client.admin().createTopic({ name: 'table', partitions: 6, configs });
+  if (options.quota) await client.admin().alterQuotas({ clientId: null }, QUOTAS);
   const producer = client.producer();
   await producer.sendMany(
     Array.from({ length: KEYS }, (_, key) => ({ topic: 'table', key: `key-${key}`, value: VALUE })),

@@ -80,17 +80,28 @@ const NAME_LENGTH_MAX = 500;
 const shortened = (name: string): string =>
   name.length <= NAME_LENGTH_MAX ? name : toBase64(nodeDigests.hash('sha256', bytesOf(name)));
 
+function limitOf(limits: readonly Limit[], key: ClientQuotaKey): Limit | undefined {
+  for (const limit of limits) if (limit.key === key) return limit;
+  return undefined;
+}
+
 export class ClientQuotaLimiter {
   #quotas: Quotas | undefined;
-  /** Caches the limits by user and client id until the quotas change. */
-  readonly #clients = new Map<string, readonly Limit[]>();
+  /** Caches the limits by user and client id until the quotas change. Nested maps need no key per request. */
+  readonly #clients = new Map<string, Map<string, readonly Limit[]>>();
   /**
-   * The number of quota lookups whose user and client id were too long to cache. They count toward
-   * `CLIENTS_MAX`, because each may still have created a token bucket that must eventually be evicted.
+   * The number of cache misses since the last eviction. Names that are too long to cache count toward `CLIENTS_MAX`
+   * too, because each may still have created a token bucket that must eventually be evicted.
    */
-  #uncached = 0;
+  #misses = 0;
   /** Token buckets by quota key and by the entity that shares the quota. They survive quota changes. */
   readonly #buckets = new Map<string, Bucket>();
+
+  /** True if the client has the quota `key` or, without a key, any quota. */
+  applies(quotas: Quotas, { user, clientId }: Client, nowMs: number, key?: ClientQuotaKey): boolean {
+    const limits = this.#limitsOf(quotas, user, clientId, nowMs);
+    return key === undefined ? limits.length > 0 : limitOf(limits, key) !== undefined;
+  }
 
   /** Charges a request's usage, and returns the longest resulting throttle, if any. */
   charge(quotas: Quotas, user: string, clientId: string, usage: Usage, nowMs: number): Throttle | undefined {
@@ -117,7 +128,7 @@ export class ClientQuotaLimiter {
     amount: number,
     nowMs: number,
   ): Throttle | undefined {
-    const limit = this.#limitsOf(quotas, user, clientId, nowMs).find((each) => each.key === key);
+    const limit = limitOf(this.#limitsOf(quotas, user, clientId, nowMs), key);
     if (limit === undefined || amount === 0) return undefined;
     const { quota, bucket } = limit;
     const waitMs = take(bucket, 0, quota, nowMs);
@@ -136,7 +147,7 @@ export class ClientQuotaLimiter {
     key: ClientQuotaKey,
     nowMs: number,
   ): { readonly quota: number; readonly debtMs: number } | undefined {
-    const limit = this.#limitsOf(quotas, user, clientId, nowMs).find((each) => each.key === key);
+    const limit = limitOf(this.#limitsOf(quotas, user, clientId, nowMs), key);
     return limit && { quota: limit.quota, debtMs: take(limit.bucket, 0, limit.quota, nowMs) };
   }
 
@@ -145,13 +156,13 @@ export class ClientQuotaLimiter {
       this.#quotas = quotas;
       this.#clients.clear();
     }
-    const id = JSON.stringify([user, clientId]);
-    const known = this.#clients.get(id);
+    const known = this.#clients.get(user)?.get(clientId);
     if (known) return known;
-    if (this.#clients.size + this.#uncached >= CLIENTS_MAX) this.#forget(nowMs);
+    if (this.#misses >= CLIENTS_MAX) this.#forget(nowMs);
+    this.#misses++;
     const limits = this.#find(quotas, user, clientId);
-    if (id.length <= NAME_LENGTH_MAX) this.#clients.set(id, limits);
-    else this.#uncached++;
+    if (user.length + clientId.length <= NAME_LENGTH_MAX)
+      this.#clients.set(user, (this.#clients.get(user) ?? new Map()).set(clientId, limits));
     return limits;
   }
 
@@ -177,7 +188,7 @@ export class ClientQuotaLimiter {
 
   #forget(nowMs: number): void {
     this.#clients.clear();
-    this.#uncached = 0;
+    this.#misses = 0;
     for (const [id, { paidAtMs }] of this.#buckets) if (nowMs - paidAtMs > QUIET_MS) this.#buckets.delete(id);
   }
 }

@@ -8,6 +8,7 @@
 import type { ClientQuotaKey } from '../../../cluster/metadata/client-quotas.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
+import { andThen } from '../../../platform/maybe-promise.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import { Pause } from '../../../platform/time/pause.ts';
@@ -75,15 +76,19 @@ export class ClientThrottle {
     this.#meter = options.meter ?? silentMeter;
   }
 
-  /** Wraps a route with quota enforcement. Nothing is measured while no quotas are defined. */
-  limited({ api, handler }: BrokerRoute): BrokerRoute {
+  /**
+   * Wraps a route with quota enforcement. Nothing is measured for a client without a quota, and a synchronous handler
+   * stays synchronous unless its request is throttled.
+   */
+  limited(route: BrokerRoute): BrokerRoute {
+    const { api, handler } = route;
     return {
       api,
       handler: (request, from) => {
-        // A connection may still be paused after the last quota is removed. Its new requests must then wait
+        // A connection may still be paused after its quota is removed. Its new requests must then wait
         // too, or they would overtake its paused requests.
-        const isLimited = this.#options.image().clientQuotas.size > 0 || this.#pauseOf(api, from.caller);
-        return isLimited && !isPeer(from) ? this.#serve(api, handler, request, from) : handler(request, from);
+        if (this.#pauseOf(api, from.caller) && !isPeer(from)) return this.#servePaused(route, request, from);
+        return this.#isLimited(from) ? this.#serve(route, request, from) : handler(request, from);
       },
     };
   }
@@ -115,61 +120,94 @@ export class ClientThrottle {
     return undefined;
   }
 
-  async #serve(
-    api: AnyApi,
-    handler: BrokerRoute['handler'],
+  /** True if the caller has the quota `key` or, without a key, any quota. Nodes have none. */
+  #isLimited(from: RequestContext, key?: ClientQuotaKey): boolean {
+    const { clock, image } = this.#options;
+    const quotas = image().clientQuotas;
+    return (
+      quotas.size > 0 &&
+      !isPeer(from) &&
+      this.#limiter.applies(quotas, clientOf(from), clock.monotonicMs(), key)
+    );
+  }
+
+  async #servePaused(route: BrokerRoute, request: unknown, from: RequestContext): Promise<unknown> {
+    const { api } = route;
+    // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
+    if (api.key === ShareFetch.key && ((request as ShareFetchRequest).acknowledgementNumber ?? 0) > 0)
+      return this.#serve(route, { ...(request as ShareFetchRequest), maxRecords: 0 }, from);
+    // Check again after each pause: an earlier waiting request may have exhausted the quota again.
+    for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
+      await pause;
+    return this.#serve(route, request, from);
+  }
+
+  /** Applies the quotas that are charged before a request runs. */
+  #serve(route: BrokerRoute, request: unknown, from: RequestContext): unknown {
+    const { api } = route;
+    if (api.key === Produce.key) return this.#produce(route, request as ProduceRequest, from);
+    if (api.key === UpdateJobs.key)
+      return this.#run(route, request, from, { producer_byte_rate: addedBytesOf(request as never) });
+    const { image, defaultPartitions } = this.#options;
+    const mutations = mutationsOf(api, request, image(), defaultPartitions);
+    if (!mutations) return this.#run(route, request, from);
+    if (!isAtLeast(from, mutations.rejectedSince))
+      return this.#run(route, request, from, { controller_mutation_rate: mutations.count });
+    const throttle = this.#admitMutations(from, mutations.count);
+    return throttle
+      ? rejection(api, request, 'THROTTLING_QUOTA_EXCEEDED', throttle)
+      : this.#run(route, request, from);
+  }
+
+  #produce(route: BrokerRoute, request: ProduceRequest, from: RequestContext): unknown {
+    const turn = this.#holdProduce(request, from);
+    if ('key' in turn)
+      // With `acks=0` there is no response, so the error is signaled by closing the connection.
+      return request.acks === 0
+        ? from.caller.close(exhaustedMessage(turn))
+        : rejection(route.api, request, 'REQUEST_TIMED_OUT', turn);
+    const { over, throttleTimeMs } = turn;
+    if (!over) return this.#run(route, request, from, undefined, throttleTimeMs);
+    // Drop the request if the client disconnected while it was throttled. The client may already have
+    // resent the records, so appending them could create duplicates.
+    return over.then(() =>
+      from.caller.closed && request.acks !== 0
+        ? undefined
+        : this.#run(route, request, from, undefined, throttleTimeMs),
+    );
+  }
+
+  /** Runs the handler, and then charges its time, its fetched bytes and `usage`. */
+  #run(
+    { api, handler }: BrokerRoute,
     request: unknown,
     from: RequestContext,
-  ): Promise<unknown> {
-    const { clock, image, defaultPartitions } = this.#options;
-    let pause = this.#pauseOf(api, from.caller);
-    // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
-    if (
-      pause &&
-      api.key === ShareFetch.key &&
-      ((request as ShareFetchRequest).acknowledgementNumber ?? 0) > 0
-    )
-      request = { ...(request as ShareFetchRequest), maxRecords: 0 };
-    // Check again after each pause: an earlier waiting request may have exhausted the quota again.
-    else for (; pause; pause = this.#pauseOf(api, from.caller)) await pause;
-    const mutations = mutationsOf(api, request, image(), defaultPartitions);
-    const isRejectable = mutations && isAtLeast(from, mutations.rejectedSince);
-    if (isRejectable) {
-      const throttle = this.#admitMutations(from, mutations.count);
-      if (throttle) return rejection(api, request, 'THROTTLING_QUOTA_EXCEEDED', throttle);
-    }
-    let producedMs = 0;
-    if (api.key === Produce.key) {
-      const turn = this.#holdProduce(request as ProduceRequest, from);
-      // With `acks=0` there is no response, so the error is signaled by closing the connection.
-      if ('key' in turn && (request as ProduceRequest).acks === 0)
-        return from.caller.close(exhaustedMessage(turn));
-      if ('key' in turn) return rejection(api, request, 'REQUEST_TIMED_OUT', turn);
-      if (turn.over) await turn.over;
-      // Drop the request if the client disconnected while it was throttled. The client may already have
-      // resent the records, so appending them could create duplicates.
-      if (turn.over && from.caller.closed && (request as ProduceRequest).acks !== 0) return undefined;
-      producedMs = turn.throttleTimeMs;
-    }
+    usage?: Usage,
+    throttleTimeMsMin = 0,
+  ): unknown {
+    const { clock } = this.#options;
     const startMs = clock.monotonicMs();
     const pending = isFetch(api)
       ? this.#fetch(api, handler, request as FetchRequest, from)
-      : handler(request, { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) });
+      : handler(request, this.#withTopicQuota(from));
     // Only the handler's synchronous time on the event loop is charged, not the time that it waits
     // afterwards.
     const busyMs = clock.monotonicMs() - startMs;
-    const response = await pending;
-    const fetchedMs = isFetch(api) && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
-    // A `request_percentage` of 100 allows 1,000 ms of handler time per second, so 10 ms are charged as one
-    // unit.
-    const mutated = mutations && !isRejectable ? { controller_mutation_rate: mutations.count } : {};
-    const added =
-      api.key === UpdateJobs.key ? { producer_byte_rate: addedBytesOf(request as never) } : undefined;
-    const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated, ...added });
-    const throttleTimeMs = Math.max(producedMs, fetchedMs, requestMs);
-    return response === undefined || throttleTimeMs === 0
-      ? response
-      : { ...(response as object), throttleTimeMs };
+    return andThen(pending, (response) => {
+      const fetchedMs = isFetch(api) && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
+      // A `request_percentage` of 100 allows 1,000 ms of handler time per second, so 10 ms are charged as one
+      // unit.
+      const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...usage });
+      const throttleTimeMs = Math.max(throttleTimeMsMin, fetchedMs, requestMs);
+      return response === undefined || throttleTimeMs === 0
+        ? response
+        : { ...(response as object), throttleTimeMs };
+    });
+  }
+
+  #withTopicQuota(from: RequestContext): RequestContext {
+    if (!this.#isLimited(from, 'controller_mutation_rate')) return from;
+    return { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) };
   }
 
   /**
@@ -319,12 +357,19 @@ function rejection(api: AnyApi, request: unknown, error: ErrorName, throttle: Th
 }
 
 function written({ topicData }: ProduceRequest): Usage {
-  const runs = topicData.flatMap(({ partitionData }) => partitionData.flatMap(({ records }) => records));
-  return { producer_byte_rate: lengthOf(runs) };
+  let bytes = 0;
+  for (const { partitionData } of topicData) bytes += lengthOf(partitionData);
+  return { producer_byte_rate: bytes };
 }
 
 function bytesIn({ responses }: FetchResponse): number {
-  return lengthOf(responses.flatMap(({ partitions }) => partitions.flatMap(({ records }) => records)));
+  let bytes = 0;
+  for (const { partitions } of responses) bytes += lengthOf(partitions);
+  return bytes;
 }
 
-const lengthOf = (runs: readonly Uint8Array[]): number => runs.reduce((sum, { length }) => sum + length, 0);
+function lengthOf(partitions: readonly { readonly records: readonly Uint8Array[] }[]): number {
+  let bytes = 0;
+  for (const { records } of partitions) for (const { length } of records) bytes += length;
+  return bytes;
+}
