@@ -44,6 +44,8 @@ export interface SessionFetch {
   readonly fetchNumber: number;
   readonly request: ShareFetchRequest;
   readonly reserve: ReserveResponse;
+  /** The monotonic time before any wait for a quota, for metadata or for a partition. */
+  readonly arrivedAtMs: number;
 }
 
 /** The result of one pass over the partitions. */
@@ -101,7 +103,7 @@ export class WaitingFetch {
   /** Fills in the responses of the targets. Nothing is acquired while `hasLease` returns false. */
   async run(hasLease: () => boolean): Promise<void> {
     const { clock } = this.#host;
-    const { session, fetchNumber, request, reserve } = this.#fetch;
+    const { session, fetchNumber, request, reserve, arrivedAtMs } = this.#fetch;
     const startMs = clock.monotonicMs();
     let deadlineMs = startMs + Math.min(request.maxWaitMs, servedFetchWaitMsMax);
     try {
@@ -124,7 +126,8 @@ export class WaitingFetch {
           if (permits && isAtRateLimit)
             this.rateLimitedMs = Math.max(0, Math.ceil(permits.exhaustedUntilMs - nowMs));
           if (pass.isAtConcurrencyLimit) this.rateLimitedMs ||= SLOT_RETRY_MS;
-          this.waitedMs = Math.floor(nowMs - startMs);
+          // A member times its locks from its request. From an empty response, it learns how long the queue was idle.
+          this.waitedMs = Math.floor(nowMs - (pass.count > 0 ? arrivedAtMs : startMs));
           this.#acquire(pass);
           return;
         }

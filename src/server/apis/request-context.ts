@@ -10,6 +10,8 @@ export interface RequestContext {
   readonly clientId: string | null;
   /** The version of the API, numbered as in the protocol that the caller speaks (ours or Kafka's). */
   readonly apiVersion: number;
+  /** The monotonic time at which the request arrived, if a quota has delayed it since. */
+  readonly arrivedAtMs?: number;
   /** Reserves buffer space for a response of up to `bytesMax` bytes. Returns the number of bytes granted. */
   reserveResponse(bytesMax: number): number;
   /** Calls `fn` after the response has been sent. It is not called if no response is sent. */

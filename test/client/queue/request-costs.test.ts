@@ -136,6 +136,26 @@ describe('an acknowledgement that a fetch carries', () => {
   });
 });
 
+test('a fetch that a quota delays for longer than a lock gets a whole lock', async () => {
+  const { add, queue, run, wait, until, client, program, sleep } = await simulatedQueue();
+  await run(queue.configure({ lockDurationMs: 5_000 }));
+  await add('a');
+  await run(client.admin().alterQuotas({ clientId: 'odradek-client' }, { consumer_byte_rate: 1_000 }));
+  const shared = program('worker').client;
+  const large = vi.fn();
+  await run(shared.queue('large').work(large).ready());
+  await run(client.queue('large').add('x'.repeat(9_000)));
+  await until(() => large.mock.calls.length === 1);
+  const events: string[] = [];
+  const worker = shared.queue('jobs').work(() => sleep(1_000));
+  for (const name of ['completed', 'lost'] as const)
+    worker.on(name, ({ job }) => events.push(`${name} ${job.attempt}`));
+  await wait(6_000);
+  expect(await run(queue.describe())).toMatchObject({ waiting: 1, running: 0 });
+  await until(() => events.length > 0, 60_000);
+  expect(events).toEqual(['completed 1']);
+});
+
 test('the outcome of a tracked job travels with the next start, unless that start needs no write', async () => {
   const { queue, run, work, until, wait } = await simulatedQueue();
   const updates = vi.spyOn(StatusLog.prototype, 'update');

@@ -136,10 +136,11 @@ export class ClientThrottle {
     // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
     if (api.key === ShareFetch.key && ((request as ShareFetchRequest).acknowledgementNumber ?? 0) > 0)
       return this.#serve(route, { ...(request as ShareFetchRequest), maxRecords: 0 }, from);
+    const arrivedAtMs = this.#options.clock.monotonicMs();
     // Check again after each pause: an earlier waiting request may have exhausted the quota again.
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
       await pause;
-    return this.#serve(route, request, from);
+    return this.#serve(route, request, { ...from, arrivedAtMs });
   }
 
   /** Applies the quotas that are charged before a request runs. */

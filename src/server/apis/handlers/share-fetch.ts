@@ -60,6 +60,7 @@ export const shareAcknowledge = serves(ShareAcknowledge, async (context, request
 
 async function fetchInSession(context: BrokerContext, request: Request, from: RequestContext) {
   const { shares, clock, timers } = context;
+  const { arrivedAtMs = clock.monotonicMs() } = from;
   checkLimits(request);
   if (context.image().featureLevel < FEATURE_LEVEL.shareGroups) await context.catchUp.confirm();
   // A request can be delayed by a quota. Its session would never end if the connection closed meanwhile.
@@ -83,7 +84,7 @@ async function fetchInSession(context: BrokerContext, request: Request, from: Re
   if (catchingUp) await catchingUp;
   const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);
   const fetchPermitted = guarded(ShareFetch, (_: BrokerContext, permitted) =>
-    shares.fetch({ session, fetchNumber, request: permitted, reserve }),
+    shares.fetch({ session, fetchNumber, request: permitted, reserve, arrivedAtMs }),
   );
   const response = await fetchPermitted(context, { ...request, topics: topicsOf(session, request) }, from);
   return response && withLeaders(context, from, response);
