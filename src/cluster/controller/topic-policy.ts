@@ -3,7 +3,7 @@
  * beyond it, so that topics from before the policy stay usable.
  */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { matches } from '../metadata/name-patterns.ts';
@@ -35,15 +35,22 @@ const RETENTIONS = [
   ['retention.bytes', 'retentionBytes', 'retentionBytesMax'],
 ] as const;
 
-/** Distinguishes the errors of this policy from the other causes of POLICY_VIOLATION. */
-export const isTopicPolicyMessage = (message: string | null): message is string =>
-  message?.includes(' violates topicPolicy.') ?? false;
+/**
+ * Distinguishes the errors of this policy from the other causes of POLICY_VIOLATION, such as a restore, which pass.
+ * A response has no field for the cause, so nodes of other releases rely on this text too. It must not change.
+ */
+const MARKER = ' violates topicPolicy.';
+
+interface Outcome {
+  readonly errorCode: number;
+  readonly errorMessage: string | null;
+}
+
+export const violatesTopicPolicy = ({ errorCode, errorMessage }: Outcome): boolean =>
+  errorCode === ERROR_CODE.POLICY_VIOLATION && errorMessage?.includes(MARKER) === true;
 
 const violation = (policy: TopicPolicy, limit: Limit, subject: string, remedy: string) =>
-  new KafkaError(
-    'POLICY_VIOLATION',
-    `${subject}, which violates topicPolicy.${limit}=${policy[limit]}; ${remedy}`,
-  );
+  new KafkaError('POLICY_VIOLATION', `${subject}, which${MARKER}${limit}=${policy[limit]}; ${remedy}`);
 
 const queueNameOf = (name: string): string => QUEUE_TOPIC.exec(name)?.[1] ?? name;
 

@@ -3,7 +3,7 @@
  * trail are those of CreateTopics.
  */
 
-import { isTopicPolicyMessage } from '../../cluster/controller/topic-policy.ts';
+import { violatesTopicPolicy } from '../../cluster/controller/topic-policy.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Rule } from '../../protocol/access.ts';
 import type { AnyApi } from '../../protocol/api.ts';
@@ -83,9 +83,7 @@ export async function autoCreateTopics(
       existing: results.filter(exists).map(({ name }) => name),
       failures: rejected.map(({ name, errorMessage }) => `${name}: ${errorMessage}`),
       violations: new Map(
-        rejected.flatMap(({ name, errorMessage }) =>
-          isTopicPolicyMessage(errorMessage) ? [[name, errorMessage]] : [],
-        ),
+        rejected.filter(violatesTopicPolicy).map(({ name, errorMessage }) => [name, errorMessage ?? '']),
       ),
     };
   } catch (error) {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { violatesTopicPolicy } from '../../../src/cluster/controller/topic-policy.ts';
 import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
 import { Harness } from './support/harness.ts';
 
@@ -35,4 +36,15 @@ test('exempt topics and the topics of the nodes have no limits', async () => {
   for (const name of ['tmp.a', '_schemas', '__event_cursors', 'a'])
     errors.push((await h.createTopic(name, { replicationFactor: 1 })).errorCode);
   expect(errors).toEqual([0, 0, 0, 44]);
+});
+
+test('a violation has the text by which the nodes of every release recognize it', async () => {
+  const h = new Harness({ topicPolicy: { replicationFactorMin: 3 } });
+  await h.startAll(1);
+  const violation = await h.createTopic('a', { replicationFactor: 1 });
+  expect(violation.errorMessage).toContain(' violates topicPolicy.');
+  const quoting = await h.createTopic('a', { configs: [{ name: 'x violates topicPolicy.y', value: '1' }] });
+  expect(quoting.errorMessage).toContain(' violates topicPolicy.');
+  const restoring = { ...violation, errorMessage: 'the topic a is being restored' };
+  expect([violation, quoting, restoring].map(violatesTopicPolicy)).toEqual([true, false, false]);
 });
