@@ -11,6 +11,9 @@ const CONCERNS_ALL_KEYS = /^(UNSUPPORTED|SASL)/;
 /** Returns the newest record of each key. It handles retries. */
 type Find = (keys: Uint8Array[]) => Promise<(FoundRecord | undefined)[]>;
 
+/** Orders the keys of a request before it is split, so that those that fail for the same reason stay together. */
+type Rank = (key: Uint8Array) => number;
+
 interface Wanted {
   readonly key: Uint8Array;
   resolve(record: FoundRecord | undefined): void;
@@ -31,8 +34,8 @@ export class LookupBatches {
    * @param id Equal for the calls that may share a request
    * @param begin Called once per batch
    */
-  add(id: string, key: Uint8Array, begin: () => Find): Promise<FoundRecord | undefined> {
-    const batch = this.#unsent.get(id) ?? this.#open(id, begin);
+  add(id: string, key: Uint8Array, begin: () => Find, rank?: Rank): Promise<FoundRecord | undefined> {
+    const batch = this.#unsent.get(id) ?? this.#open(id, begin, rank);
     return new Promise((resolve, reject) => {
       batch.bytes += key.length;
       if (batch.wanted.push({ key, resolve, reject }) === BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX)
@@ -40,26 +43,27 @@ export class LookupBatches {
     });
   }
 
-  #open(id: string, begin: () => Find): Batch {
+  #open(id: string, begin: () => Find, rank: Rank | undefined): Batch {
     const batch: Batch = { wanted: [], bytes: 0 };
     this.#unsent.set(id, batch);
     void Promise.resolve().then(() => {
       if (this.#unsent.get(id) === batch) this.#unsent.delete(id);
-      void send(begin(), batch.wanted);
+      void send(begin(), batch.wanted, rank);
     });
     return batch;
   }
 }
 
-async function send(find: Find, wanted: Wanted[]): Promise<void> {
+async function send(find: Find, wanted: Wanted[], rank: Rank | undefined): Promise<void> {
   try {
     const found = await find(wanted.map(({ key }) => key));
     for (const [i, { resolve }] of wanted.entries()) resolve(found[i]);
   } catch (error) {
+    if (rank) wanted.sort((a, b) => rank(a.key) - rank(b.key));
     const middle = wanted.length >> 1;
     // One key, such as a key that the user may not read, must not fail the calls that shared its request.
     if (middle && error instanceof KafkaError && !error.retriable && !CONCERNS_ALL_KEYS.test(error.code))
-      for (const half of [wanted.splice(0, middle), wanted]) void send(find, half);
+      for (const half of [wanted.splice(0, middle), wanted]) void send(find, half, rank);
     else for (const { reject } of wanted) reject(error);
   }
 }

@@ -4,6 +4,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
 import { LOOKUP_RECORDS_MAX, LookupKeys } from '../../protocol/messages/lookup-keys.ts';
+import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError, DeserializationError, isRetriable } from '../errors.ts';
 import type { JsonContext } from '../json-options.ts';
@@ -49,6 +50,8 @@ interface Query {
   readonly topic: string;
   readonly isolationLevel: number;
   readonly timeoutMs: number;
+  /** Known once a node has rejected the request, as it does if one of several needed partitions is offline. */
+  partitionCount?: number | undefined;
 }
 
 export class Lookups {
@@ -69,11 +72,16 @@ export class Lookups {
     const preparing = options.key?.prepare?.(topic);
     if (preparing) await abortable(preparing, options.signal);
     const bytes = keyBytes('get', topic, key, forClient(options.key, runtime));
-    const finding = this.#batches.add(`${query.isolationLevel} ${query.timeoutMs} ${topic}`, bytes, () => {
-      const endMs = runtime.clock.monotonicMs() + query.timeoutMs;
-      return (keys) =>
-        this.#run(query, (lookup) => findNewest(lookup, keys), endMs - runtime.clock.monotonicMs());
-    });
+    const finding = this.#batches.add(
+      `${query.isolationLevel} ${query.timeoutMs} ${topic}`,
+      bytes,
+      () => {
+        const endMs = runtime.clock.monotonicMs() + query.timeoutMs;
+        return (keys) =>
+          this.#run(query, (lookup) => findNewest(lookup, keys), endMs - runtime.clock.monotonicMs());
+      },
+      (key) => partitionOfKey(key, query.partitionCount || 1),
+    );
     const found = await (options.signal ? abortable(finding, options.signal) : finding);
     if (found === undefined || found.value === null) return undefined;
     return (await recordOf(topic, key, found, options, runtime)) as CurrentRecord<K, V> | undefined;
@@ -101,11 +109,8 @@ export class Lookups {
   }
 
   /** Runs a search, and retries its requests for the time that is left of the limit. */
-  #run<T>(
-    { topic, isolationLevel, timeoutMs }: Query,
-    find: (lookup: KeyLookup) => Promise<T>,
-    leftMs = timeoutMs,
-  ): Promise<T> {
+  #run<T>(query: Query, find: (lookup: KeyLookup) => Promise<T>, leftMs = query.timeoutMs): Promise<T> {
+    const { topic, isolationLevel, timeoutMs } = query;
     const connection = this.#connection;
     let cause: KafkaError | undefined;
     let isOver = false;
@@ -117,6 +122,8 @@ export class Lookups {
           // The node's metadata is current, but with `createTopicsOnUse` a metadata request creates the topic.
           if (/^UNKNOWN_TOPIC/.test(error.code))
             isOver ||= (await connection.metadata(topic)).topics[0]?.errorCode !== 0;
+          if (error.code === 'INVALID_REQUEST')
+            query.partitionCount ??= (await connection.metadata(topic)).topics[0]?.partitions.length;
           if (error.code !== 'UNSUPPORTED_VERSION') throw error;
           const message = `${levelMessage(FEATURE_LEVEL.keyLookups, 'lookups by key require')}: ${error.message}`;
           throw new KafkaError(error.code, message, { cause: error });

@@ -7,6 +7,7 @@ import { setCodecLoader } from '../../../src/protocol/compression.ts';
 import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
 import { EndUserLimiter } from '../../../src/security/end-user-limiter.ts';
 import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
+import { KeyLookups } from '../../../src/server/apis/key-lookups.ts';
 import { numbers, simulatedLive } from '../../client/live/simulated-live.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));
@@ -42,6 +43,26 @@ test('an offline partition delays only its own keys, also within one request', a
   cluster.start(leader);
   await wait(5_000);
   expect(await getAll()).toEqual(values);
+});
+
+test('an offline partition splits a full batch into a few requests', async () => {
+  const { backend, admin, run, wait, cluster } = await simulatedLive(3);
+  await run(admin.createTopic({ name: 'single', partitions: 3, replicationFactor: 1, configs: CONFIGS }));
+  const [topic] = await run(admin.describeTopics(['single']));
+  cluster.kill(cluster.member(topic?.partitions[1]?.leader ?? -1), 'process');
+  await wait(5_000);
+  const serve = vi.spyOn(KeyLookups.prototype, 'serve');
+  onTestFinished(() => serve.mockRestore());
+  const keys = numbers(256);
+  const outcomes = await run(
+    Promise.allSettled(keys.map((key) => backend.get('single', key, { timeoutMs: 5_000 }))),
+  );
+  expect(outcomes.map(({ status }) => status === 'rejected')).toEqual(
+    keys.map((key) => partitionOf(key) === 1),
+  );
+  // Only the first request of a search names no partition. Each search of offline keys is retried on its own.
+  const searches = serve.mock.calls.filter(([{ partitions }]) => partitions.length === 0);
+  expect(searches.length).toBeLessThan(32);
 });
 
 test('the requests that an offline partition splits are not violations of an end user', async () => {
