@@ -48,11 +48,15 @@ async function raceAbort<T>(promise: Promise<T>, signal: AbortSignal): Promise<T
   }
 }
 
-/** A reschedulable timer. Setting it again replaces the previous time. */
+/**
+ * A reschedulable timer. Setting it again replaces the previous time. Most requests only postpone or cancel an alarm,
+ * so the underlying timer then keeps running, and is set again when it fires.
+ */
 export class Alarm {
   readonly #runtime: Time;
   readonly #callback: () => void;
   #timer: Timer | undefined;
+  #timerAtMs = Number.POSITIVE_INFINITY;
   #atMs = Number.POSITIVE_INFINITY;
 
   constructor(runtime: Time, callback: () => void) {
@@ -62,21 +66,22 @@ export class Alarm {
 
   /** Schedules the callback for `atMs` on the monotonic clock. Infinity cancels it. */
   set(atMs: number): void {
-    if (atMs === this.#atMs) return;
-    if (this.#timer !== undefined) this.#runtime.timers.clear(this.#timer);
-    this.#timer = undefined;
+    if (atMs < this.#timerAtMs) {
+      this.clear();
+      this.#timerAtMs = atMs;
+      this.#timer = this.#runtime.timers.set(Math.max(0, atMs - this.#runtime.clock.monotonicMs()), () => {
+        this.#timerAtMs = Number.POSITIVE_INFINITY;
+        if (this.#atMs > atMs) this.set(this.#atMs);
+        else this.#callback();
+      });
+    }
     this.#atMs = atMs;
-    if (atMs === Number.POSITIVE_INFINITY) return;
-    const delayMs = Math.max(0, atMs - this.#runtime.clock.monotonicMs());
-    this.#timer = this.#runtime.timers.set(delayMs, () => {
-      this.#timer = undefined;
-      this.#atMs = Number.POSITIVE_INFINITY;
-      this.#callback();
-    });
   }
 
+  /** Cancels the callback and the underlying timer, which would keep the process alive. */
   clear(): void {
-    this.set(Number.POSITIVE_INFINITY);
+    if (this.#timer) this.#runtime.timers.clear(this.#timer);
+    this.#timerAtMs = Number.POSITIVE_INFINITY;
   }
 }
 

@@ -20,6 +20,7 @@ import type { Counter, Meter, Sample, Timer } from '../../platform/ports.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
 import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
 import { sleep } from '../../platform/time/retry.ts';
+import { SharedTimers } from '../../platform/time/shared-timers.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { NO_LEADER } from '../../protocol/messages/leader-hints.ts';
@@ -90,6 +91,7 @@ export class ShareService {
   readonly #partitions: LedPartitions;
   readonly #stopWatchingTime: () => void;
   readonly #graces: Deadlines;
+  readonly #polls: SharedTimers;
   #clockReadAtMs = 0;
   #stalledMs = 0;
   #topics: MetadataImage['topics'];
@@ -101,6 +103,7 @@ export class ShareService {
     const counters: Partial<Record<RecordEvent, Counter>> = {};
     this.#options = options;
     this.#graces = new Deadlines(options.clock, options.timers);
+    this.#polls = new SharedTimers(options.clock, options.timers);
     this.#topics = options.image().topics;
     this.#host = {
       ...options,
@@ -291,6 +294,7 @@ export class ShareService {
     this.#isClosed = true;
     if (this.#timer) this.#host.timers.clear(this.#timer);
     this.#graces.clear();
+    this.#polls.close();
     this.#stopWatchingTime();
     this.#host.writer.close();
     this.#partitions.close();
@@ -313,7 +317,7 @@ export class ShareService {
       if (typeof replica === 'object' && !this.#partitions.open(groupId, replica))
         await this.#partitions.start(groupId, replica);
     }
-    const waiting = new WaitingFetch(this.#host, this.#partitions, fetch, targets);
+    const waiting = new WaitingFetch(this.#host, this.#polls, this.#partitions, fetch, targets);
     await waiting.run(this.#options.hasLease);
     return waiting;
   }

@@ -1,6 +1,7 @@
 /** Acquires records for one ShareFetch, and waits up to `maxWaitMs` for them. */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import type { Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import {
@@ -82,6 +83,7 @@ export class WaitingFetch {
 
   constructor(
     host: ShareHost,
+    timers: Timers,
     partitions: LedPartitions,
     fetch: SessionFetch,
     targets: readonly FetchTarget[],
@@ -89,7 +91,7 @@ export class WaitingFetch {
     this.#host = host;
     this.#partitions = partitions;
     this.#fetch = fetch;
-    this.#pause = new Pause(host);
+    this.#pause = new Pause({ clock: host.clock, timers });
     const mayJoin =
       fetch.session.caller.isKafka && fetch.request.shareAcquireMode !== SHARE_ACQUIRE_MODE.recordLimit;
     this.#firstImage = mayJoin ? host.image() : undefined;

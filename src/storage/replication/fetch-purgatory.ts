@@ -5,6 +5,7 @@
  */
 
 import type { Clock, Sample, Timer, Timers } from '../../platform/ports.ts';
+import { SharedTimers } from '../../platform/time/shared-timers.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import { FollowerSession, knownHighWatermark, NEW_SESSION, sessionIdAfter } from './follower-session.ts';
@@ -125,6 +126,7 @@ export class FetchPurgatory {
   /** Fetch sessions by follower id. */
   readonly #sessions = new Map<number, FollowerSession>();
   readonly #remote: RemoteFetches;
+  readonly #waits: SharedTimers;
   #lastSessionId = NEW_SESSION;
   #woken: Fetch[] = [];
   #isClosed = false;
@@ -132,6 +134,7 @@ export class FetchPurgatory {
   constructor(options: FetchPurgatoryOptions) {
     this.#options = options;
     this.#remote = new RemoteFetches(options);
+    this.#waits = new SharedTimers(options.clock, options.timers);
   }
 
   fetch(request: FetchRequest, reserve: ReserveResponse = (bytesMax) => bytesMax): Promise<FetchResponse> {
@@ -189,6 +192,7 @@ export class FetchPurgatory {
   /** Completes every parked fetch with the available records. Later fetches do not wait. */
   close(): void {
     this.#isClosed = true;
+    this.#waits.close();
     for (const fetch of [...this.#parked]) this.#expire(fetch);
   }
 
@@ -341,7 +345,7 @@ export class FetchPurgatory {
     // being retried, so it cannot have missed new records.
     if (fetch.state === 'parked') return;
     fetch.state = 'parked';
-    fetch.timer = this.#options.timers.set(waitMs, () => this.#expire(fetch));
+    fetch.timer = this.#waits.set(waitMs, () => this.#expire(fetch));
     fetch.parkedAt = this.#options.events.meter.now();
     this.#parked.add(fetch);
     for (const { partition } of fetch.named) partition?.waiters.consumerFetches.add(fetch);
@@ -357,7 +361,7 @@ export class FetchPurgatory {
     if (fetch.state === 'parked') {
       this.#parked.delete(fetch);
       for (const { partition } of fetch.named) partition?.waiters.consumerFetches.delete(fetch);
-      if (fetch.timer) this.#options.timers.clear(fetch.timer);
+      if (fetch.timer) this.#waits.clear(fetch.timer);
       const { meter, fetchWait, replicaFetchWait } = this.#options.events;
       (session ? replicaFetchWait : fetchWait).observe(meter.now() - fetch.parkedAt);
     }
