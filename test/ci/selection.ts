@@ -29,6 +29,7 @@ export const MATRIX_ROWS: Readonly<Record<string, readonly string[]>> = {
   joins: ['streams'],
   page: ['client/live', 'server/subscriptions'],
   lookups: ['client/live', 'storage/log/keys'],
+  'placed-keys': ['client/live', 'storage/log/keys'],
   http: ['server/http'],
   sink: ['connectors/sinks'],
   source: ['connectors/sources'],

@@ -38,6 +38,8 @@ export interface Application {
   remove(site: Site): Promise<unknown>;
   /** The manual's steps after a restore, while the application is stopped. A promotion requires none. */
   afterRestore?(site: Site): unknown;
+  /** The manual's steps before partitions can be added, while the application runs. */
+  beforeNewPartitions?(site: Site): Promise<unknown>;
   /** The manual's steps for more partitions, before which the readers must stop. */
   afterNewPartitions?(site: Site): Promise<unknown>;
 }

@@ -8,6 +8,7 @@ export const newPartitions: Event = async (cell) => {
   const { app, feature, operator } = cell;
   if (app.afterNewPartitions) await cell.stopReaders();
   await cell.underLoad(async () => {
+    await app.beforeNewPartitions?.(operator);
     for (const { name, partitions } of await operator.admin.describeTopics(feature.inputs))
       await operator.admin.createPartitions(name, partitions.length + 2);
   });
