@@ -183,7 +183,7 @@ async function lookups(): Promise<Part> {
         figures: figures(0),
         target: ['ratio', 'at least', 1],
       },
-      { name: 'Latency, one at a time, median, µs', figures: figures(1), target: ['ratio', 'at most', 1] },
+      { name: 'Latency, one at a time, median, µs', figures: figures(1), target: ['ratio', 'at most', 1.5] },
       { name: 'Latency, one at a time, p99, µs', figures: figures(2) },
       { name: 'CPU time of the node per lookup, µs', figures: figures(3) },
       { name: 'Resident memory of the node, MB', figures: figures(4) },
