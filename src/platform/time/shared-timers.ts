@@ -66,16 +66,16 @@ export class SharedTimers implements Timers {
 
   #expire(): void {
     const nowMs = this.#clock.monotonicMs();
-    // A timer of Node.js may fire a millisecond early, which is not worth another wake-up.
-    const dueMs = Math.max(nowMs, this.#timerAtMs);
+    // Timers have a resolution of a millisecond, so an entry that is due sooner than that is not worth another wake-up.
+    const endMs = Math.max(nowMs, this.#timerAtMs) + 1;
     this.#disarm();
     const due: Entry[] = [];
-    for (let [first] = this.#heap; first && first.atMs <= dueMs; [first] = this.#heap) {
+    for (let [first] = this.#heap; first && first.atMs < endMs; [first] = this.#heap) {
       this.#remove(first);
       due.push(first);
     }
     const [next] = this.#heap;
-    if (next) this.#arm(next.atMs, Math.ceil(next.atMs - nowMs));
+    if (next) this.#arm(next.atMs, next.atMs - nowMs);
     for (const entry of due) entry.fn?.();
   }
 
