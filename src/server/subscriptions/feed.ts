@@ -21,6 +21,7 @@ export interface FeedTopic {
   readonly hasStatuses: boolean;
   /** True if the topic had many partitions when its first reader came. */
   readonly isWide: boolean;
+  readonly hasTables: boolean;
   readonly slices: Slices;
   readonly index: FilterIndex<Subscription>;
   readonly subscriptions: ReadonlySet<Subscription>;

@@ -48,6 +48,7 @@ export class SubscribedTopic implements FeedTopic {
   readonly #replay: Replay;
   readonly #tails: Tails;
   #image: TopicImage;
+  #tableCount = 0;
 
   constructor(
     image: TopicImage | AwaitedTopic,
@@ -78,6 +79,10 @@ export class SubscribedTopic implements FeedTopic {
     return this.#image.config.hasKeyIndex === true;
   }
 
+  get hasTables(): boolean {
+    return this.#tableCount > 0;
+  }
+
   add(start: Start, filter: KeyFilter | undefined, outlet: Outlet): Subscription {
     const { partitions, from, creditBytes, isTable = false, last = 0 } = start;
     const positions = new Map(partitions.map((each) => [each.partition, each]));
@@ -88,6 +93,9 @@ export class SubscribedTopic implements FeedTopic {
     if (last > 0 && !this.isAwaited) subscription.last = new LastRecords(last, this.#image.partitions.keys());
     group?.readers.add(subscription);
     this.subscriptions.add(subscription);
+    // The polls in flight may wait longer than a table can.
+    if (isTable && this.#tableCount++ === 0)
+      for (const feed of this.feeds.values()) if (feed.hasReaders) this.follow(feed);
     for (const partition of listed ?? this.#image.partitions.keys())
       this.#start(subscription, partition, positions.get(partition), from);
     return subscription;
@@ -97,6 +105,7 @@ export class SubscribedTopic implements FeedTopic {
     for (const feed of this.#liveFeeds(subscription)) feed.leave(subscription);
     if (subscription.group) this.index.remove(subscription.group, subscription);
     this.subscriptions.delete(subscription);
+    if (subscription.isTable) this.#tableCount--;
   }
 
   start(cursor: Cursor): void {

@@ -5,7 +5,13 @@ import type { Position } from './delivery.ts';
 import type { Feed } from './feed.ts';
 import { isOutOfRange, type Leaders, RETRY_MS, type SubscriptionHost } from './leaders.ts';
 
+/** Only a response reports the low watermark, which tables must learn within this time. */
 const POLL_WAIT_MS = 1000;
+/**
+ * The wait of a poll after one that has expired, if it serves no table. Records and a change of leader end it at once,
+ * and pings detect a silent leader.
+ */
+const IDLE_POLL_WAIT_MS = 10_000;
 /**
  * A waiting fetch cannot be changed, so a new feed requires another one. Beyond this many, new feeds are collected
  * for `RETRY_MS`, which keeps the fetches well below a connection's limit on requests in flight.
@@ -18,6 +24,8 @@ interface Tail {
   readonly feeds: Set<Feed>;
   /** The positions of each fetch in flight. */
   readonly polls: Set<ReadonlyMap<Feed, Position>>;
+  /** The one fetch in flight, if any, that waits for `IDLE_POLL_WAIT_MS`. */
+  idlePoll: ReadonlyMap<Feed, Position> | undefined;
   isScheduled: boolean;
 }
 
@@ -37,7 +45,13 @@ export class Tails {
     if (leaderId < 0) return;
     // Each record repeats its poll, which would be costly if that also listed hundreds of quiet partitions.
     const key = `${leaderId} ${feed.topic.isolationLevel} ${feed.topic.isWide}`;
-    const tail = this.#tails.get(key) ?? { leaderId, feeds: new Set(), polls: new Set(), isScheduled: false };
+    const tail = this.#tails.get(key) ?? {
+      leaderId,
+      feeds: new Set(),
+      polls: new Set(),
+      idlePoll: undefined,
+      isScheduled: false,
+    };
     this.#tails.set(key, tail);
     tail.feeds.add(feed);
     if (tail.isScheduled) return;
@@ -51,24 +65,32 @@ export class Tails {
   }
 
   /** Sends a fetch, unless the fetches in flight already wait at the position of every feed. */
-  #start(tail: Tail): void {
+  #start(tail: Tail, hasExpired = false): void {
     const polls = [...tail.polls];
     const positions = new Map<Feed, Position>();
     let isCovered = true;
+    let isIdle = hasExpired && polls.length === 0;
     for (const feed of tail.feeds) {
       if (feed.hasReaders && !feed.isPublishing && this.#leaders.of(feed) === tail.leaderId) {
         positions.set(feed, feed.position);
-        isCovered &&= polls.some((poll) => poll.get(feed) === feed.position);
+        const { hasTables } = feed.topic;
+        isIdle &&= !hasTables;
+        isCovered &&= polls.some(
+          (poll) => poll.get(feed) === feed.position && !(hasTables && poll === tail.idlePoll),
+        );
       } else tail.feeds.delete(feed);
     }
-    if (!isCovered) this.#poll(tail, positions).catch(this.#host.crash);
+    if (!isCovered) this.#poll(tail, positions, isIdle).catch(this.#host.crash);
   }
 
-  async #poll(tail: Tail, positions: ReadonlyMap<Feed, Position>): Promise<void> {
+  async #poll(tail: Tail, positions: ReadonlyMap<Feed, Position>, isIdle: boolean): Promise<void> {
     const { clock, timers } = this.#host;
     const startMs = clock.monotonicMs();
     tail.polls.add(positions);
-    const results = await this.#leaders.fetch(tail.leaderId, positions, CHUNK_BYTES, POLL_WAIT_MS);
+    if (isIdle) tail.idlePoll = positions;
+    const waitMs = isIdle ? IDLE_POLL_WAIT_MS : POLL_WAIT_MS;
+    const results = await this.#leaders.fetch(tail.leaderId, positions, CHUNK_BYTES, waitMs);
+    if (isIdle) tail.idlePoll = undefined;
     tail.polls.delete(positions);
     const failed: Feed[] = [];
     let hasRecords = false;
@@ -87,9 +109,9 @@ export class Tails {
     }
     if (failed.length > 0) this.#retryLater(tail, failed);
     // An overloaded leader responds without waiting, which must not cause a busy loop.
-    const isEarly = !hasRecords && failed.length === 0 && clock.monotonicMs() - startMs < RETRY_MS;
-    if (isEarly) timers.set(RETRY_MS, () => this.#start(tail));
-    else timers.soon(() => this.#start(tail));
+    const isEmpty = !hasRecords && failed.length === 0;
+    if (isEmpty && clock.monotonicMs() - startMs < RETRY_MS) timers.set(RETRY_MS, () => this.#start(tail));
+    else timers.soon(() => this.#start(tail, isEmpty));
   }
 
   /** Leaves feeds out of the next fetches, since one failing partition makes a fetch return at once. */
