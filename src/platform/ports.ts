@@ -305,7 +305,13 @@ export interface Acceptor {
   listen(options: ListenOptions): Promise<Listener>;
 }
 
-export interface Network extends Dialer, Acceptor {}
+export interface Network extends Dialer, Acceptor {
+  /**
+   * Opens and closes a TCP connection to the host of a URL, without any handshake. Resolves with the error if the
+   * connection fails, but not if the lookup does.
+   */
+  tryTcp?(url: string, timeoutMs: number): Promise<string | undefined>;
+}
 
 /** An open file. Reads may run concurrently, but the caller must serialize writes and truncations. */
 export interface DiskFile {

@@ -146,10 +146,13 @@ export class Peers {
    */
   tryConnect(id: number, connectTimeoutMs: number): Promise<string | undefined> {
     const url = this.#addresses.urlOf(id);
+    const { network } = this.#options.platform;
+    if (this.#closed || url === undefined) return Promise.resolve(undefined);
+    // Without TLS, only the TCP handshake can count as a failure, and the WebSocket handshake costs much more.
+    if (url.startsWith('ws:') && network.tryTcp) return network.tryTcp(url, connectTimeoutMs);
     return new Promise((resolve) => {
-      if (this.#closed || url === undefined) return resolve(undefined);
       let step: ConnectionStep = 'connect';
-      const connection = this.#options.platform.network.connect(
+      const connection = network.connect(
         url,
         { messageBytesMax: 1024, connectTimeoutMs },
         {

@@ -39,17 +39,26 @@ export interface WsDialerOptions {
 const lookUp = (host: string): Promise<LookupAddress[]> =>
   dns.lookup(host, { all: true, hints: platform() === 'win32' ? 0 : ADDRCONFIG });
 
+/** Returns the arguments for the callback of a `LookupFunction`. */
+export function lookupResult(
+  addresses: LookupAddress[],
+  all?: boolean,
+): [string | LookupAddress[], family: number | undefined] {
+  const [first] = addresses;
+  return [all || !first ? addresses : first.address, first?.family];
+}
+
 /** Opens WebSocket connections from Node.js. */
 export class WsDialer implements Dialer {
   protected readonly sockets: Sockets;
   protected readonly timers: Timers;
+  protected readonly resolver: HostResolver<LookupAddress[]>;
   readonly #heartbeat: Heartbeat;
   readonly #identity: { readonly pem: Pem } | undefined;
-  readonly #resolver: HostResolver<LookupAddress[]>;
 
   constructor(options: WsDialerOptions = {}) {
     const { sockets = systemSockets, timers = nodeTimers, identity, onLookupProblem: onProblem } = options;
-    this.#resolver = new HostResolver({ lookUp, clock: nodeClock, timers, onProblem });
+    this.resolver = new HostResolver({ lookUp, clock: nodeClock, timers, onProblem });
     this.#identity = identity;
     this.sockets = sockets;
     this.timers = timers;
@@ -59,7 +68,7 @@ export class WsDialer implements Dialer {
   prefetch(url: string): void {
     // `connect` reports an invalid URL.
     const host = URL.canParse(url) ? new URL(url).hostname : '';
-    if (host !== '' && !host.startsWith('[') && !isIP(host)) this.#resolver.prefetch(host);
+    if (host !== '' && !host.startsWith('[') && !isIP(host)) this.resolver.prefetch(host);
   }
 
   connect(
@@ -79,12 +88,11 @@ export class WsDialer implements Dialer {
     const lookup: LookupFunction = (host, { all }, done) => {
       stopWaiting?.();
       handlers.onStep?.('lookup');
-      stopWaiting = this.#resolver.resolve(host, (result) => {
+      stopWaiting = this.resolver.resolve(host, (result) => {
         if ('error' in result) return done(result.error, []);
         stopWaiting = startTimeout();
         handlers.onStep?.('connect');
-        const [first] = result.address;
-        done(null, all || !first ? result.address : first.address, first?.family);
+        done(null, ...lookupResult(result.address, all));
       });
     };
     const ws = new WebSocket(url, {

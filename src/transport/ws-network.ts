@@ -11,7 +11,14 @@
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo, Server as NetServer, Socket } from 'node:net';
+import {
+  type AddressInfo,
+  connect,
+  isIP,
+  type LookupFunction,
+  type Server as NetServer,
+  type Socket,
+} from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type {
@@ -27,6 +34,7 @@ import type {
   Timers,
 } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
+import { nextTick } from '../platform/time/timers.ts';
 import type { BufferBudget } from './buffer-budget.ts';
 import { addressOf } from './connection-limiter.ts';
 import { HttpExchange } from './http-streams.ts';
@@ -36,7 +44,7 @@ import type { Sockets } from './sockets.ts';
 import { hasForwardingHeader } from './trusted-proxies.ts';
 import { BroadcastQueue } from './ws-broadcast.ts';
 import { LimitedWebSocket, WsConnection } from './ws-connection.ts';
-import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
+import { lookupResult, WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
 import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
 
 /** The time that a caller has to send the headers of its HTTP request or upgrade. */
@@ -79,6 +87,32 @@ export class WsNetwork extends WsDialer implements Network {
     const listener = new WsListener(options, parts);
     await listener.start();
     return listener;
+  }
+
+  tryTcp(url: string, timeoutMs: number): Promise<string | undefined> {
+    const { hostname, port } = new URL(url);
+    const host = hostname.replace(/^\[|\]$/g, '');
+    return new Promise((resolve) => {
+      const dial = (lookup?: LookupFunction) => {
+        const socket = connect({ host, port: Number(port || 80), lookup });
+        const finish = (error?: string) => {
+          this.timers.clear(timer);
+          socket.destroy();
+          resolve(error);
+        };
+        const timer = this.timers.set(timeoutMs, () => finish(`timed out after ${timeoutMs} ms`));
+        socket.on('connect', finish);
+        // A host name that resolves to several addresses fails with one error per address.
+        socket.on('error', (error: AggregateError) => finish((error.errors?.[0] ?? error).message));
+        this.sockets.dialed(socket);
+      };
+      if (isIP(host)) dial();
+      else
+        this.resolver.resolve(host, (result) => {
+          if ('error' in result) resolve(undefined);
+          else dial((_, { all }, done) => nextTick(() => done(null, ...lookupResult(result.address, all))));
+        });
+    });
   }
 }
 
