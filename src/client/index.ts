@@ -240,9 +240,10 @@ export class OdradekClient {
       tracer: tracing?.forClient(clientId),
     });
     this.#liveRuntime = {
+      // Starting with a spread would give each client's runtime its own hidden class, as `RpcClient` explains.
+      bootstrap,
       ...ports,
       ...link,
-      bootstrap,
       oneAddress,
       clientId,
       login,

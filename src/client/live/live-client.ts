@@ -91,8 +91,8 @@ export class LiveClient {
     const warnings = ports.logger ?? consoleLogger;
     this.#tokens = sasl && new TokenSource(sasl, { ...ports, warnings });
     this.#connection = new LiveConnection({
-      ...ports,
       bootstrap,
+      ...ports,
       oneAddress,
       clientId,
       // A browser delays new WebSockets by up to 5 s after failed connections.

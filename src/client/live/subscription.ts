@@ -3,10 +3,10 @@
  * reconnect, the subscription discards what it has buffered and resumes there, so it neither skips nor repeats.
  */
 
-import { loadCodec } from '../../protocol/compression.ts';
+import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor, type KafkaError } from '../../protocol/errors.ts';
 import type { PushedPartition } from '../../protocol/messages/subscribe.ts';
-import { ATTRIBUTE, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
+import { ATTRIBUTE, type RecordBatchHeader, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
 import { RecordBatchError } from '../../protocol/record-batch-error.ts';
 import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
 import { totalBytes } from '../../transport/ws-fragments.ts';
@@ -341,18 +341,35 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     return new OffsetResetError('OFFSET_OUT_OF_RANGE', topic, partition, message);
   }
 
+  /** A message often holds a single record, so this is one generator, and it awaits no step that is done at once. */
   async *#read(): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
     try {
-      while (!this.closed) {
+      messages: while (!this.closed) {
         const attempt = this.#attempt;
         const entry = attempt.queue.shift();
-        if (entry) yield* this.#recordsOf(attempt, entry);
-        else
+        if (!entry) {
           await new Promise<void>((resolve) => {
             this.#wakeReader = resolve;
             if (this.#observer && this.#hasCaughtUp(attempt))
               this.#observer.onCaughtUp(this.#isAtEnds(attempt));
           });
+          continue;
+        }
+        const { partition } = entry;
+        for (const [batch, { attributes, partitionLeaderEpoch }] of this.#batchesOf(attempt, entry)) {
+          const codec = attributes & ATTRIBUTE.compressionMask;
+          if (!hasCodec(codec)) await loadCodec(codec).catch((cause) => this.#retryOrThrow(attempt, cause));
+          // A new attempt repeats the rest of the message.
+          if (attempt !== this.#attempt) continue messages;
+          for (const data of decodeRecords(batch)) {
+            if (data.offset < this.#offsetOf(partition)) continue;
+            const record = await this.#deserialize(data, partition, partitionLeaderEpoch);
+            if (attempt !== this.#attempt) continue messages;
+            this.#advance(partition, data.offset + 1, partitionLeaderEpoch);
+            if (record) yield record;
+          }
+        }
+        if (attempt === this.#attempt) this.#onTaken(attempt, entry);
       }
     } catch (error) {
       this.#finish(error as Error);
@@ -373,41 +390,33 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     return true;
   }
 
-  /** Verifies the batches of a message and loads their codecs. After a failure that may pass, it starts a new attempt. */
-  async #batchesOf(attempt: Attempt, entry: PushedPartition): Promise<[Uint8Array, leaderEpoch: number][]> {
-    const batches: [Uint8Array, number][] = [];
+  /** Verifies the batches of a message. */
+  #batchesOf(attempt: Attempt, entry: PushedPartition): [Uint8Array, RecordBatchHeader][] {
+    const batches: [Uint8Array, RecordBatchHeader][] = [];
     try {
       if (entry.errorCode !== 0) throw this.#errorOf(entry);
-      for (const batch of entry.records.flatMap(splitBatches)) {
-        const { attributes, partitionLeaderEpoch } = verifyBatch(batch);
-        await loadCodec(attributes & ATTRIBUTE.compressionMask);
-        batches.push([batch, partitionLeaderEpoch]);
-      }
+      for (const run of entry.records)
+        for (const batch of splitBatches(run)) batches.push([batch, verifyBatch(batch)]);
       if (batches.length > 0) this.#corruptions = 0;
     } catch (cause) {
-      const error = cause instanceof RecordBatchError ? errorFor(cause.errorCode, cause.message) : cause;
-      // A batch may have been corrupted in transit. A browser downloads a codec from the application's web
-      // server, which may be down for a while.
-      if (!isCodecMissing(error) && (!isRetriable(error) || this.#corruptions++ >= DOUBTFUL_RETRIES))
-        throw error;
-      if (attempt === this.#attempt) this.#abandon(error);
+      this.#retryOrThrow(attempt, cause);
     }
     return batches;
   }
 
-  /** Yields the records of one message. It stops if a new attempt has begun, because that one repeats the rest. */
-  async *#recordsOf(attempt: Attempt, entry: PushedPartition): AsyncGenerator<ConsumerRecord<K, V>> {
+  /** Starts a new attempt after a failure that may pass, and throws any other. */
+  #retryOrThrow(attempt: Attempt, cause: unknown): void {
+    const error = cause instanceof RecordBatchError ? errorFor(cause.errorCode, cause.message) : cause;
+    // A batch may have been corrupted in transit. A browser downloads a codec from the application's web
+    // server, which may be down for a while.
+    if (!isCodecMissing(error) && (!isRetriable(error) || this.#corruptions++ >= DOUBTFUL_RETRIES))
+      throw error;
+    if (attempt === this.#attempt) this.#abandon(error);
+  }
+
+  /** Moves past a message whose records the application has taken, and returns its credit. */
+  #onTaken(attempt: Attempt, entry: PushedPartition): void {
     const { partition, records } = entry;
-    for (const [batch, partitionLeaderEpoch] of await this.#batchesOf(attempt, entry)) {
-      for (const data of decodeRecords(batch)) {
-        if (data.offset < this.#offsetOf(partition)) continue;
-        const record = await this.#deserialize(data, partition, partitionLeaderEpoch);
-        if (attempt !== this.#attempt) return;
-        this.#advance(partition, data.offset + 1, partitionLeaderEpoch);
-        if (record) yield record;
-      }
-    }
-    if (attempt !== this.#attempt) return;
     this.#advance(partition, entry.nextOffset, entry.leaderEpoch);
     this.#observer?.onLogStart(partition, entry.logStartOffset);
     attempt.owedBytes += totalBytes(records);

@@ -99,10 +99,12 @@ describe('a subscription', () => {
     const { page, backend, run, wait, follow } = await simulatedLive(1);
     await run(backend.producer().send({ topic: 't', value: 'v' }));
     const failed = new KafkaError('UNSUPPORTED_COMPRESSION_TYPE', 'not loaded', { cause: new TypeError() });
+    const hasCodec = vi.spyOn(compression, 'hasCodec').mockReturnValue(false);
     const loadCodec = vi.spyOn(compression, 'loadCodec').mockRejectedValue(failed);
     const values = follow(page().live.subscribe('t', { from: 'earliest' }));
     await wait(10_000);
-    loadCodec.mockRestore();
+    expect(values).toEqual([]);
+    for (const spy of [hasCodec, loadCodec]) spy.mockRestore();
     await wait(11_000);
     expect(values).toEqual(['v']);
   });
