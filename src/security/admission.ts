@@ -27,7 +27,7 @@ export interface Authorizer {
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** A rejected part of a request. */
-interface Rejected {
+export interface Rejected {
   readonly request: Fields;
   readonly error: KafkaError;
 }

@@ -47,6 +47,8 @@ export interface SessionFetch {
   readonly reserve: ReserveResponse;
   /** The monotonic time before any wait for a quota, for metadata or for a partition. */
   readonly arrivedAtMs: number;
+  /** True if the caller has lost a permission meanwhile. The fetch then ends without acquiring records. */
+  isRevoked(): boolean;
 }
 
 /** The result of one pass over the partitions. */
@@ -109,7 +111,7 @@ export class WaitingFetch {
     const startMs = clock.monotonicMs();
     let deadlineMs = startMs + Math.min(request.maxWaitMs, servedFetchWaitMsMax);
     try {
-      while (session.fetchNumber === fetchNumber) {
+      while (session.fetchNumber === fetchNumber && !this.#fetch.isRevoked()) {
         session.wakeFetch = this.#wake;
         const nowMs = clock.monotonicMs();
         const permits = this.#partitions.permitsOf(session.groupId);

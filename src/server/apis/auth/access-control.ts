@@ -26,6 +26,7 @@ import {
   admit,
   DENIED,
   type Fields,
+  type Rejected,
   withoutHidden,
   withRejected,
 } from '../../../security/admission.ts';
@@ -259,6 +260,16 @@ export class AccessControl {
     return authorizer;
   }
 
+  /** Identifies the caller's current permissions, for a request that may wait. Undefined if no ACL can revoke them. */
+  stampOf(from: RequestContext): object | undefined {
+    return this.#options.acls ? this.authorizerFor(from) : undefined;
+  }
+
+  /** Returns whether the caller may have lost a permission since `stampOf` returned `stamp`. */
+  isOutdated(from: RequestContext, stamp: object | undefined): boolean {
+    return stamp !== undefined && this.stampOf(from) !== stamp;
+  }
+
   #authorizerOf(
     from: Pick<RequestContext, 'caller' | 'clientId'>,
     permissions: Permissions,
@@ -367,6 +378,39 @@ export function guarded<Context extends GuardContext, Request, Response>(
       ? handleAuthorized({ api, access, handler, authorizer }, context, request, from)
       : handler(context, request, from);
   };
+}
+
+/** The parts of an admitted request that are no longer permitted, and the missing permissions. */
+export interface Revocation {
+  readonly rejected: readonly Rejected[];
+  readonly actions: readonly Action[];
+}
+
+/**
+ * Authorizes a request again after a wait, because it must not return records that were produced after a revocation.
+ * Returns undefined if all of it is still permitted. While the ACLs are unchanged, that costs one lookup.
+ *
+ * @param stamp The result of `AccessControl.stampOf` when the request was admitted
+ */
+export function revocationOf<Request>(
+  { access: rules }: Api<Request, unknown>,
+  { access }: GuardContext,
+  request: Complete<Request>,
+  from: RequestContext,
+  stamp: object | undefined,
+): Revocation | undefined {
+  const authorizer = access.isOutdated(from, stamp) && access.authorizerFor(from);
+  if (!authorizer || rules === 'everybody') return undefined;
+  const actions: Action[] = [];
+  try {
+    const { rejected } = admit(rules, request as Fields, authorizer, (operation, resourceType, resource) => {
+      actions.push({ operation, resourceType, resource });
+    });
+    return rejected.length > 0 ? { rejected, actions } : undefined;
+  } catch (error) {
+    if (!(error instanceof KafkaError)) throw error;
+    return { rejected: [{ request: request as Fields, error }], actions };
+  }
 }
 
 /** Keeps clients out of the transactions of nodes. No ACL grants them, and they are reserved without ACLs too. */

@@ -11,10 +11,10 @@ import type { Complete } from '../../../protocol/schema.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { principalText } from '../../../security/principal.ts';
 import { fetchRejection } from '../../../storage/replication/rejections.ts';
-import { guarded } from '../auth/access-control.ts';
+import { guarded, revocationOf } from '../auth/access-control.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
-import { isApplication, isAtLeast, type RequestContext } from '../request-context.ts';
+import { type Handler, isApplication, isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { fetchWithVirtualTopics } from '../virtual-topics.ts';
 
@@ -65,7 +65,7 @@ export const fetch = serves(
  * Wraps `read` with authorization. Permissions are checked for all partitions of a fetch session, not only
  * for those that the request names.
  */
-const readPermitted = guarded(Fetch, read);
+const readPermitted: Handler<BrokerContext, Complete<FetchRequest>, FetchResponse> = guarded(Fetch, read);
 
 /**
  * Reads the requested partitions. The replica manager enforces the size limits and waits for `minBytes`. This
@@ -75,7 +75,8 @@ async function read(
   context: BrokerContext,
   request: Complete<FetchRequest>,
   from: RequestContext,
-): Promise<FetchResponse> {
+): Promise<FetchResponse | undefined> {
+  const stamp = context.access.stampOf(from);
   const isKnown = (image: MetadataImage): boolean =>
     request.topics.every(({ topicId, topic, partitions }) =>
       partitions.every(({ partition }) => hasPartition(image, topicId, topic, partition)),
@@ -89,6 +90,10 @@ async function read(
   const fetched = await (hasVirtual
     ? fetchWithVirtualTopics(context, requested, reserve)
     : replicas.fetch(requested, reserve));
+  if (revocationOf(Fetch, context, request, from, stamp)) {
+    release(context.slabs, fetched);
+    return readPermitted(context, { ...request, maxWaitMs: 0 }, from);
+  }
   from.afterSent?.(() => release(context.slabs, fetched));
   const arriving = from.caller.encoding === 'kafka' ? context.arrivals.topicIds() : undefined;
   const mayWithhold = (context.image().freezes.size > 0 || Boolean(arriving?.size)) && isApplication(from);

@@ -13,11 +13,12 @@ import {
   SHARE_ACQUIRE_MODE,
   ShareFetch,
   type ShareFetchRequest,
+  type ShareFetchResponse,
 } from '../../../protocol/messages/share-fetch.ts';
 import type { Complete } from '../../../protocol/schema.ts';
 import type { ShareCaller, ShareSession } from '../../../queues/share/sessions.ts';
 import { principalText } from '../../../security/principal.ts';
-import { guarded } from '../auth/access-control.ts';
+import { guarded, type Revocation, revocationOf } from '../auth/access-control.ts';
 import { transactionHolderError } from '../auth/producer-access.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { closeCallbacks, type RequestContext } from '../request-context.ts';
@@ -83,11 +84,32 @@ async function fetchInSession(context: BrokerContext, request: Request, from: Re
   const catchingUp = context.catchUp.until(isKnown);
   if (catchingUp) await catchingUp;
   const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);
-  const fetchPermitted = guarded(ShareFetch, (_: BrokerContext, permitted) =>
-    shares.fetch({ session, fetchNumber, request: permitted, reserve, arrivedAtMs }),
-  );
+  const stamp = context.access.stampOf(from);
+  let revocation: Revocation | undefined;
+  const fetchPermitted = guarded(ShareFetch, (_: BrokerContext, permitted) => {
+    const isRevoked = () => {
+      revocation = revocationOf(ShareFetch, context, permitted, from, stamp);
+      return revocation !== undefined;
+    };
+    return shares.fetch({ session, fetchNumber, request: permitted, reserve, arrivedAtMs, isRevoked });
+  });
   const response = await fetchPermitted(context, { ...request, topics: topicsOf(session, request) }, from);
+  if (response && revocation) {
+    context.audit.denied(ShareFetch.name, from, revocation.actions);
+    addErrors(response, revocation);
+  }
   return response && withLeaders(context, from, response);
+}
+
+/** The acknowledgements keep their results, because they were applied before the revocation. */
+function addErrors(response: ShareFetchResponse, { rejected }: Revocation): void {
+  for (const { request, error } of rejected) {
+    const failure = { errorCode: error.errorCode, errorMessage: error.message };
+    if (error.code === 'GROUP_AUTHORIZATION_FAILED') Object.assign(response, failure);
+    const topicIds = new Set((request as Request).topics.map(({ topicId }) => topicId));
+    for (const { topicId, partitions } of response.responses)
+      if (topicIds.has(topicId)) for (const partition of partitions) Object.assign(partition, failure);
+  }
 }
 
 function checkLimits({
