@@ -109,7 +109,10 @@ class Search {
       else if (!isValid) {
         const { name, message } = errorDefinition(page.errorCode);
         const reason = `${this.#lookup.topic}-${partition} failed, and a lookup reads every partition: ${page.errorMessage ?? message}`;
-        await this.#lookup.onFailure(new KafkaError(name, reason), ++failures);
+        const error = new KafkaError(name, reason);
+        // A gap lasts until an operator acts, and retries would hold up the keys that it does not affect.
+        if (name === 'CORRUPT_MESSAGE') throw Object.assign(error, { retriable: false, action: 'give-up' });
+        await this.#lookup.onFailure(error, ++failures);
       } else {
         failures = 0;
         found = found.concat(recordsOf(page));

@@ -254,8 +254,10 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
       return this.#connection.waitForAccess();
     }
     // A node may lag behind in the metadata log or in a rolling upgrade, or may not have the token keys yet.
+    // Records may have been corrupted in transit.
     const isDoubtful =
-      /^UNKNOWN_TOPIC|^UNSUPPORTED_VERSION/.test(code) || (code === 'SASL_AUTHENTICATION_FAILED' && !isNew);
+      /^UNKNOWN_TOPIC|^UNSUPPORTED_VERSION|^CORRUPT/.test(code) ||
+      (code === 'SASL_AUTHENTICATION_FAILED' && !isNew);
     const mayRetry = isDoubtful
       ? this.#doubts++ < DOUBTFUL_RETRIES
       : isRetriable(error) || isCodecMissing(error) || code === 'REBALANCE_IN_PROGRESS';

@@ -53,6 +53,10 @@ const UNREACHABLE_MS = 10_000;
 export const isOutOfRange = ({ errorCode, divergingEpoch }: FetchedPartition): boolean =>
   errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE || divergingEpoch.endOffset >= 0;
 
+/** True if a read has reached a gap of corrupt records. Its readers get an error, because a gap lasts. */
+export const isCorrupt = ({ errorCode }: { readonly errorCode: number }): boolean =>
+  errorCode === ERROR_CODE.CORRUPT_MESSAGE;
+
 export class Leaders {
   readonly #host: SubscriptionHost;
   readonly #logger: Logger;
@@ -118,7 +122,7 @@ export class Leaders {
     for (const { topicId, partitions } of response?.responses ?? []) {
       for (const fetched of partitions) {
         const feed = topics.get(topicId)?.get(fetched.partitionIndex);
-        if (feed && (fetched.errorCode === ERROR_CODE.NONE || isOutOfRange(fetched)))
+        if (feed && (fetched.errorCode === ERROR_CODE.NONE || isOutOfRange(fetched) || isCorrupt(fetched)))
           results.set(feed, fetched);
         else this.#retrying(leaderId, errorDefinition(fetched.errorCode).name);
       }
@@ -185,7 +189,7 @@ export class Leaders {
     const pages = new Map<Feed, LookupPage>();
     for (const page of response?.partitions ?? []) {
       const { name, retriable } = errorDefinition(page.errorCode);
-      if (retriable) this.#retrying(leaderId, name);
+      if (retriable && !isCorrupt(page)) this.#retrying(leaderId, name);
       else pages.set(topic.feed(page.partition), page);
     }
     return { pages, costBytes: response?.costBytes ?? 0 };

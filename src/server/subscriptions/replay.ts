@@ -15,7 +15,7 @@ import { CHUNK_BYTES } from './chunk.ts';
 import { CursorQueue } from './cursor-queue.ts';
 import { entryAt, type Position } from './delivery.ts';
 import type { Feed, FeedTopic } from './feed.ts';
-import { isOutOfRange, type Leaders, type SubscriptionHost } from './leaders.ts';
+import { isCorrupt, isOutOfRange, type Leaders, type SubscriptionHost } from './leaders.ts';
 import { isIndexed, Lookups } from './lookups.ts';
 import { SUBSCRIPTION_METRICS } from './metrics.ts';
 import { STEPS_PER_SLICE } from './slices.ts';
@@ -177,6 +177,7 @@ export class Replay {
   #distribute(feed: Feed, first: Cursor, fetched: FetchedPartition, waiting: ReadonlySet<Cursor>): boolean {
     const { position: from, queue } = first;
     if (isOutOfRange(fetched)) return this.#fail(feed, waiting, from, fetched, 'OFFSET_OUT_OF_RANGE');
+    if (isCorrupt(fetched)) return this.#fail(feed, waiting, from, fetched, 'CORRUPT_MESSAGE');
     const isFiltered = first.subscription.group !== undefined;
     const chunk = feed.chunkOf(fetched, from, isFiltered);
     const isEmpty = chunk.next === from;

@@ -3,7 +3,7 @@
 import { CHUNK_BYTES } from './chunk.ts';
 import type { Position } from './delivery.ts';
 import type { Feed } from './feed.ts';
-import { isOutOfRange, type Leaders, RETRY_MS, type SubscriptionHost } from './leaders.ts';
+import { isCorrupt, isOutOfRange, type Leaders, RETRY_MS, type SubscriptionHost } from './leaders.ts';
 
 /** Only a response reports the low watermark, which tables must learn within this time. */
 const POLL_WAIT_MS = 1000;
@@ -96,10 +96,11 @@ export class Tails {
     let hasRecords = false;
     for (const [feed, position] of positions) {
       const fetched = results.get(feed);
-      if (fetched && !isOutOfRange(fetched)) feed.noteLogStart(fetched);
+      const isUnreadable = fetched && (isOutOfRange(fetched) || isCorrupt(fetched));
+      if (fetched && !isUnreadable) feed.noteLogStart(fetched);
       if (feed.position !== position || !feed.hasReaders || !tail.feeds.has(feed)) continue;
       if (!fetched) failed.push(feed);
-      else if (isOutOfRange(fetched)) feed.evictAll();
+      else if (isUnreadable) feed.evictAll();
       else if (fetched.records.length > 0) {
         hasRecords = true;
         tail.feeds.delete(feed);

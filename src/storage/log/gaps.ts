@@ -80,6 +80,11 @@ export class LogGaps {
     return this.#local.length > 0 || this.#lost.length > 0;
   }
 
+  /** The ranges that the local segments cover with empty batches, in order. The remote tier may hold their records. */
+  get salvaged(): readonly Gap[] {
+    return this.#local;
+  }
+
   /** The local ranges whose records exist in neither tier. */
   get local(): Gap[] {
     return this.#local.length === 0 ? [] : from(this.#local, this.#options.bounds().localOnlyOffset);

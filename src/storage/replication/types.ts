@@ -115,7 +115,7 @@ export interface ReplicaLog extends LogView {
   readonly sizeBytes: number;
   readonly epochs: readonly EpochStart[];
   readonly keys: KeyIndex;
-  readonly gaps: Pick<LogGaps, 'pending' | 'accept'>;
+  readonly gaps: Pick<LogGaps, 'pending' | 'salvaged' | 'accept'>;
   readonly tiers: Pick<LogTiers, 'remote' | 'lacksRemoteEnd' | 'bytesFrom' | 'describe'>;
   readonly failed: 'corrupt' | undefined;
   /** True after a write hit a full disk. Appends are rejected until that write succeeds. */

@@ -3,6 +3,7 @@
 import { asError } from '../../../platform/as-error.ts';
 import { latin1Reader } from '../../../platform/node-bytes.ts';
 import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../../protocol/compression.ts';
+import { CorruptRecords } from '../../../protocol/corrupt-records.ts';
 import { decompressWithin } from '../../../protocol/decompression.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import {
@@ -147,9 +148,18 @@ export class KeyScan {
     const { sizeBytes, logEndOffset, localLogStartOffset } = this.#log;
     const offsetsPerByte = (logEndOffset - localLogStartOffset) / Math.max(1, sizeBytes);
     this.#windowOffsets ??= Math.max(1, Math.floor(FIRST_WINDOW_BYTES * offsetsPerByte));
-    for (;;) {
-      const offsets: number = Math.min(this.#windowOffsets, toOffset - fromOffset);
-      const window = await this.#read(toOffset - offsets, toOffset, WINDOW_BYTES_MAX);
+    for (let from = fromOffset; ; ) {
+      const offsets: number = Math.min(this.#windowOffsets, toOffset - from);
+      let window: Window;
+      try {
+        window = await this.#read(toOffset - offsets, toOffset, WINDOW_BYTES_MAX);
+      } catch (error) {
+        // The lookup may end in the records that follow a corrupt range.
+        if (!(error instanceof CorruptRecords) || error.endOffset <= from || error.endOffset >= toOffset)
+          throw error;
+        from = error.endOffset;
+        continue;
+      }
       const bytesPerOffset = Math.max(1, window.sizeBytes) / (window.toOffset - window.fromOffset);
       const isWhole = window.toOffset === toOffset;
       const offsetsMax = isWhole ? offsets * 16 : offsets / 2;

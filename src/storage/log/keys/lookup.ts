@@ -1,7 +1,9 @@
 /** Reads one page of the records of a log that match keys or prefixes. See docs/internals/key-index.md. */
 
 import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
+import { CorruptRecords, type Gap } from '../../../protocol/corrupt-records.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
+import type { LogGaps } from '../gaps.ts';
 import { IndexSearch } from './index-search.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeyQuery, LookupBudget } from './key-query.ts';
@@ -16,6 +18,7 @@ const NONE_SKIPPED: ReadonlyMap<number, number> = new Map();
 
 export interface LookupLog extends ScannedLog {
   readonly keys: KeyIndex;
+  readonly gaps: Pick<LogGaps, 'salvaged'>;
   readonly logStartOffset: number;
   epochAt(offset: number): number;
 }
@@ -32,6 +35,7 @@ export interface LookupResult {
 
 /**
  * Looks up the records from `fromOffset` on and below `toOffset`, which must be committed.
+ * A page ends before corrupt records, so only a lookup that continues into them fails.
  * @throws KafkaError if the log cannot be read
  */
 export function lookUp(
@@ -78,10 +82,9 @@ class Lookup implements Search {
   }
 
   run(): MaybePromise<LookupResult> {
-    const { query, budget, page } = this;
+    const { budget, page } = this;
     while (this.#from < this.#to && page.room > 0 && budget.workBytes > 0 && !page.hasAllKeys) {
-      const run = this.#index?.runAt(query.isBackward ? this.#to - 1 : this.#from);
-      const reached = run && IndexSearch.canSkip(run, this) ? this.#endOf(run) : this.#step(run);
+      const reached = this.#step();
       if (isPromise(reached)) return this.#continueAfter(reached);
       this.#advance(reached);
     }
@@ -98,7 +101,9 @@ class Lookup implements Search {
       (error: unknown) => {
         // Failing a page that has made progress would repeat its work, and a slow scan would never finish.
         const isThrottled = error instanceof KafkaError && error.code === 'THROTTLING_QUOTA_EXCEEDED';
-        if (!isThrottled || this.#edge === this.#start) throw error;
+        // The records so far may be all that the caller needs.
+        const endsPage = isThrottled || error instanceof CorruptRecords;
+        if (!endsPage || this.#edge === this.#start) throw error;
         return this.#result();
       },
     );
@@ -125,23 +130,36 @@ class Lookup implements Search {
     return this.query.isBackward ? this.#to : this.#from;
   }
 
-  #endOf({ footer }: KeyRun): number {
-    return this.query.isBackward
-      ? Math.max(this.#from, footer.fromOffset)
-      : Math.min(this.#to, footer.toOffset);
-  }
-
   /** Returns the offset reached, or undefined to end the page. */
-  #step(run: KeyRun | undefined): number | Promise<number | undefined> {
-    if (!this.#index) return this.#scanWithin(this.#from, this.#to);
-    return run ? this.#searchRun(this.#index, run) : this.#crossGap(this.#index);
+  #step(): number | Promise<number | undefined> {
+    const index = this.#index;
+    const { isBackward } = this.query;
+    let from = this.#from;
+    let to = this.#to;
+    if (!index) return this.#scanWithin(from, to);
+    // The index knows no keys in a salvaged range. A scan fails there, or reads the range from tiered storage.
+    const gap = this.#nextSalvaged();
+    if (gap && isBackward) from = gap.endOffset;
+    else if (gap) to = gap.baseOffset;
+    if (gap && from >= to) return this.#scanWithin(gap.baseOffset, gap.endOffset);
+    const run = index.runAt(isBackward ? to - 1 : from);
+    if (!run) return this.#crossGap(index);
+    if (!IndexSearch.canSkip(run, this)) return this.#searchRun(index, run, from, to);
+    return isBackward ? Math.max(from, run.footer.fromOffset) : Math.min(to, run.footer.toOffset);
   }
 
-  #searchRun(index: KeyIndex, run: KeyRun): MaybePromise<number> {
+  #nextSalvaged(): Gap | undefined {
+    const { salvaged } = this.#log.gaps;
+    if (salvaged.length === 0) return undefined;
+    const ahead = salvaged.filter(
+      ({ baseOffset, endOffset }) => baseOffset < this.#to && endOffset > this.#from,
+    );
+    return ahead.at(this.query.isBackward ? -1 : 0);
+  }
+
+  #searchRun(index: KeyIndex, run: KeyRun, from: number, to: number): MaybePromise<number> {
     const outcome =
-      run === this.#dense
-        ? 'scan'
-        : new IndexSearch(this.#log, index, this, run, this.#from, this.#to).step();
+      run === this.#dense ? 'scan' : new IndexSearch(this.#log, index, this, run, from, to).step();
     return andThen(outcome, (reached) => {
       if (typeof reached === 'number') return reached;
       if (reached === 'retry') {

@@ -144,8 +144,10 @@ export class RemoteKeys {
   }
 
   /** Two logs with the same leader epoch at an offset have the same records up to it. */
-  #isValid({ footer: { toOffset, lastBatch } }: KeyRun): boolean {
-    const { config, epochs } = this.#options.state;
+  #isValid({ footer: { fromOffset, toOffset, lastBatch } }: KeyRun): boolean {
+    const { config, epochs, gapFiles } = this.#options.state;
+    // The run of a salvaged segment lacks records that may have been uploaded before they became corrupt.
+    if (gapFiles.gap.some((gap) => gap.baseOffset < toOffset && gap.endOffset > fromOffset)) return false;
     const isUsed = config.tiering !== undefined && config.hasKeyIndex === true;
     return isUsed && toOffset <= this.#endOffset && epochs.epochAt(toOffset - 1) === lastBatch.leaderEpoch;
   }
