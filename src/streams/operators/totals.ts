@@ -44,7 +44,7 @@ export type Total = readonly [sum: Decimal, terms: Readonly<Record<string, numbe
 
 export const NO_TERMS: Total = [new Decimal(0n, 0), {}];
 
-/** The first letter of number, bigint, string or object, or `f` for a float that is too large to be an exact integer. */
+/** The first letter of number, bigint, string or object, or `f` for a number from 2^53 on. Stored totals have these letters. */
 type TermType = 'n' | 'b' | 's' | 'o' | 'f';
 
 const typeOf = (term: Summable): TermType =>
@@ -80,6 +80,20 @@ function specialOf(terms: Total[1]): string | undefined {
   return present.length > 1 ? 'NaN' : (present[0]?.[0] as string | undefined);
 }
 
+/** From here on a number prints an exponent, so JSON never reads the digits of an integer as one. */
+const PRINTED_INTEGER_LIMIT = 10n ** 21n;
+
+/**
+ * A column of long integers arrives as numbers wherever a number prints the same digits, also beyond 2^53. Their sum
+ * may need a bigint. Only a sum that so many integers cannot reach must contain a float, and is rounded.
+ */
+function sumOfWholeNumbers(sum: bigint, { n0: short = 0, f0: long = 0 }: Total[1]): number | bigint {
+  if (long === 0) return compactInteger(sum);
+  const limit = BigInt(long) * PRINTED_INTEGER_LIMIT + BigInt(short) * 2n ** 53n;
+  const nearest = Number(sum);
+  return -limit < sum && sum < limit && `${nearest}` !== `${sum}` ? sum : nearest;
+}
+
 /** Returns the sum in the most exact type among its terms, or null if it has none. */
 export function sumOf([sum, terms]: Total): Summable | null {
   if (Object.keys(terms).length === 0) return null;
@@ -88,8 +102,7 @@ export function sumOf([sum, terms]: Total): Summable | null {
   if (has(terms, 'o')) return sum;
   if (has(terms, 's')) return `${sum}`;
   if (sum.scale === 0 && has(terms, 'b')) return sum.unscaled;
-  // A column of long integers arrives as numbers while each fits one, although their sum may not.
-  return sum.scale === 0 && !has(terms, 'f') ? compactInteger(sum.unscaled) : Number(`${sum}`);
+  return sum.scale === 0 ? sumOfWholeNumbers(sum.unscaled, terms) : Number(`${sum}`);
 }
 
 /** Rounds half away from zero. */

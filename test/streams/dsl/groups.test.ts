@@ -198,6 +198,26 @@ test('the integers of a table add up to a bigint if a number would round them', 
   expect(over('table', sum(x), [3.4e38, 1])).toBe(3.4e38);
 });
 
+// json() reads a long integer as a number if that prints the same digits.
+test.each<[unknown[], unknown]>([
+  [[2 ** 53, 1], 2n ** 53n + 1n],
+  [[-(2 ** 53), -1], -(2n ** 53n) - 1n],
+  [[1798540000123456800, 1], 1798540000123456801n],
+  [[9e20, 9e20, 1], 18n * 10n ** 20n + 1n],
+  [[1e21 - 2 ** 17, 1e6, 1], 10n ** 21n + 900_001n],
+  [[1e18, -1e18, 5], 5],
+  [[1e18, 1e18], 2e18],
+  [[1e18, 0.5], 1e18],
+  [[1e22, 1], 1e22],
+  [[-1e22, 1], -1e22],
+])('the sum of a table with the long numbers %s is %s', (xs, expected) => {
+  expect(over('table', sum(x), xs)).toBe(expected);
+});
+
+test('the sum of a table stays exact when its last bigint is deleted', () => {
+  expect(over('table', sum(x), [LONG, 2 ** 53, 1], 1)).toBe(2n ** 53n + 1n);
+});
+
 test('a row that an aggregate rejects is in no aggregate, until it is corrected', () => {
   const driver = new TestDriver({ views: true, onError: 'skip' });
   driver
