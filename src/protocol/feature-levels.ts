@@ -110,6 +110,8 @@ export const FEATURE_LEVEL = {
   topicCompression: 20, // An older leader would ignore it.
   /** The topic config `key.partitioner`. */
   keyPartitioner: 20, // An older leader would accept misplaced keys.
+  /** Claimable jobs, on which `odradek/bullmq` runs, and the logs of tracked jobs. */
+  claimableJobs: 21,
 };
 
 /** The start of a message, such as "backups require". */

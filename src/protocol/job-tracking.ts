@@ -10,6 +10,8 @@ import { readUtf8, utf8Bytes, writeUtf8 } from './utf8.ts';
 
 /** Marks a record in a queue as a tracked job. */
 export const TRACKING_HEADER = 'odradek.job.tracking';
+/** The name of a job that is not claimable. */
+export const JOB_NAME_HEADER = 'odradek.job.name';
 /** The keys of a status topic that start with this hold the commands of transactions. */
 export const COMMAND_KEY_PREFIX = 'odradek.command:';
 /** The keys that start with this, and end with a token, hold the content of a job. The value is its options. */
@@ -140,3 +142,12 @@ export const commandRecord = (
 /** @throws Error if the value is not a command */
 export const decodeCommand = (value: Uint8Array): JobCommand =>
   commandCodec.decode((readMsgpack(value) as unknown[])[0], new PartsReader([])) as JobCommand;
+
+/** Returns the key by which the jobs of a flow name a claimable job. The name of a queue has no colon. */
+export const jobKeyOf = ({ queue, id }: { readonly queue: string; readonly id: string }): string =>
+  `${queue}:${id}`;
+
+export function parseJobKey(key: string): { queue: string; id: string } {
+  const at = key.indexOf(':');
+  return { queue: key.slice(0, at), id: key.slice(at + 1) };
+}

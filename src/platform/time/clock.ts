@@ -11,3 +11,6 @@ const { now = performance.now } = Object.getPrototypeOf(performance) as Partial<
 const monotonicMs = now.bind(performance);
 
 export const nodeClock: Clock = { wallMs: () => wallMs(), monotonicMs: () => monotonicMs() };
+
+/** Returns the time as the application sees it, which fake timers change. BullMQ counts its delays by that. */
+export const applicationTimeMs = (): number => Date.now();

@@ -31,6 +31,10 @@ export const DescribeJobs = api({
     counts: array(int64()),
     /** The number of waiting jobs that have no ticket, so that no partition counts them. */
     held: int64(),
+    /** The part of `counts` that is claimable jobs. `held` includes the waiting ones. */
+    claimable: array(int64()).optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
+    /** The number of BullMQ workers. */
+    workers: int32().optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
   }),
 });
 

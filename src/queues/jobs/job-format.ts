@@ -22,7 +22,7 @@ let pool = new Uint8Array(0);
 let pooled = 0;
 
 /** Encodes a text that is soon copied into a batch. A buffer of its own would cost more than building the text. */
-function pooledBytes(content: string): Uint8Array {
+export function pooledBytes(content: string): Uint8Array {
   const bytesMax = 3 * content.length;
   if (bytesMax > POOL_BYTES / 4) return textBytes(content);
   if (pooled + bytesMax > pool.length) [pool, pooled] = [new Uint8Array(POOL_BYTES), 0];
@@ -177,7 +177,7 @@ const integer = (value: unknown): number | undefined =>
 const text = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined);
 
 /** Returns a member of a valid JSON object as it is written, because parsing it would round long numbers. */
-function memberText(json: string, name: string): string | undefined {
+export function memberText(json: string, name: string): string | undefined {
   let depth = 0;
   let start: number | undefined;
   let previous = '';

@@ -222,6 +222,12 @@ export class JobStore {
     this.#group = undefined;
   }
 
+  /** Adds records of claimable jobs, which must stay in one batch too. */
+  writeGroup(records: RecordContent[]): void {
+    if (records.length > 0) this.#groups.push(records);
+    this.beginGroup();
+  }
+
   /** Returns and clears the records so far. Each group must stay in one batch. */
   takeGroups(): RecordContent[][] {
     const groups = this.#groups;

@@ -38,7 +38,6 @@ import {
   readBatchHeader,
   splitBatches,
 } from '../../protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../protocol/record-decoder.ts';
 import { readMarker } from '../../protocol/transaction-marker.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
@@ -47,6 +46,11 @@ import type { PartitionLeader } from '../../storage/replication/partition-leader
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
+import { batchesOf, groupsOf } from './batches.ts';
+import { ClaimService } from './claims/claim-service.ts';
+import { type ClaimRules, LoadedClaims } from './claims/claim-store.ts';
+import { ClaimTable } from './claims/claim-table.ts';
+import { execute } from './claims/tracked-commands.ts';
 import { checkCommand, checkTargets, isAdding, mayReopen, whyForbidden } from './command-checks.ts';
 import { Inbox } from './inbox.ts';
 import { parseOptions } from './job-format.ts';
@@ -59,8 +63,6 @@ import { copyOf, type Ticket, type TrackedJob } from './tracked-job.ts';
 import { BUSY, rejection, UNTRACKED } from './verdicts.ts';
 
 const READ_BYTES = 256 * 1024;
-/** A batch ends with the command that brings it to this size. */
-const BATCH_BYTES = 64 * 1024;
 const WRITE_TIMEOUT_MS = 5_000;
 /** The longest time for which a response waits for a job to enter or leave its queue. */
 const RELAY_WAIT_MS = 1_000;
@@ -92,6 +94,8 @@ export interface StatusHost extends RelayHost {
   confirmImage(): Promise<void>;
   /** Frees memory if necessary, and returns an error if there is still no room for more jobs. */
   checkRoom(): KafkaError | undefined;
+  /** True if the topics of a queue may have records. */
+  hasRecords(queue: string): boolean;
 }
 
 export interface UpdatedJobs {
@@ -127,6 +131,16 @@ export class StatusLog implements RelaySource {
   #placing: Promise<void> | undefined;
   /** The effects of the committed commands are durable at this high watermark. It is infinite until they are appended. */
   #committedOffset = 0;
+  /** The claimable jobs: their records while the log is being loaded, and then their service. */
+  #loadedClaims: LoadedClaims | undefined = new LoadedClaims();
+  #claims: ClaimService | undefined;
+  /** The error for new claimable jobs in the current request. */
+  #full: KafkaError | undefined;
+  /** The log end offset after the last append, and at the last tick. */
+  #lastAppend:
+    | { readonly endOffset: number; readonly pending: ReturnType<PartitionLeader['produce']> }
+    | undefined;
+  #tickOffset = 0;
 
   constructor(host: StatusHost, topic: TopicImage, partition: Partition) {
     this.owner = topic.name.slice(0, -statusTopicOf('').length);
@@ -205,6 +219,7 @@ export class StatusLog implements RelaySource {
       if (this.isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
       if (isPlaced() && this.#isLeading) return updated;
     }
+    this.#claims?.wake();
     await this.#append(true);
     await this.#untilRelayed(commands);
     return updated;
@@ -227,20 +242,38 @@ export class StatusLog implements RelaySource {
   /** Deletes the oldest finished jobs before their time, and returns their number. */
   evict(countMax: number): number {
     if (!this.#isWritable) return 0;
-    const count = this.table.evict(countMax);
+    const count = this.table.evict(countMax) || (this.#claims?.table.evict(countMax) ?? 0);
+    this.#flushClaims();
     this.#flush();
     return count;
+  }
+
+  /** The claimable jobs, once the log is loaded. */
+  get claims(): ClaimService | undefined {
+    return this.#claims;
+  }
+
+  /** Returns the claimable jobs, once they reflect the whole log. @throws KafkaError if this node no longer leads */
+  async currentClaims(): Promise<ClaimService> {
+    while (!this.isCurrent) await this.#read();
+    if (!this.#isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    return this.#claims as ClaimService;
   }
 
   /** Call it after each change of the metadata. */
   onImage(): void {
     if (this.#isLoaded) this.#watch.onImage(this.#host.image(), this.#targets);
+    this.#claims?.wake();
   }
 
   /** Runs the periodic checks. */
   tick(): void {
     this.#follow();
+    if (!this.#isWritable || this.#log.highWatermark < this.#tickOffset) this.#claims?.table.onOutage();
+    this.#tickOffset = this.#log.logEndOffset;
     if (!this.#isWritable) return;
+    this.#claims?.table.sweep();
+    this.#flushClaims();
     this.table.expire(this.#nowMs - (this.topic.config.jobs?.retentionMs ?? 0), EXPIRED_PER_TICK);
     this.onImage();
     // A move writes its command before it finishes the ticket, so that command must have been read.
@@ -301,6 +334,7 @@ export class StatusLog implements RelaySource {
   close(): void {
     this.isClosed = true;
     this.#partition.waiters.consumerFetches.delete(this.#watcher);
+    this.#claims?.close();
     this.#deadlines.clear();
     this.relay.close();
   }
@@ -386,8 +420,57 @@ export class StatusLog implements RelaySource {
   /** Any producer can write a tracking header, so a record from a queue that is not a target gets no status. */
   #execute(command: JobCommand, isCommitted: boolean): JobResult {
     if (mayReopen(command) && whyForbidden(command.topic, this.topic) !== undefined) return UNTRACKED;
-    const result = this.table.execute(command, isCommitted);
+    const result = execute(this.table, (this.#claims as ClaimService).table.store, command, isCommitted);
     return result.errorCode === ERROR_CODE.NONE ? result : this.#reject(result);
+  }
+
+  #openClaims(loaded: LoadedClaims): ClaimService {
+    const { clock, image, meter, logger, hasRecords } = this.#host;
+    const { owner: queue } = this;
+    const rules: ClaimRules = {
+      queue,
+      topicId: this.#topic.id,
+      nowMs: () => this.#nowMs,
+      monotonicMs: () => clock.monotonicMs(),
+      advanceMs: () => clock.timeAdvance?.totalMs ?? 0,
+      config: () => shareConfigOf(image(), queue),
+      maxMessageBytes: () => this.#topic.config.maxMessageBytes,
+      checkRoom: () => this.#full,
+      hasPlainJobs: () => hasRecords(queue),
+      tracked: this.table.store,
+      onStalled: ({ id }) => {
+        meter.counter(JOB_METRICS.events, 'lease_lost').add();
+        logger.warn({ topic: this.topic.name, queue, id }, EVENT_MESSAGES.lease_lost as string);
+      },
+    };
+    const table = new ClaimTable(rules, loaded, (error) => this.#reject(rejection(error)));
+    const host = {
+      isLeading: () => this.#isLeading,
+      beginChange: () => {
+        this.#checkWritable();
+        this.#full = this.#host.checkRoom();
+      },
+      commit: (records: RecordContent[]) => this.#commit(records),
+    };
+    return new ClaimService(table, host, clock, this.#deadlines);
+  }
+
+  #flushClaims(records = this.#claims?.table.store.takeRecords() ?? []): void {
+    for (const group of groupsOf(records, this.topic.config.maxMessageBytes))
+      this.table.store.writeGroup(group);
+  }
+
+  /** Without records, it writes only if a deposed leader could otherwise confirm what it has read. */
+  async #commit(records: RecordContent[]): Promise<void> {
+    const { logEndOffset, highWatermark } = this.#log;
+    if (records.length === 0 && this.#host.hasLease()) {
+      if (highWatermark >= logEndOffset) return;
+      const last = this.#lastAppend?.endOffset === logEndOffset ? await this.#lastAppend.pending : undefined;
+      if (last?.errorCode === ERROR_CODE.NONE) return;
+    }
+    if (records.length === 0) this.#checkWritable();
+    this.#flushClaims(records);
+    await this.#append(records.length === 0);
   }
 
   #reject(result: JobResult): JobResult {
@@ -442,6 +525,7 @@ export class StatusLog implements RelaySource {
     const count = groups.reduce((sum, group) => sum + group.length, 0);
     const batches = batchesOf(groups.splice(0), Math.floor(this.#host.clock.wallMs()));
     const pending = this.#isLeading ? this.leader.produce(batches, -1, WRITE_TIMEOUT_MS, {}) : undefined;
+    if (pending) this.#lastAppend = { endOffset: baseOffset + count, pending };
     // The table must not be used once it has records that the log lacks.
     if (this.#log.logEndOffset !== baseOffset + count) this.close();
     else if (this.#nextOffset === baseOffset) this.#nextOffset += count;
@@ -494,7 +578,11 @@ export class StatusLog implements RelaySource {
       if (!this.#isLoaded) await new Promise<void>((resolve) => this.#host.timers.soon(resolve));
       return;
     }
-    if (!this.#isLoaded) this.table.finishLoading();
+    if (this.#loadedClaims) {
+      this.table.finishLoading();
+      this.#claims = this.#openClaims(this.#loadedClaims);
+      this.#loadedClaims = undefined;
+    }
     this.#isLoaded = true;
     this.#runInbox();
   }
@@ -510,7 +598,11 @@ export class StatusLog implements RelaySource {
       if (record.offset < this.#nextOffset || record.key === null) continue;
       const key = readUtf8(record.key);
       if (key.startsWith(COMMAND_KEY_PREFIX)) this.#inbox.onRecord(key, record.value, transaction);
-      else if (!this.#isLoaded && transaction < 0) this.table.store.load(key, record);
+      else if (this.#loadedClaims && transaction < 0) {
+        // The status of a claimable job may have replaced another one.
+        const isClaimable = this.#loadedClaims.load(key, record);
+        this.table.store.load(key, isClaimable ? { ...record, value: null } : record);
+      }
     }
     this.#nextOffset = Math.max(this.#nextOffset, lastOffsetOf(header) + 1);
   }
@@ -554,21 +646,4 @@ function readable(batch: Uint8Array): ReturnType<typeof decodeRecords> {
   } catch {
     return [];
   }
-}
-
-function batchesOf(groups: readonly (readonly RecordContent[])[], timestamp: number): Uint8Array[] {
-  const batches: Uint8Array[] = [];
-  let builder: RecordBatchBuilder | undefined;
-  for (const group of groups) {
-    builder ??= new RecordBatchBuilder({
-      sizeBytesMax: Number.POSITIVE_INFINITY,
-      sizeBytesHint: Math.min(BATCH_BYTES, groups.length * 400),
-    });
-    for (const { key, value, headers = [] } of group) builder.tryAppend({ timestamp, key, value, headers });
-    if (builder.sizeBytes < BATCH_BYTES) continue;
-    batches.push(builder.build());
-    builder = undefined;
-  }
-  if (builder) batches.push(builder.build());
-  return batches;
 }

@@ -3,7 +3,8 @@
  * Start reading here.
  *
  * For each status topic that this node leads, `status-log.ts` runs commands on the pure core in `job-table.ts`, whose
- * state machine is `job-machine.ts`. `relay.ts` writes the tickets of jobs to their queues.
+ * state machine is `job-machine.ts`. `relay.ts` writes the tickets of jobs to their queues. `claims/` has the jobs
+ * without tickets, which workers claim from their owner.
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
@@ -16,6 +17,7 @@ import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
 import { LedTopics } from '../scheduler/led-topics.ts';
+import type { ClaimService } from './claims/claim-service.ts';
 import type { JobTable } from './job-table.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
@@ -27,7 +29,7 @@ const EVICTION_COUNT = 2_000;
 const EVICTION_ROUNDS_MAX = 10;
 const CONFIG_KEY = 'limits.trackedJobsBytesMax';
 
-interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'jobClock'> {
+interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'hasRecords' | 'jobClock'> {
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   /** The memory for the jobs of all status topics that this node leads. */
@@ -47,6 +49,7 @@ export class JobTracker {
       logger: boundedLogger(logger, clock),
       jobClock: new SteadyJobClock(clock),
       checkRoom: () => this.#checkRoom(),
+      hasRecords: (queue) => this.#hasRecords(queue),
     };
     this.#logs = new LedTopics(this.#host, {
       tickMs: TICK_MS,
@@ -81,10 +84,15 @@ export class JobTracker {
    * Returns the jobs of a status topic, once they and its log reflect every command that was acknowledged so far.
    * @throws KafkaError if this node does not lead the topic, or cannot catch up in time
    */
-  async settled(topicId: string): Promise<JobTable> {
+  async settled(topicId: string): Promise<{ readonly table: JobTable; readonly claims: ClaimService }> {
     const log = await this.#led(topicId);
     await log.settle();
-    return log.table;
+    return { table: log.table, claims: log.claims as ClaimService };
+  }
+
+  /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */
+  async claims(topicId: string): Promise<ClaimService> {
+    return await (await this.#led(topicId)).currentClaims();
   }
 
   /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node has loaded the topic. */
@@ -105,9 +113,20 @@ export class JobTracker {
     return log;
   }
 
+  /** A status topic starts on the replicas of its queue's first partition. What this node cannot see may have records. */
+  #hasRecords(queue: string): boolean {
+    const { image, replicas } = this.#host;
+    const { id = '', config, partitions = [] } = image().topicByName(queue) ?? {};
+    // An unrelated topic of that name must not be consumed.
+    if (config?.queueGroup !== queue) return false;
+    const hasOthers = ['high', 'low'].some((priority) => image().topicByName(`${queue}.${priority}`));
+    return hasOthers || partitions.length > 1 || replicas.partition(id, 0)?.log?.logEndOffset !== 0;
+  }
+
   get #bytes(): number {
     let bytes = 0;
-    for (const log of this.#logs.assigned.values()) bytes += log?.table.store.bytes ?? 0;
+    for (const log of this.#logs.assigned.values())
+      bytes += (log?.table.store.bytes ?? 0) + (log?.claims?.table.store.maps.bytes ?? 0);
     return bytes;
   }
 
@@ -128,7 +147,8 @@ export class JobTracker {
   /** Deletes finished jobs of the topic that has the most of those it can spare, and returns their number. */
   #evict(): number {
     const { logger, meter } = this.#host;
-    const finishedIn = ({ table }: StatusLog) => table.store.finishedCount;
+    const finishedIn = ({ table, claims }: StatusLog) =>
+      table.store.finishedCount + (claims?.table.evictableCount ?? 0);
     const logs = [...this.#logs.assigned.values()].filter((log) => log !== undefined);
     for (const log of logs.sort((a, b) => finishedIn(b) - finishedIn(a))) {
       const count =
@@ -149,8 +169,10 @@ export class JobTracker {
     for (const log of this.#logs.assigned.values()) {
       if (!log) continue;
       const { topic, table, relay } = log;
-      sample(JOB_METRICS.tracked, table.store.unfinished.size, topic.name, 'unfinished');
-      sample(JOB_METRICS.tracked, table.store.finishedCount, topic.name, 'finished');
+      const { size = 0, lists } = log.claims?.table.store ?? {};
+      const finished = lists ? lists.completed.size + lists.failed.size : 0;
+      sample(JOB_METRICS.tracked, table.store.unfinished.size + size - finished, topic.name, 'unfinished');
+      sample(JOB_METRICS.tracked, table.store.finishedCount + finished, topic.name, 'finished');
       sample(JOB_METRICS.tracked, relay.size, topic.name, 'unsent');
     }
   }

@@ -14,9 +14,10 @@ import type { Clock, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import { Pause } from '../../../platform/time/pause.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import { BURST_MS } from '../../../platform/time/token-bucket.ts';
-import type { AnyApi } from '../../../protocol/api.ts';
+import type { AnyApi, RequestOf } from '../../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../../protocol/messages/fetch.ts';
+import { callBytesOf, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
 import { Produce, type ProduceRequest } from '../../../protocol/messages/produce.ts';
 import { ShareFetch, type ShareFetchRequest } from '../../../protocol/messages/share-fetch.ts';
 import { addedBytesOf, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
@@ -136,6 +137,9 @@ export class ClientThrottle {
     // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
     if (api.key === ShareFetch.key && ((request as ShareFetchRequest).acknowledgementNumber ?? 0) > 0)
       return this.#serve(route, { ...(request as ShareFetchRequest), maxRecords: 0 }, from);
+    // So do the renewals of claims, which have no session.
+    if (api.key === RunJobCalls.key && (request as RequestOf<typeof RunJobCalls>).batches[0]?.session === '')
+      return this.#serve(route, request, from);
     const arrivedAtMs = this.#options.clock.monotonicMs();
     // Check again after each pause: an earlier waiting request may have exhausted the quota again.
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
@@ -149,6 +153,8 @@ export class ClientThrottle {
     if (api.key === Produce.key) return this.#produce(route, request as ProduceRequest, from);
     if (api.key === UpdateJobs.key)
       return this.#run(route, request, from, { producer_byte_rate: addedBytesOf(request as never) });
+    if (api.key === RunJobCalls.key)
+      return this.#run(route, request, from, { producer_byte_rate: callBytesOf(request as never) });
     const { image, defaultPartitions } = this.#options;
     const mutations = mutationsOf(api, request, image(), defaultPartitions);
     if (!mutations) return this.#run(route, request, from);
@@ -323,11 +329,12 @@ export class ClientThrottle {
 
   /**
    * Returns the pause that a request must wait for. Odradek clients multiplex everything over one or two
-   * connections, so only Produce and fetches are paused and heartbeats continue. Kafka connections are
+   * connections, so only writes and fetches are paused and heartbeats continue. Kafka connections are
    * processed in order, so all of their requests are paused.
    */
   #pauseOf(api: AnyApi, caller: Caller): Promise<void> | undefined {
-    const isHeldBack = caller.encoding === 'kafka' || api.key === Produce.key || isFetch(api);
+    const isHeldBack =
+      caller.encoding === 'kafka' || api.key === Produce.key || api.key === RunJobCalls.key || isFetch(api);
     return isHeldBack ? this.#paused.get(caller)?.over : undefined;
   }
 

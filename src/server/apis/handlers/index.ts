@@ -43,6 +43,7 @@ export * from './freeze.ts';
 export { heartbeat } from './heartbeat.ts';
 export { incrementalAlterConfigs } from './incremental-alter-configs.ts';
 export { initProducerId } from './init-producer-id.ts';
+export { queryJobs, runJobCalls } from './job-calls.ts';
 export { joinGroup } from './join-group.ts';
 export { leaveGroup } from './leave-group.ts';
 export { listConfigResources } from './list-config-resources.ts';

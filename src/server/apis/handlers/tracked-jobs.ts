@@ -5,7 +5,8 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
 import { UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
-import type { JobTable } from '../../../queues/jobs/job-table.ts';
+import { countOf, pageOf } from '../../../queues/jobs/claims/tracked-commands.ts';
+import type { JobTracker } from '../../../queues/jobs/tracker.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 
@@ -32,8 +33,14 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
         ', but counting jobs requires a permission without a key pattern',
       ),
     );
-  const { store, heldCount } = await tableOf(context, topic);
-  return { counts: JOB_STATES.map((state) => store.lists[state].size), held: heldCount };
+  const { table, claims } = await tableOf(context, topic);
+  const claimable = JOB_STATES.map((state) => countOf(claims.table.store, state));
+  return {
+    counts: JOB_STATES.map((state, at) => table.store.lists[state].size + (claimable[at] ?? 0)),
+    held: table.heldCount + countOf(claims.table.store, 'waiting'),
+    claimable,
+    workers: claims.workerCount,
+  };
 });
 
 export const listJobs = serves(
@@ -45,18 +52,22 @@ export const listJobs = serves(
       throw new KafkaError('INVALID_REQUEST', `limit must be from 1 to ${JOBS_LISTED_MAX}`);
     if (from !== null && !/^-?\d{1,16} \S+$/.test(from))
       throw new KafkaError('INVALID_REQUEST', 'from must be the next of a previous page');
-    return (await tableOf(context, topic)).store.page(state, isNewestFirst, from, limit);
+    const { table, claims } = await tableOf(context, topic);
+    return pageOf(table, claims.table.store, state, { isNewestFirst, from, limit });
   },
 );
 
-async function tableOf({ image, catchUp, jobs }: BrokerContext, name: string): Promise<JobTable> {
+async function tableOf(
+  { image, catchUp, jobs }: BrokerContext,
+  name: string,
+): ReturnType<JobTracker['settled']> {
   // A deposed leader would miss acknowledged commands.
   await catchUp.confirm();
   requireLevel(image(), FEATURE_LEVEL.jobRecords, 'this use of jobs requires');
   return await jobs.settled(statusTopicOf(image(), name).id);
 }
 
-function statusTopicOf(image: MetadataImage, name: string): TopicImage {
+export function statusTopicOf(image: MetadataImage, name: string): TopicImage {
   const topic = image.topicByName(name);
   if (!topic) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${name}`);
   if (!topic.config.jobs)

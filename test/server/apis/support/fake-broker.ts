@@ -191,6 +191,7 @@ export function resetWorld(): void {
     jobs: {
       update: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       settled: () => Promise.reject(new Error('the fake broker tracks no jobs')),
+      claims: () => Promise.reject(new Error('the fake broker tracks no jobs')),
     },
     scheduler: {
       produce: () => Promise.reject(new Error('the fake broker has no delay topics')),

@@ -1,0 +1,233 @@
+/** The attempts at claimable jobs: a worker claims a job with a lock, and only the holder of that lock ends the attempt. */
+
+import type {
+  ChangeArgs,
+  Claimed,
+  ClaimRequest,
+  JobChangeResults,
+  JobRateLimit,
+} from '../../../protocol/job-calls.ts';
+import { endDeduplication } from './adding.ts';
+import { type ClaimStore, JobConflict } from './claim-store.ts';
+import type { ClaimableJob } from './claimable-job.ts';
+import { hasPendingChildren, settle } from './flows.ts';
+import { expire } from './removal.ts';
+import { advanceAfter } from './schedules.ts';
+import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
+
+const NO_LOCK = '0';
+const MINUTE_MS = 60_000;
+/** The `starts` of an interval in which no job may start. */
+const THROTTLED = Number.MAX_SAFE_INTEGER;
+
+export function isFull(store: ClaimStore): boolean {
+  const { size } = store.lists.running;
+  const { concurrencyLimit } = store.rules.config();
+  return (
+    size >= (store.setting('concurrency') ?? size + 1) || (concurrencyLimit > 0 && size >= concurrencyLimit)
+  );
+}
+
+export const mayStart = (store: ClaimStore): boolean => !store.rules.config().isPaused && !isFull(store);
+
+export function rateLimitOf(store: ClaimStore, ofWorker?: JobRateLimit): JobRateLimit | undefined {
+  const [jobs, intervalMs] = [store.setting('rateJobs'), store.setting('rateIntervalMs')];
+  if (jobs !== undefined && intervalMs !== undefined) return { jobs, intervalMs };
+  const shared = store.rules.config().rateLimit;
+  return shared ? { jobs: shared.records, intervalMs: shared.intervalMs } : ofWorker;
+}
+
+/** Returns the rest of the current interval if that has had this many starts, and otherwise 0. */
+export function throttledMs({ counters, rules }: ClaimStore, jobs = THROTTLED): number {
+  return counters.starts >= jobs ? Math.max(0, counters.throttledUntilMs - rules.nowMs()) : 0;
+}
+
+export function throttle(store: ClaimStore, ms: number): boolean {
+  const wasRunning = throttledMs(store, 0) > 0;
+  store.counters.starts = ms > 0 ? THROTTLED : 0;
+  store.counters.throttledUntilMs = store.rules.nowMs() + Math.ceil(ms);
+  store.saveCounters();
+  return wasRunning;
+}
+
+function countStart({ counters, rules }: ClaimStore, { intervalMs }: JobRateLimit): void {
+  if (counters.throttledUntilMs <= rules.nowMs()) {
+    counters.starts = 0;
+    counters.throttledUntilMs = rules.nowMs() + Math.floor(intervalMs);
+  }
+  counters.starts++;
+}
+
+export function permit(store: ClaimStore, args: ChangeArgs<'permit'>): JobChangeResults['permit'] {
+  const limit = rateLimitOf(store, args.rateLimit);
+  const waitMs = throttledMs(store, limit?.jobs);
+  const isGranted = waitMs === 0 && mayStart(store);
+  if (isGranted && limit) {
+    countStart(store, limit);
+    store.saveCounters();
+  }
+  return { isGranted, throttledMs: waitMs };
+}
+
+export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
+  promoteDue(store);
+  const limit = rateLimitOf(store, request.rateLimit);
+  const waitMs = throttledMs(store, limit?.jobs);
+  if (waitMs > 0) return { throttledMs: waitMs };
+  if (!mayStart(store)) return {};
+  const job = store.lists.waiting.first;
+  if (!job) return { dueAt: firstDueAt(store) };
+  if (request.advancesSchedule) advanceAfter(store, job);
+  if (limit && job.failsFor === undefined) countStart(store, limit);
+  store.move(job, 'running');
+  job.lock = request.lock === NO_LOCK ? undefined : request.lock;
+  job.worker = request.worker ?? job.worker;
+  job.startedAt = store.callMs;
+  job.starts++;
+  extend(store, job, request.lockMs);
+  store.events.add(['active', job.id, 'prev', 'waiting']);
+  return { job: job.view };
+}
+
+function extend(store: ClaimStore, job: ClaimableJob, lockMs: number): void {
+  job.lockMs = lockMs;
+  job.lockedUntilMs = store.rules.monotonicMs() + lockMs;
+  job.isSuspect = false;
+}
+
+/** Returns the ids of the jobs that no longer have their lock. */
+export function renew(store: ClaimStore, { locks, lockMs }: ChangeArgs<'renew'>): string[] {
+  return locks.flatMap(([id, lock]) => {
+    const job = store.get(id);
+    if (job?.lock !== lock || !store.isLocked(job)) return id;
+    // A new owner grants the stored time, so a worker that asks for more must not lose it.
+    if (lockMs > job.lockMs) store.save(job);
+    extend(store, job, lockMs);
+    return [];
+  });
+}
+
+function checkHolder(store: ClaimStore, job: ClaimableJob, lock: string): void {
+  if (lock !== NO_LOCK && !store.isLocked(job)) throw new JobConflict('unlocked');
+  if (lock !== NO_LOCK && job.lock !== lock) throw new JobConflict('other-lock');
+  if (job.state !== 'running') throw new JobConflict('other-state');
+}
+
+function endAttempt(store: ClaimStore, job: ClaimableJob, args: ChangeArgs<'finish' | 'release'>): void {
+  const { lock, error, headers } = args;
+  checkHolder(store, job, lock);
+  job.error = error ?? job.error;
+  if (!headers) return;
+  job.headers = [...job.headers.filter(([key]) => !headers.some(([other]) => other === key)), ...headers];
+  store.saveContent(job);
+}
+
+/** The attempt has ended, so a claim that fails must not fail the call. The worker's next claim reports that error. */
+function claimNext(store: ClaimStore, next: ClaimRequest | undefined): Claimed {
+  settle(store);
+  if (!next) return {};
+  if (next.advancesSchedule) promoteDue(store);
+  return next.advancesSchedule && store.lists.waiting.first?.tick ? {} : claim(store, next);
+}
+
+export function finish(store: ClaimStore, args: ChangeArgs<'finish'>): Claimed {
+  const { id, state, result, keep, metricsMinutes } = args;
+  const { events, lists } = store;
+  const job = store.require(id);
+  const { parent } = job;
+  if (state === 'completed' && hasPendingChildren(job)) throw new JobConflict('pending-children');
+  if (state === 'completed' && job.children?.failed.size) throw new JobConflict('failed-children');
+  endAttempt(store, job, args);
+  job.attempts++;
+  job.finishedAt = store.callMs;
+  if (state === 'failed') job.failsFor = undefined;
+  else [job.result, job.isSerialized] = [result, args.isSerialized ?? false];
+  store.move(job, state);
+  if (job.deduplicationId !== undefined) endDeduplication(store, job);
+  const text = state === 'completed' ? (result ?? 'null') : (job.error ?? '');
+  if (parent && !job.isOrphan && (state === 'completed' || parent.onFailure)) {
+    const { onFailure } = parent;
+    store.send(parent.queue, {
+      type: 'child',
+      id: parent.id,
+      child: store.keyOf(job),
+      change: state,
+      text,
+      onFailure,
+    });
+  }
+  if (keep) expire(store, job, keep);
+  settle(store);
+  events.add([state, id, state === 'completed' ? 'returnvalue' : 'failedReason', text, 'prev', 'active']);
+  if (state === 'failed' && job.attempts >= (job.options.attempts ?? 0))
+    events.add(['retries-exhausted', id, 'attemptsMade', String(job.attempts)]);
+  if (metricsMinutes) countFinished(store, state, metricsMinutes);
+  const next = claimNext(store, args.next);
+  if (lists.waiting.size + lists.running.size === 0 && next.dueAt === undefined)
+    events.add(['drained', null]);
+  return next;
+}
+
+function countFinished(store: ClaimStore, state: 'completed' | 'failed', minutesMax: number): void {
+  const { counters, callMs, minutes } = store;
+  const tally = counters[state] ?? { count: 0, sinceMs: callMs, earlierCount: 0 };
+  const passed = Math.min(Math.floor(callMs / MINUTE_MS) - Math.floor(tally.sinceMs / MINUTE_MS), minutesMax);
+  if (passed > 0) {
+    const idle: number[] = new Array(passed - 1).fill(0);
+    minutes.set(
+      state,
+      idle.concat(tally.count - tally.earlierCount, minutes.get(state) ?? []).slice(0, minutesMax),
+    );
+    tally.sinceMs = callMs;
+    tally.earlierCount = tally.count;
+  }
+  tally.count++;
+  counters[state] = tally;
+}
+
+export function release(store: ClaimStore, args: ChangeArgs<'release'>): Claimed {
+  const { id, delayMs, isFirst, isCounted, next } = args;
+  const job = store.require(id);
+  endAttempt(store, job, args);
+  // Jobs that were due before the failure go ahead of its retry.
+  if (isCounted && delayMs === undefined) promoteDue(store);
+  if (isCounted) job.attempts++;
+  if (delayMs === undefined) enqueue(store, job, 'active', isFirst);
+  else delay(store, job, delayMs);
+  return next ? claimNext(store, next) : { throttledMs: throttledMs(store, 0) };
+}
+
+export function suspend(store: ClaimStore, { id, lock, child }: ChangeArgs<'suspend'>): boolean {
+  const job = store.require(id);
+  if (job.children?.failed.size) throw new JobConflict('failed-children');
+  if (child === undefined ? !hasPendingChildren(job) : !job.children?.pending.has(child)) return false;
+  checkHolder(store, job, lock);
+  store.move(job, 'waiting-children');
+  store.events.add(['waiting-children', id, 'prev', 'active']);
+  return true;
+}
+
+/** Lets the running jobs wait again that have no lock, and had none renewed since the previous check. */
+export function recoverStalled(
+  store: ClaimStore,
+  { stallsMax, intervalMs }: ChangeArgs<'recoverStalled'>,
+): string[] {
+  const nowMs = store.rules.monotonicMs();
+  // Each worker has its own interval, and a long one must not delay the checks of the others.
+  if (nowMs < store.stallCheckMs + intervalMs - 1) return [];
+  store.stallCheckMs = nowMs;
+  const stalled: string[] = [];
+  // The job that has started first ends up first.
+  for (const job of [...store.lists.running.walk()].reverse()) {
+    const isStalled = job.isSuspect && !store.isLocked(job) && !store.isSpent;
+    job.isSuspect = true;
+    if (!isStalled) continue;
+    const hasSchedule = job.tick !== undefined && store.schedules.get(job.tick.id) !== undefined;
+    if (++job.stalls > stallsMax && !hasSchedule) job.failsFor = 'stalled';
+    enqueue(store, job, 'active', true);
+    store.events.add(['stalled', job.id]);
+    store.rules.onStalled(job);
+    stalled.push(job.id);
+  }
+  return stalled;
+}

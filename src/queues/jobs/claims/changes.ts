@@ -1,0 +1,149 @@
+/** The calls that change claimable jobs. Each checks its input before it changes anything. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import type { ChangeArgs, JobChange, JobChangeResults, NewJob } from '../../../protocol/job-calls.ts';
+import { parseJson } from '../job-format.ts';
+import { addJobs, checkJobs, deduplicationOf } from './adding.ts';
+import { claim, finish, permit, recoverStalled, release, renew, suspend, throttle } from './attempts.ts';
+import { type ClaimStore, JobConflict } from './claim-store.ts';
+import { deliver, leaveParent } from './flows.ts';
+import { clean, drain, obliterate, remove, tellChildren } from './removal.ts';
+import { advanceSchedule, removeSchedule, setSchedule } from './schedules.ts';
+import { promote, reprioritize, reschedule, retry, retryAll } from './waiting.ts';
+
+/** @throws KafkaError unless the caller may write to that queue. Its workers would deliver the jobs for the caller. */
+export type CheckQueue = (queue: string) => void;
+
+type Changes = {
+  [Name in JobChange]: (
+    store: ClaimStore,
+    args: ChangeArgs<Name>,
+    checkQueue: CheckQueue,
+  ) => JobChangeResults[Name] extends null ? void : JobChangeResults[Name];
+};
+
+function checkRoom(store: ClaimStore): void {
+  const full = store.rules.checkRoom();
+  if (full) throw full;
+}
+
+function checkNew(store: ClaimStore, jobs: readonly NewJob[], checkQueue: CheckQueue): void {
+  checkJobs(store, jobs);
+  for (const { queue = store.rules.queue, parent } of jobs) {
+    if (queue !== store.rules.queue) checkQueue(queue);
+    if (parent && parent.queue !== store.rules.queue) checkQueue(parent.queue);
+  }
+  checkRoom(store);
+}
+
+/** These texts become part of a status as they are. */
+function checkJson(store: ClaimStore, what: string, text: string | undefined): void {
+  store.checkSize(what, text);
+  if (text !== undefined && parseJson(text) === undefined)
+    throw new KafkaError('INVALID_RECORD', `${what} must be JSON`);
+}
+
+function checkFailure(store: ClaimStore, { error, headers = [] }: ChangeArgs<'finish' | 'release'>): void {
+  store.checkSize("a job's error", error);
+  for (const [key, text] of headers) store.checkSize(`the header ${key}`, text);
+}
+
+export const tokenOf = (store: ClaimStore, id: string): string | undefined =>
+  (store.get(id) ?? store.rules.tracked.byId(id))?.token;
+
+export const CHANGES: Changes = {
+  add(store, { jobs, isDryRun }, checkQueue) {
+    checkNew(store, jobs, checkQueue);
+    return isDryRun ? [] : addJobs(store, jobs);
+  },
+  claim,
+  permit,
+  renew,
+  finish(store, args) {
+    checkJson(store, "a job's result", args.result);
+    checkFailure(store, args);
+    return finish(store, args);
+  },
+  release(store, args) {
+    checkFailure(store, args);
+    return release(store, args);
+  },
+  suspend,
+  recoverStalled,
+  retry,
+  retryAll,
+  promote: (store, { id }) => promote(store, store.get(id)),
+  reschedule,
+  reprioritize,
+  update(store, { id, value }) {
+    const job = store.require(id);
+    store.checkSize("a job's value", value, 'value');
+    job.value = value;
+    store.saveContent(job);
+  },
+  progress(store, { id, progress }) {
+    const job = store.require(id);
+    checkJson(store, "a job's progress", progress);
+    job.progress = progress;
+    store.save(job);
+    store.events.add(['progress', id, 'data', progress]);
+  },
+  log(store, { id, line, keep }) {
+    const token = tokenOf(store, id);
+    if (token === undefined) throw new JobConflict('missing');
+    store.checkSize('a log line', line);
+    store.logs.add(token, line);
+    if (keep) store.logs.trim(token, keep);
+    return store.logs.count(token);
+  },
+  trimLog: (store, { id, keep }) => store.logs.trim(tokenOf(store, id) ?? '', keep),
+  remove,
+  removeIdleChildren(store, { id }) {
+    const job = store.get(id);
+    if (job) tellChildren(store, job, 'idle');
+  },
+  leaveParent: (store, { id }) => leaveParent(store, store.require(id)),
+  drain,
+  clean,
+  obliterate,
+  endDeduplication(store, { id, jobId }) {
+    const entry = deduplicationOf(store, id);
+    return entry !== undefined && entry.jobId === (jobId ?? entry.jobId) && store.deduplications.delete(id);
+  },
+  setSchedule(store, args) {
+    checkJobs(store, [args.job]);
+    store.checkSize('the options of a schedule', args.details);
+    checkRoom(store);
+    return setSchedule(store, args);
+  },
+  // The memory limit does not apply, because a schedule that misses one job ends.
+  advanceSchedule(store, args) {
+    checkJobs(store, [args.job]);
+    return advanceSchedule(store, args);
+  },
+  removeSchedule: (store, { id }) => removeSchedule(store, id),
+  configure({ settings }, args) {
+    const before = settings.size;
+    for (const [name, value] of args.settings) {
+      if (value === null) settings.delete(name);
+      else if (settings.get(name) !== value) settings.set(name, value);
+    }
+    return Math.abs(settings.size - before);
+  },
+  throttle: (store, { ms }) => throttle(store, ms),
+  publish(store, { event, eventsMax }) {
+    store.checkSize('an event', event.join());
+    store.events.add(event);
+    store.events.trim(Math.max(1, eventsMax ?? store.eventsMax));
+    return store.events.lastId;
+  },
+  trimEvents: (store, { eventsMax }) => store.events.trim(eventsMax),
+  outbox: (store, { to, delivered }) => store.outbox.next(to, delivered),
+  deliver(store, args, checkQueue) {
+    for (const [, message] of args.messages) {
+      if (message.type === 'add') checkNew(store, message.jobs, checkQueue);
+      else if (message.type === 'child') store.checkSize("a child's result", message.text);
+    }
+    return deliver(store, args);
+  },
+};

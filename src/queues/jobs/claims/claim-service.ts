@@ -1,0 +1,171 @@
+/**
+ * The shell around a `ClaimTable`: it runs the calls of requests, responds once what they have done or seen is durable,
+ * and keeps the calls that wait for a job or an event.
+ */
+
+import type { Clock } from '../../../platform/ports.ts';
+import type { Deadline, Deadlines } from '../../../platform/time/deadlines.ts';
+import type { ResponseOf } from '../../../protocol/api.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import type { QueryArgs } from '../../../protocol/job-calls.ts';
+import {
+  type CallBatch,
+  type EncodedCall,
+  JOB_CALL_LIMITS,
+  type RunJobCalls,
+} from '../../../protocol/messages/job-calls.ts';
+import { loadCron } from '../../scheduler/cron.ts';
+import type { RecordContent } from '../../scheduler/routing.ts';
+import type { CheckQueue } from './changes.ts';
+import { type ClaimTable, failureText, type ParsedQuery, parseQuery } from './claim-table.ts';
+
+/** A client that has not attended for this long is no longer listed. */
+const CLIENT_MS = 15_000;
+const CLIENTS_MAX = 10_000;
+const QUERY_BYTES = 4 * 2 ** 20;
+
+/** The status topic, as its leader holds it. */
+export interface ClaimHost {
+  isLeading(): boolean;
+  /** Prepares a change, which may free memory. @throws KafkaError unless this node can append now */
+  beginChange(): void;
+  /** Appends the records as one batch, and resolves once they and everything before them are durable. */
+  commit(records: RecordContent[]): Promise<void>;
+}
+
+interface Waiter {
+  readonly query: ParsedQuery;
+  readonly deadline: Deadline;
+  resolve(): void;
+}
+
+export class ClaimService {
+  readonly table: ClaimTable;
+  readonly #log: ClaimHost;
+  readonly #clock: Clock;
+  readonly #deadlines: Deadlines;
+  readonly #waiters = new Set<Waiter>();
+  /** Those that have attended last come last. */
+  readonly #clients = new Map<string, { name: string; isWorker: boolean; atMs: number }>();
+  #hasCron = false;
+
+  constructor(table: ClaimTable, log: ClaimHost, clock: Clock, deadlines: Deadlines) {
+    this.table = table;
+    this.#log = log;
+    this.#clock = clock;
+    this.#deadlines = deadlines;
+  }
+
+  get workerCount(): number {
+    return this.#present().filter(([, { isWorker }]) => isWorker).length;
+  }
+
+  /** @throws KafkaError if the outcome is unknown */
+  async change(
+    batches: readonly CallBatch[],
+    checkQueue: CheckQueue,
+  ): Promise<ResponseOf<typeof RunJobCalls>> {
+    const { store } = this.table;
+    if (!this.#hasCron && store.schedules.size > 0) {
+      await loadCron();
+      this.#hasCron = true;
+    }
+    this.#log.beginChange();
+    store.maps.cost = 0;
+    store.outbox.touched.clear();
+    const results = batches.map((batch) => ({ results: this.table.change(batch, checkQueue) }));
+    const outboxes = [...store.outbox.touched];
+    const committed = this.#log.commit(store.takeRecords());
+    // A wake-up is only a hint, so it need not wait for the disk.
+    this.wake();
+    await committed;
+    return { batches: results, outboxes };
+  }
+
+  /** `onWait` gets a function that ends the wait early. */
+  async query(
+    calls: readonly EncodedCall[],
+    waitMs: number,
+    onWait: (end: () => void) => void,
+  ): Promise<string[]> {
+    const { maps } = this.table.store;
+    const results: string[] = [];
+    let query: ParsedQuery | undefined;
+    maps.cost = 0;
+    for (const call of calls) {
+      if (maps.cost > QUERY_BYTES) break;
+      try {
+        query = parseQuery(call);
+        results.push(JSON.stringify(this.#read(query)));
+      } catch (error) {
+        results.push(failureText(error));
+      }
+      maps.cost += results.at(-1)?.length ?? 0;
+    }
+    if (query && waitMs > 0 && results.length === 1 && results[0] === 'null') {
+      await this.#wait(query, Math.min(waitMs, JOB_CALL_LIMITS.waitMs), onWait);
+      results[0] = JSON.stringify(this.#read(query));
+    }
+    if (query?.name !== 'work' || calls.length > 1) await this.#log.commit([]);
+    return results;
+  }
+
+  /** Ends the waits that have a result. Only as many workers are woken as there are jobs for them. */
+  wake(): void {
+    let jobs = this.table.store.lists.waiting.size;
+    const { lastId } = this.table.store.events;
+    for (const waiter of this.#waiters) {
+      const { name, args } = waiter.query;
+      const work = name === 'work' && this.table.query(name, args);
+      const isReady = work
+        ? work.dueAt !== 0 || work.hasPlainJobs || jobs-- > 0
+        : name === 'events' && lastId > (args.after ?? 0);
+      if (isReady) this.#end(waiter);
+    }
+  }
+
+  close(): void {
+    for (const waiter of this.#waiters) this.#end(waiter);
+  }
+
+  #read({ name, args }: ParsedQuery): unknown {
+    if (name === 'attend') return this.#attend(args);
+    if (name === 'clients') return this.#present().map(([client, { name }]) => ({ client, name }));
+    return this.table.query(name, args);
+  }
+
+  #attend({ client, name, isWorker = false }: QueryArgs<'attend'>): string[] {
+    this.#clients.delete(client);
+    if (name === undefined) {
+      for (const waiter of this.#waiters)
+        if (waiter.query.name === 'work' && waiter.query.args.client === client) this.#end(waiter);
+      return [];
+    }
+    this.#clients.set(client, { name, isWorker, atMs: this.#clock.monotonicMs() });
+    for (const [oldest, { atMs }] of this.#clients) {
+      if (this.#clients.size <= CLIENTS_MAX && atMs + CLIENT_MS > this.#clock.monotonicMs()) break;
+      this.#clients.delete(oldest);
+    }
+    return this.table.store.outbox.receivers(true);
+  }
+
+  #present() {
+    return [...this.#clients].filter(([, { atMs }]) => atMs + CLIENT_MS > this.#clock.monotonicMs());
+  }
+
+  async #wait(query: ParsedQuery, waitMs: number, onWait: (end: () => void) => void): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const end = () => this.#end(waiter);
+      const waiter: Waiter = { query, resolve, deadline: this.#deadlines.set(waitMs, end) };
+      this.#waiters.add(waiter);
+      onWait(end);
+    });
+    if (!this.#log.isLeading()) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+  }
+
+  #end(waiter: Waiter): void {
+    this.#waiters.delete(waiter);
+    this.#deadlines.cancel(waiter.deadline);
+    waiter.resolve();
+  }
+}

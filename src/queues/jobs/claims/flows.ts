@@ -1,0 +1,99 @@
+/** Applies the messages between the jobs of a flow. Those within one queue take the same path as those between queues. */
+
+import type { AddResult, ChangeArgs, FlowMessage } from '../../../protocol/job-calls.ts';
+import { jobKeyOf } from '../../../protocol/job-tracking.ts';
+import { addJobs } from './adding.ts';
+import type { ClaimStore } from './claim-store.ts';
+import type { ClaimableJob } from './claimable-job.ts';
+import { removeJob } from './removal.ts';
+import { delay, enqueue } from './waiting.ts';
+
+type Message<Type> = Extract<FlowMessage, { type: Type }>;
+
+export const hasPendingChildren = ({ children, missingChildren }: ClaimableJob): boolean =>
+  missingChildren > 0 || Boolean(children?.pending.size);
+
+/** Applies the messages that this queue has sent to itself, and those that they cause. */
+export function settle(store: ClaimStore): void {
+  if (store.inbox.length === 0) return;
+  for (const message of store.inbox) receive(store, message);
+  store.inbox.length = 0;
+}
+
+/** Applies the messages of another queue that are new. */
+export function deliver(store: ClaimStore, { from, messages }: ChangeArgs<'deliver'>): [string, AddResult][] {
+  const results: [string, AddResult][] = [];
+  for (const [stamp, message] of messages) {
+    if (stamp <= (store.received.get(from) ?? 0)) continue;
+    store.received.set(from, stamp);
+    for (const [at, result] of receive(store, message).entries()) {
+      const { queue = store.rules.queue, id = '' } = (message as Message<'add'>).jobs[at] ?? {};
+      if (result !== null && result !== id) results.push([jobKeyOf({ queue, id }), result]);
+    }
+    settle(store);
+  }
+  return results;
+}
+
+function receive(store: ClaimStore, message: FlowMessage): AddResult[] {
+  if (message.type === 'add') return addJobs(store, message.jobs);
+  if (message.type === 'child') onChild(store, message);
+  else onParent(store, message);
+  return [];
+}
+
+function onChild(store: ClaimStore, { id, child, change, text, onFailure }: Message<'child'>): void {
+  const parent = store.get(id);
+  const state = parent && store.linkOf(parent, child)?.state;
+  if (!parent) return;
+  const isPending = change === 'added' || change === 'retried';
+  if (change === 'added' || (isPending && state)) store.link(parent, child, 'pending');
+  if (isPending || state !== 'pending' || (change === 'failed' && !onFailure)) return;
+  if (change === 'completed') store.link(parent, child, 'completed', text);
+  else if (change !== 'failed' || onFailure === 'remove') store.link(parent, child, undefined);
+  else if (onFailure === 'fail') failWith(store, parent, child);
+  else store.link(parent, child, 'ignored', text);
+  // A parent must not run as if a child that it never got had completed.
+  if (parent.state !== 'waiting-children' || change === 'rejected') return;
+  if (hasPendingChildren(parent) && !(change === 'failed' && onFailure === 'continue')) return;
+  if (change === 'discarded') removeJob(store, parent, { change });
+  else resume(store, parent);
+}
+
+function resume(store: ClaimStore, parent: ClaimableJob): void {
+  if (parent.delayMs > 0) delay(store, parent, parent.delayMs);
+  else enqueue(store, parent, 'waiting-children', parent.priority === 0);
+}
+
+/** A worker fails the parent, so that the failure has its events, its retention and its effect on the next parent. */
+function failWith(store: ClaimStore, parent: ClaimableJob, child: string): void {
+  const { state } = parent;
+  store.link(parent, child, 'failed');
+  if (state === 'failed') return;
+  parent.failsFor = child;
+  store.save(parent);
+  if (state === 'delayed') parent.delayMs = 0;
+  if (state === 'delayed' || state === 'waiting-children') resume(store, parent);
+}
+
+function onParent(store: ClaimStore, { parent, ids, change }: Message<'parent'>): void {
+  for (const id of ids) {
+    const job = store.get(id);
+    if (!job?.parent || jobKeyOf(job.parent) !== parent) continue;
+    if (change === 'orphaned') {
+      job.isOrphan = true;
+      store.save(job);
+    } else if (change === 'removed') removeJob(store, job, { children: change, hasEvent: true });
+    else if (!store.isLocked(job) && !job.isFinished)
+      removeJob(store, job, { change: 'removed', children: change, hasEvent: true });
+  }
+}
+
+/** Takes a job out of its flow. */
+export function leaveParent(store: ClaimStore, job: ClaimableJob): void {
+  const { parent } = job;
+  if (parent)
+    store.send(parent.queue, { type: 'child', id: parent.id, child: store.keyOf(job), change: 'removed' });
+  job.parent = undefined;
+  store.save(job);
+}

@@ -1,0 +1,190 @@
+/** Removes claimable jobs, and tells their parents and children. */
+
+import type { ChangeArgs, ChildState, JobListName, KeepRule } from '../../../protocol/job-calls.ts';
+import { parseJobKey } from '../../../protocol/job-tracking.ts';
+import { type ClaimStore, JobConflict } from './claim-store.ts';
+import type { ClaimableJob } from './claimable-job.ts';
+
+/** The number of jobs that one finished job removes by their age, unless its rule has a limit. */
+const AGED_MAX = 1_000;
+/** The number of ids in one message. */
+const MESSAGE_IDS_MAX = 1_000;
+/** The names of the states in events. */
+const EVENT_STATES: Partial<Record<JobListName, string>> = { waiting: 'wait', running: 'active' };
+
+export interface Removal {
+  /** What the parent is told. With `discarded`, a parent in this queue that has no other child is removed too. */
+  readonly change?: 'removed' | 'discarded';
+  /** What happens to the children. Default `orphaned`. */
+  readonly children?: 'removed' | 'orphaned' | 'idle';
+  readonly hasEvent?: boolean;
+  /** A deduplication with a time outlasts a job that has expired. */
+  readonly isExpiry?: boolean;
+}
+
+export const listOf = ({ state, priority }: ClaimableJob): JobListName =>
+  state === 'waiting' && priority > 0 ? 'prioritized' : state;
+
+export function removeJob(store: ClaimStore, job: ClaimableJob, removal: Removal): void {
+  const { id, parent, state, deduplicationId } = job;
+  const { change, children = 'orphaned' } = removal;
+  const isAwaited = state !== 'completed' && !(state === 'failed' && parent?.onFailure);
+  if (parent && change && isAwaited && !job.isOrphan)
+    store.send(parent.queue, {
+      type: 'child',
+      id: parent.id,
+      child: store.keyOf(job),
+      change: parent.queue === store.rules.queue ? change : 'removed',
+    });
+  if (job.children) {
+    if (children === 'idle') tellChildren(store, job, 'idle');
+    tellChildren(store, job, children === 'removed' ? children : 'orphaned');
+  }
+  if (deduplicationId && !removal.isExpiry && store.deduplications.get(deduplicationId)?.jobId === id)
+    store.deduplications.delete(deduplicationId);
+  if (removal.hasEvent) store.events.add(['removed', id, 'prev', EVENT_STATES[listOf(job)] ?? listOf(job)]);
+  store.delete(job);
+}
+
+export function tellChildren(
+  store: ClaimStore,
+  job: ClaimableJob,
+  change: NonNullable<Removal['children']>,
+): void {
+  const states = Object.entries(job.children ?? {}) as [ChildState, Set<string>][];
+  const keys = states.flatMap(([state, all]) => (change !== 'idle' || state === 'pending' ? [...all] : []));
+  for (const [queue, ids] of idsByQueue(keys)) {
+    // A child in this queue sees for itself whether its parent exists.
+    if (change === 'orphaned' && queue === store.rules.queue) continue;
+    while (ids.length > 0)
+      store.send(queue, {
+        type: 'parent',
+        parent: store.keyOf(job),
+        ids: ids.splice(0, MESSAGE_IDS_MAX),
+        change,
+      });
+  }
+}
+
+function idsByQueue(keys: readonly string[]): Map<string, string[]> {
+  const groups = new Map<string, string[]>();
+  for (const { queue, id } of keys.map(parseJobKey)) {
+    if (!groups.has(queue)) groups.set(queue, []);
+    groups.get(queue)?.push(id);
+  }
+  return groups;
+}
+
+/** True for the latest job of a schedule, which must stay or the schedule would end. */
+export const isScheduled = (store: ClaimStore, { tick }: ClaimableJob): boolean =>
+  tick !== undefined && store.schedules.get(tick.id)?.nextAt === tick.atMs;
+
+/** Tells whether jobs or their unfinished descendants in this queue are locked, and names those in other queues. */
+export function findLocks(
+  store: ClaimStore,
+  ids: readonly string[],
+): { isLocked: boolean; others: string[] } {
+  const others: string[] = [];
+  const own = new Set(ids);
+  for (const id of own) {
+    const job = store.get(id);
+    if (job && store.isLocked(job)) return { isLocked: true, others: [] };
+    for (const key of job?.children?.pending ?? []) {
+      const child = parseJobKey(key);
+      if (child.queue === store.rules.queue) own.add(child.id);
+      else others.push(key);
+    }
+  }
+  store.maps.cost += 100 * own.size;
+  return { isLocked: false, others };
+}
+
+export function remove(store: ClaimStore, { id, withChildren }: ChangeArgs<'remove'>): boolean {
+  const job = store.get(id);
+  if (!job) return true;
+  if (isScheduled(store, job)) throw new JobConflict('scheduled');
+  if (withChildren ? findLocks(store, [id]).isLocked : store.isLocked(job)) return false;
+  removeJob(store, job, {
+    change: 'removed',
+    children: withChildren ? 'removed' : 'orphaned',
+    hasEvent: true,
+  });
+  return true;
+}
+
+/** Removes the finished jobs that a rule does not keep, after `job` has finished. */
+export function expire(store: ClaimStore, job: ClaimableJob, { count, ageMs, limit }: KeepRule): void {
+  const list = store.lists[job.state];
+  const drop = (each: ClaimableJob) => removeJob(store, each, { change: 'removed', isExpiry: true });
+  if (count === 0) {
+    drop(job);
+    return;
+  }
+  if (ageMs !== undefined) {
+    const aged = list.countBefore(store.callMs - ageMs, Number.POSITIVE_INFINITY);
+    for (const each of list.slice(0, Math.min(aged, limit ?? AGED_MAX))) if (!store.isSpent) drop(each);
+  }
+  while (count !== undefined && list.size > count && !store.isSpent) drop(list.first as ClaimableJob);
+}
+
+/** Yields the jobs of a list, in the order in which they run or have finished. */
+export function* jobsIn({ lists }: ClaimStore, list: JobListName): Generator<ClaimableJob> {
+  const all = list === 'prioritized' ? lists.waiting.walk(Number.MIN_VALUE) : lists[list].walk();
+  for (const job of all) {
+    if (list === 'waiting' && job.priority > 0) return;
+    if (!job.isRemoved) yield job;
+  }
+}
+
+/** Returns true if jobs may be left. */
+export function drain(store: ClaimStore, { withDelayed }: ChangeArgs<'drain'>): boolean {
+  for (const list of ['waiting', 'prioritized', ...(withDelayed ? (['delayed'] as const) : [])] as const)
+    for (const job of jobsIn(store, list)) {
+      if (store.isSpent) return true;
+      if (!isScheduled(store, job)) removeJob(store, job, { change: 'discarded' });
+    }
+  return false;
+}
+
+export function clean(
+  store: ClaimStore,
+  { list, untilMs, limit }: ChangeArgs<'clean'>,
+): { ids: string[]; hasMore: boolean } {
+  const ids: string[] = [];
+  let visited = 0;
+  for (const job of jobsIn(store, list)) {
+    if (ids.length >= limit || store.isSpent) return { ids, hasMore: ids.length < limit };
+    const sinceMs = job.finishedAt ?? (list === 'prioritized' ? undefined : job.startedAt) ?? job.addedAt;
+    if (job.isFinished && sinceMs > untilMs) break;
+    visited++;
+    if (sinceMs > untilMs || store.isLocked(job) || (!job.isFinished && isScheduled(store, job))) continue;
+    removeJob(store, job, { change: 'discarded' });
+    ids.push(job.id);
+  }
+  store.maps.cost += 10 * visited;
+  return { ids, hasMore: false };
+}
+
+/** Removes everything but the parents that wait for children in other queues. Returns true if something may be left. */
+export function obliterate(store: ClaimStore, { withRunning, limit }: ChangeArgs<'obliterate'>): boolean {
+  const { lists, counters, rules } = store;
+  if (!rules.config().isPaused) throw new JobConflict('not-paused');
+  if (lists.running.size > 0 && !withRunning) throw new JobConflict('has-running');
+  let count = 0;
+  for (const list of [lists.running, lists.delayed, lists.completed, lists.waiting, lists.failed])
+    for (let job = list.first; job; job = list.first) {
+      if (count++ >= Math.max(1, limit) || store.isSpent) return true;
+      removeJob(store, job, { change: 'discarded' });
+    }
+  // Their parents go next, and cause events.
+  if (store.inbox.length > 0) return true;
+  for (const map of [store.schedules, store.deduplications, store.settings, store.minutes])
+    for (const [key] of map.entries()) {
+      if (store.isSpent) return true;
+      map.delete(key);
+    }
+  store.events.trim(0);
+  Object.assign(counters, { id: 0, starts: 0, throttledUntilMs: 0, completed: undefined, failed: undefined });
+  store.saveCounters();
+  return false;
+}

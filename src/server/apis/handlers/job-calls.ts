@@ -1,0 +1,47 @@
+/** The calls on claimable jobs, which the leader of their status topic serves. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
+import { statusTopicOf as statusTopicName } from '../../../protocol/job-tracking.ts';
+import { QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
+import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
+import { deferredPermission, revocationOf } from '../auth/access-control.ts';
+import type { BrokerContext } from '../context.ts';
+import { closeCallbacks } from '../request-context.ts';
+import { serves } from '../serves.ts';
+import { statusTopicOf } from './tracked-jobs.ts';
+
+export const runJobCalls = serves(RunJobCalls, async (context, { topic, batches }, from) => {
+  const checkQueue = (queue: string) => {
+    const other = statusTopicName(queue);
+    if (deferredPermission(RunJobCalls, 'write', context, from)?.(other) !== false) return;
+    context.audit.denied(RunJobCalls.name, from, [
+      { operation: 'write', resourceType: 'topic', resource: other },
+    ]);
+    throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', context.access.explain(from, 'write', 'topic', other));
+  };
+  return await (await claimsOf(context, topic)).change(batches, checkQueue);
+});
+
+export const queryJobs = serves(QueryJobs, async (context, request, from) => {
+  const { topic, calls, waitMs } = request;
+  const stamp = context.access.stampOf(from);
+  const claims = await claimsOf(context, topic);
+  const waits = closeCallbacks(from.caller);
+  try {
+    const results = await claims.query(calls, waitMs, (end) => waits.set(request, end));
+    const [denial] = revocationOf(QueryJobs, context, request, from, stamp)?.rejected ?? [];
+    if (denial) throw denial.error;
+    return { results };
+  } finally {
+    waits.delete(request);
+  }
+});
+
+async function claimsOf({ image, catchUp, jobs }: BrokerContext, name: string): Promise<ClaimService> {
+  // The client may just have created the topic, or have seen the level rise.
+  if (!image().topicByName(name) || image().featureLevel < FEATURE_LEVEL.claimableJobs)
+    await catchUp.confirm();
+  requireLevel(image(), FEATURE_LEVEL.claimableJobs, 'BullMQ and the logs of jobs require');
+  return await jobs.claims(statusTopicOf(image(), name).id);
+}
