@@ -123,6 +123,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   'connectors/postgres': ['connectors/runtime', 'platform'],
   'connectors/runtime': ['client', 'protocol', 'platform'],
+  'integrations/bullmq': ['client', 'protocol', 'platform'],
   'integrations/nest': ['client', 'protocol', 'platform'],
   'integrations/otel': ['client', 'protocol'],
   'integrations/react': ['client', 'platform'],

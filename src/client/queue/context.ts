@@ -150,7 +150,7 @@ export class QueueContext<V = unknown, R = unknown> {
   }
 }
 
-const withRoleAdvice = (queue: string, error: unknown): unknown =>
+export const withRoleAdvice = (queue: string, error: unknown): unknown =>
   error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED'
     ? new KafkaError(
         error.code,

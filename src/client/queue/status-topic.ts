@@ -30,6 +30,7 @@ import { readUtf8 } from '../../protocol/utf8.ts';
 import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
 import type { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
+import type { Cluster } from '../cluster/cluster.ts';
 import { parseExact } from '../exact-json.ts';
 import type { JsonContext } from '../json-options.ts';
 import { BATCH_KEYS_MAX, LookupBatches } from '../live/lookup-batches.ts';
@@ -362,19 +363,20 @@ class Lane {
 }
 
 /** Fails at once if the topic is missing. Any node can say so, because it first catches up with the controller. */
-async function toLeader<Request, Response>(
-  { cluster }: AdminCalls,
+export async function toLeader<Request, Response>(
+  { cluster }: Pick<AdminCalls, 'cluster'>,
   topic: string,
   api: Api<Request, Response>,
   request: Request,
   attempt: number,
+  options?: Parameters<Cluster['send']>[3],
 ): Promise<Response> {
   cluster.addInterest(topic);
   const leaderId = cluster.metadata.topic(topic)?.partitions[0]?.leaderId;
   try {
     return await (leaderId === undefined
       ? cluster.sendAny(api, request, attempt)
-      : cluster.send(leaderId, api, request));
+      : cluster.send(leaderId, api, request, options));
   } catch (error) {
     cluster.requestUpdate();
     throw error;

@@ -1,0 +1,229 @@
+/**
+ * Sends the calls on claimable jobs to their owners. Each `ClaimSession` keeps its calls in order, and its retries have
+ * no second effect. The sessions of one client and queue share requests.
+ */
+
+import { asError } from '../../../platform/as-error.ts';
+import { atMost } from '../../../platform/time/retry.ts';
+import type {
+  AddResult,
+  ChangeArgs,
+  JobChange,
+  JobChangeResults,
+  JobQuery,
+  JobQueryResults,
+  Page,
+  QueryArgs,
+} from '../../../protocol/job-calls.ts';
+import { uuidFrom } from '../../../protocol/uuid.ts';
+import { isUnknownTopic } from '../../admin/retry.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import type { QueueOptions } from '../types.ts';
+import { CallLane, type CallResult, type LaneOptions } from './call-lane.ts';
+import { JobOwner } from './job-owner.ts';
+
+/** A worker has its next job already, so it waits only this long for another queue to learn of the last one. */
+const RELAY_WAIT_MS = 1_000;
+const RELAY_TIMEOUT_MS = 30_000;
+
+/** The results of the added jobs that other queues have not given their own id, by key. */
+export type Renamed = Map<string, AddResult>;
+
+export interface SessionOptions extends LaneOptions {
+  /** Gets the errors of messages to other queues. Any worker of the queue delivers those later. */
+  onError(error: Error): void;
+}
+
+/** The messages from one queue to another. */
+interface Route {
+  readonly from: string;
+  readonly to: string;
+}
+
+const clients = new WeakMap<Cluster, ClaimClient>();
+
+export class ClaimClient {
+  readonly cluster: Cluster;
+  /** Applies to the queues that this client creates. */
+  replicationFactor: QueueOptions['replicationFactor'];
+  readonly #owners = new Map<string, JobOwner>();
+  /** The lanes that carry messages, by queue. */
+  readonly #couriers = new Map<string, CallLane>();
+  /** The running delivery of each route, and the one that follows it. */
+  readonly #deliveries = new Map<string, { last: Promise<Delivered>; hasStarted: boolean }>();
+
+  private constructor(cluster: Cluster) {
+    this.cluster = cluster;
+  }
+
+  static of(cluster: Cluster): ClaimClient {
+    const client = clients.get(cluster) ?? new ClaimClient(cluster);
+    clients.set(cluster, client);
+    return client;
+  }
+
+  session(queue: string, options: SessionOptions): ClaimSession {
+    return new ClaimSession(this, this.#lane(queue, options), options);
+  }
+
+  /** Delivers the messages of a queue to these others, and then the messages that those cause. */
+  async relay(from: string, receivers: readonly string[]): Promise<Renamed> {
+    const renamed: Renamed = new Map();
+    for (let routes: Route[] = receivers.map((to) => ({ from, to })); routes.length > 0; ) {
+      const all = await Promise.all(routes.map((route) => this.#deliverSoon(route)));
+      for (const [key, result] of all.flatMap(({ results }) => results)) renamed.set(key, result);
+      routes = all.flatMap(({ next }) => next);
+    }
+    return renamed;
+  }
+
+  #lane(queue: string, options: LaneOptions): CallLane {
+    const owner = this.#owners.get(queue) ?? new JobOwner(this.cluster, queue, () => this.replicationFactor);
+    this.#owners.set(queue, owner);
+    return new CallLane(owner, uuidFrom(this.cluster.runtime.random.bytes(16)), options);
+  }
+
+  #courier(queue: string): CallLane {
+    const lane = this.#couriers.get(queue) ?? this.#lane(queue, { timeoutMs: RELAY_TIMEOUT_MS });
+    this.#couriers.set(queue, lane);
+    return lane;
+  }
+
+  /** Callers share a delivery that has not started. A running one may already have read its last message. */
+  #deliverSoon(route: Route): Promise<Delivered> {
+    const key = `${route.from} ${route.to}`;
+    const known = this.#deliveries.get(key);
+    if (known && !known.hasStarted) return known.last;
+    const start = () => {
+      entry.hasStarted = true;
+      return this.#deliver(route).finally(() => {
+        if (this.#deliveries.get(key) === entry) this.#deliveries.delete(key);
+      });
+    };
+    const entry = { last: Promise.resolve(known?.last).then(start, start), hasStarted: false };
+    this.#deliveries.set(key, entry);
+    return entry.last;
+  }
+
+  async #deliver({ from, to }: Route): Promise<Delivered> {
+    const [source, target] = [this.#courier(from), this.#courier(to)];
+    const read = async (delivered: number) =>
+      (await source.send('outbox', { to, delivered }, true)).value as JobChangeResults['outbox'];
+    const results: JobChangeResults['deliver'] = [];
+    const receivers = new Set<string>();
+    let { messages, lastStamp } = await read(0);
+    // Later messages have their own callers, and must not keep this one waiting.
+    while ((messages[0]?.[0] ?? Number.NaN) <= lastStamp) {
+      // Only a new job is worth creating a queue that was deleted.
+      const mayCreate = messages.some(([, { type }]) => type === 'add');
+      const sent = await target.send('deliver', { from, messages }, true, mayCreate).catch((error) => {
+        if (mayCreate || !isUnknownTopic(error)) throw error;
+        return { value: [], outboxes: [] };
+      });
+      results.push(...(sent.value as JobChangeResults['deliver']));
+      for (const queue of sent.outboxes) receivers.add(queue);
+      ({ messages } = await read(messages.at(-1)?.[0] ?? 0));
+    }
+    return { results, next: Array.from(receivers, (next) => ({ from: to, to: next })) };
+  }
+}
+
+interface Delivered {
+  readonly results: JobChangeResults['deliver'];
+  readonly next: Route[];
+}
+
+/** The calls of one user on one queue. The queue is created when a call finds it missing. */
+export class ClaimSession {
+  readonly #client: ClaimClient;
+  readonly #lane: CallLane;
+  readonly #options: SessionOptions;
+  readonly #relays = new Set<Promise<unknown>>();
+
+  /** Use `ClaimClient.session`. */
+  constructor(client: ClaimClient, lane: CallLane, options: SessionOptions) {
+    this.#client = client;
+    this.#lane = lane;
+    this.#options = options;
+  }
+
+  /**
+   * Resolves once the change is durable. Other queues of a flow normally know of it by then.
+   * @throws JobConflictError if the state of the job or queue rules it out
+   */
+  change<Name extends JobChange>(name: Name, args: ChangeArgs<Name>): Promise<JobChangeResults[Name]> {
+    return this.#lane.send(name, args, true).then(({ value, outboxes }: CallResult) => {
+      if (outboxes.length === 0) return value as never;
+      const { timers } = this.#client.cluster.runtime;
+      return atMost(timers, RELAY_WAIT_MS, this.relay(outboxes)).then(() => value as never);
+    });
+  }
+
+  /** Like `change`, but waits until the jobs have reached all their queues, and fails if they cannot. */
+  async add(args: ChangeArgs<'add'>): Promise<{ results: AddResult[]; renamed: Renamed | undefined }> {
+    const { value, outboxes } = await this.#lane.send('add', args, true);
+    const results = value as AddResult[];
+    if (outboxes.length === 0) return { results, renamed: undefined };
+    const relayed = this.#track(this.#client.relay(this.#lane.owner.queue, outboxes));
+    // The messages may be those of other calls in the same request.
+    const isOwn = args.jobs.some(({ queue, parent }) => queue ?? parent);
+    return { results, renamed: isOwn ? await relayed : await relayed.catch(this.#report) };
+  }
+
+  query<Name extends JobQuery>(name: Name, args: QueryArgs<Name>): Promise<JobQueryResults[Name]> {
+    return this.#lane.send(name, args, false).then(({ value }) => value as never);
+  }
+
+  /** Reads a whole range, which may take several calls. */
+  async range<Name extends 'list' | 'log' | 'children' | 'schedules' | 'metrics'>(
+    name: Name,
+    args: QueryArgs<Name>,
+  ): Promise<JobQueryResults[Name]> {
+    const first = await this.query(name, args);
+    const items: unknown[] = first.items;
+    for (let { rest }: Page<unknown> = first; rest; ) {
+      const page: Page<unknown> = await this.query(name, { ...args, ...rest });
+      for (const item of page.items) items.push(item);
+      rest = page.rest;
+    }
+    return first;
+  }
+
+  /** Renews locks. It does not wait for the session's other calls, which a slow disk or a quota may delay. */
+  renew(args: ChangeArgs<'renew'>): Promise<string[]> {
+    return this.#lane.sendAlone('renew', args, true, 0) as Promise<string[]>;
+  }
+
+  /** Waits for a result other than null, without delaying the session's other calls. */
+  wait<Name extends 'work' | 'events'>(
+    name: Name,
+    args: QueryArgs<Name>,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<JobQueryResults[Name]> {
+    return this.#lane.sendAlone(name, args, false, waitMs, signal) as never;
+  }
+
+  /** Delivers the queue's messages to these queues. It reports an error instead of rejecting. */
+  relay(receivers: readonly string[]): Promise<unknown> {
+    return this.#track(this.#client.relay(this.#lane.owner.queue, receivers)).catch(this.#report);
+  }
+
+  /** Waits at most this long for the calls so far, and then rejects all others with `error`. */
+  async close(timeoutMs: number, error: Error): Promise<void> {
+    const settled = this.#lane.settled().then(() => Promise.allSettled(this.#relays));
+    if (timeoutMs > 0) await atMost(this.#client.cluster.runtime.timers, timeoutMs, settled);
+    this.#lane.close(error);
+  }
+
+  #track<T>(relay: Promise<T>): Promise<T> {
+    const forget = () => this.#relays.delete(relay);
+    this.#relays.add(relay);
+    relay.then(forget, forget);
+    return relay;
+  }
+
+  readonly #report = (error: unknown): undefined => {
+    if (!this.#client.cluster.closed) this.#options.onError(asError(error));
+  };
+}

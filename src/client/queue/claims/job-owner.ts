@@ -1,0 +1,191 @@
+/** The requests to the leader of one status topic, which owns the queue's claimable jobs. */
+
+import { retry } from '../../../platform/time/retry.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { statusTopicOf } from '../../../protocol/job-tracking.ts';
+import {
+  type CallBatch,
+  JOB_CALL_LIMITS,
+  QueryJobs,
+  RunJobCalls,
+} from '../../../protocol/messages/job-calls.ts';
+import { isUnknownTopic } from '../../admin/retry.ts';
+import { retryDelayMs } from '../../cluster/backoff.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { closedError, isRetriable } from '../../errors.ts';
+import { QueueContext, withRoleAdvice } from '../context.ts';
+import { toLeader } from '../status-topic.ts';
+import { unsupported } from '../unsupported.ts';
+
+/**
+ * Batches up to this size share a request, which saves a lone caller and worker one sync per job. Larger ones go
+ * separately, so that the client prepares one while the node runs the other.
+ */
+const SHARED = { calls: 8, bytes: 16_384 };
+/** A connection has 64 requests in flight. Waits have their own connections, so that they delay nothing else. */
+const WAITS_PER_CONNECTION = 60;
+
+export interface Outcome {
+  readonly results: readonly string[];
+  readonly outboxes: readonly string[];
+}
+
+interface Submitted {
+  readonly isChange: boolean;
+  readonly attempt: number;
+  take(): CallBatch;
+  resolve(outcome: Outcome): void;
+  reject(error: unknown): void;
+}
+
+interface RetryLimits {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  mayCreate(): boolean;
+}
+
+/** The number of waits on each of a client's connections for them. */
+const waitCounts = new WeakMap<Cluster, number[]>();
+
+export class JobOwner {
+  readonly cluster: Cluster;
+  readonly queue: string;
+  readonly #topic: string;
+  readonly #replicationFactor: () => number | undefined;
+  #submitted: Submitted[] = [];
+  #creating: Promise<void> | undefined;
+
+  constructor(cluster: Cluster, queue: string, replicationFactor: () => number | undefined) {
+    this.cluster = cluster;
+    this.queue = queue;
+    this.#topic = statusTopicOf(queue);
+    this.#replicationFactor = replicationFactor;
+  }
+
+  /** Sends a batch at the end of this turn of the event loop. `take` returns it then, with the calls made meanwhile. */
+  submit(isChange: boolean, take: () => CallBatch, attempt: number): Promise<Outcome> {
+    return new Promise((resolve, reject) => {
+      if (this.#submitted.push({ isChange, take, attempt, resolve, reject }) === 1)
+        this.cluster.runtime.timers.soon(() => this.#flush());
+    });
+  }
+
+  /** Sends one request. A query has one batch. */
+  async send(isChange: boolean, batches: CallBatch[], attempt = 0, waitMs = 0): Promise<Outcome[]> {
+    const { cluster } = this;
+    const topic = this.#topic;
+    if (isChange) {
+      const { batches: all, outboxes } = await toLeader(
+        this,
+        topic,
+        RunJobCalls,
+        { topic, batches },
+        attempt,
+      );
+      return all.map(({ results }) => ({ results, outboxes }));
+    }
+    const request = { topic, calls: batches[0]?.calls ?? [], waitMs };
+    if (waitMs === 0)
+      return [{ ...(await toLeader(this, topic, QueryJobs, request, attempt)), outboxes: [] }];
+    const counts = waitCounts.get(cluster) ?? [];
+    const free = counts.findIndex((count) => count < WAITS_PER_CONNECTION);
+    const slot = free < 0 ? counts.length : free;
+    const { requestTimeoutMs, slowRequestMs } = cluster.limits;
+    const options = {
+      channel: `waits ${slot}`,
+      timeoutMs: waitMs + requestTimeoutMs,
+      slowMs: waitMs + slowRequestMs,
+    };
+    waitCounts.set(cluster, counts);
+    counts[slot] = (counts[slot] ?? 0) + 1;
+    try {
+      return [{ ...(await toLeader(this, topic, QueryJobs, request, attempt, options)), outboxes: [] }];
+    } finally {
+      counts[slot]--;
+    }
+  }
+
+  /** Repeats `attempt` while it fails retriably, and creates the queue if that is missing. */
+  retry<T>(
+    attempt: (number: number) => Promise<T>,
+    { timeoutMs, signal, mayCreate }: RetryLimits,
+  ): Promise<T> {
+    const { cluster } = this;
+    const { clock, timers, random } = cluster.runtime;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    let isMissing = false;
+    return retry(
+      timers,
+      (failures) => {
+        if (cluster.closed) throw closedError('client');
+        signal.throwIfAborted();
+        return isMissing ? this.#create().then(() => attempt(failures)) : attempt(failures);
+      },
+      (error, failures) => {
+        const isKnown = isMissing;
+        isMissing = isUnknownTopic(error);
+        const delayMs = isMissing && !isKnown ? 0 : retryDelayMs(cluster.limits, failures, random);
+        const isFinal = isMissing ? !mayCreate() : !isRetriable(error);
+        if (isFinal || clock.monotonicMs() + delayMs >= deadlineMs) throw this.#explain(error);
+        if (!isMissing) cluster.noteRetry('call', error, failures, { topic: this.#topic });
+        return delayMs;
+      },
+      signal,
+    );
+  }
+
+  /** True if a call has failed for lack of a leader, and not for its own sake. */
+  isOutage(error: unknown): boolean {
+    return isRetriable(error) && !isUnknownTopic(error);
+  }
+
+  #flush(): void {
+    const shared: [Submitted, CallBatch][] = [];
+    for (const each of this.#submitted.splice(0)) {
+      const batch = each.take();
+      const { calls } = batch;
+      const isSmall = calls.length <= SHARED.calls && calls.every(({ args }) => args.length <= SHARED.bytes);
+      if (each.isChange && isSmall) shared.push([each, batch]);
+      else this.#dispatch(each.isChange, [[each, batch]]);
+    }
+    while (shared.length > 0) this.#dispatch(true, shared.splice(0, JOB_CALL_LIMITS.batches));
+  }
+
+  #dispatch(isChange: boolean, parts: readonly [Submitted, CallBatch][]): void {
+    this.send(
+      isChange,
+      parts.map(([, batch]) => batch),
+      parts[0]?.[0].attempt,
+    ).then(
+      (outcomes) => {
+        for (const [at, [{ resolve }]] of parts.entries()) resolve(outcomes[at] as Outcome);
+      },
+      (error) => {
+        for (const [{ reject }] of parts) reject(error);
+      },
+    );
+  }
+
+  /** Sessions that find the queue missing at the same time share the attempt to create it. */
+  #create(): Promise<void> {
+    if (this.#creating) return this.#creating;
+    const replicationFactor = this.#replicationFactor();
+    const context = new QueueContext(
+      this.cluster,
+      this.queue,
+      replicationFactor ? { replicationFactor } : {},
+    );
+    this.#creating = context.create('status').finally(() => {
+      this.#creating = undefined;
+      return context.close({});
+    });
+    return this.#creating;
+  }
+
+  #explain(error: unknown): unknown {
+    return error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION'
+      ? unsupported(FEATURE_LEVEL.claimableJobs, 'BullMQ and the logs of jobs require')
+      : withRoleAdvice(this.queue, error);
+  }
+}

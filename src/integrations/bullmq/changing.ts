@@ -1,0 +1,227 @@
+/** The methods of a backend that change and remove jobs, and that change the queue. */
+
+import type { JobProgress, MinimalJob, RetryOptions } from 'bullmq';
+import { AdminCalls } from '../../client/admin/calls.ts';
+import { setQueuePaused } from '../../client/admin/queues/job-control.ts';
+import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
+import { StatusTopic } from '../../client/queue/status-topic.ts';
+import { applicationTimeMs } from '../../platform/time/clock.ts';
+import type { QueueEvent } from '../../protocol/job-calls.ts';
+import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
+import { AddingBackend } from './adding.ts';
+import { conflictError, failing } from './errors.ts';
+import { numberOf } from './jobs.ts';
+import { eventIdOf, listOf, SETTINGS } from './reading.ts';
+
+const JOBS_PER_CALL = 1_000;
+const TIME_MAX = Number.MAX_SAFE_INTEGER;
+
+export class ChangingBackend extends AddingBackend {
+  async updateData({ id = '' }: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
+    const value = JSON.stringify(data) ?? '{}';
+    await this.session.change('update', { id, value }).catch(failing({ command: 'updateData', id }));
+  }
+
+  async updateProgress(id: string, progress: JobProgress): Promise<void> {
+    const args = { id: `${id}`, progress: JSON.stringify(progress) ?? '0' };
+    await this.session.change('progress', args).catch(failing({ command: 'updateProgress', id }));
+  }
+
+  addLog(id: string, logRow: string, keepLogs?: number): Promise<number> {
+    const args = { id: `${id}`, line: `${logRow ?? ''}`, keep: numberOf(keepLogs) };
+    return this.session.change('log', args).catch(failing({ command: 'addLog', id }));
+  }
+
+  async clearLogs(id: string, keepLogs?: number): Promise<void> {
+    await this.session.change('trimLog', { id: `${id}`, keep: numberOf(keepLogs) ?? 0 });
+  }
+
+  async changeDelay(id: string, delay: number): Promise<void> {
+    const operation = { command: 'changeDelay', id, state: 'delayed' };
+    await this.session.change('reschedule', { id, delayMs: Number(delay) }).catch(failing(operation));
+  }
+
+  async changePriority(id: string, priority = 0, lifo = false): Promise<void> {
+    const args = { id, priority: Number(priority), isFirst: Boolean(lifo) };
+    await this.session.change('reprioritize', args).catch(failing({ command: 'changePriority', id }));
+  }
+
+  async promote(id: string): Promise<void> {
+    await this.session.change('promote', { id }).catch(failing({ command: 'promote', id, state: 'delayed' }));
+  }
+
+  async promoteJobs(count = JOBS_PER_CALL): Promise<number> {
+    return Number(
+      await this.session.change('retryAll', { state: 'delayed', limit: Number(count), untilMs: TIME_MAX }),
+    );
+  }
+
+  async retryFinishedJob(
+    { id = '', opts }: Pick<MinimalJob, 'id' | 'opts'>,
+    state: 'failed' | 'completed',
+    { resetAttemptsMade, resetAttemptsStarted }: RetryOptions = {},
+  ): Promise<void> {
+    const resets = {
+      resetsAttempts: Boolean(resetAttemptsMade),
+      resetsStarts: Boolean(resetAttemptsStarted),
+    };
+    await this.session
+      .change('retry', { id, state, isFirst: Boolean(opts.lifo), ...resets })
+      .catch(failing({ command: 'reprocessJob', id, state }));
+  }
+
+  async retryFinishedJobs(
+    state: 'failed' | 'completed' = 'failed',
+    count = JOBS_PER_CALL,
+    timestamp = applicationTimeMs(),
+  ): Promise<number> {
+    return Number(
+      await this.session.change('retryAll', { state, limit: Number(count), untilMs: Number(timestamp) }),
+    );
+  }
+
+  remove(jobId: string, withChildren: boolean): Promise<number> {
+    const id = `${jobId}`;
+    const removing = async () =>
+      !(withChildren && (await this.#hasLocks(id))) &&
+      (await this.session.change('remove', { id, withChildren }));
+    return this.link.whole(removing().then(Number, failing({ command: 'removeJob', id })));
+  }
+
+  /** Follows the unfinished descendants of a job through their queues. */
+  async #hasLocks(id: string): Promise<boolean> {
+    const seen = new Set([jobKeyOf({ queue: this.queue, id })]);
+    for (let level = [...seen]; level.length > 0; ) {
+      const jobs = level.map(parseJobKey);
+      const found = await Promise.all(
+        Array.from(new Set(jobs.map(({ queue }) => queue)), (queue) =>
+          this.link
+            .session(queue)
+            .query('locks', { ids: jobs.flatMap((job) => (job.queue === queue ? job.id : [])) }),
+        ),
+      );
+      if (found.some(({ isLocked }) => isLocked)) return true;
+      level = found.flatMap(({ others }) => others.filter((key) => !seen.has(key) && seen.add(key)));
+    }
+    return false;
+  }
+
+  async removeUnprocessedChildren(id: string): Promise<void> {
+    await this.session.change('removeIdleChildren', { id });
+  }
+
+  async removeChildDependency(id: string, parentKey: string): Promise<boolean> {
+    const operation = { command: 'removeChildDependency', id, parentKey };
+    const job = await this.session.query('job', { id });
+    if (!job?.parent) throw conflictError(job ? 'missing-parent' : 'missing', operation);
+    const state = await this.link
+      .session(job.parent.queue)
+      .query('childState', { id: job.parent.id, child: jobKeyOf({ queue: this.queue, id }) })
+      .catch((error) =>
+        Promise.reject(
+          error instanceof JobConflictError ? conflictError('missing-parent', operation) : error,
+        ),
+      );
+    if (state === 'pending') await this.session.change('leaveParent', { id }).catch(failing(operation));
+    return state === 'pending';
+  }
+
+  async removeDeduplicationKey(id: string, jobId?: string): Promise<number> {
+    return Number(await this.session.change('endDeduplication', { id: `${id}`, jobId }));
+  }
+
+  deleteDeduplicationKey(id: string): Promise<number> {
+    return this.removeDeduplicationKey(id);
+  }
+
+  async drain(delayed: boolean): Promise<void> {
+    while (await this.session.change('drain', { withDelayed: Boolean(delayed) }));
+  }
+
+  async cleanJobsByState(state: string, untilMs: number, limit = 0): Promise<string[]> {
+    const list = listOf(state);
+    const ids: string[] = [];
+    for (let hasMore = list !== undefined; list && hasMore; ) {
+      const cleaned = await this.session.change('clean', {
+        list,
+        untilMs,
+        limit: (limit || TIME_MAX) - ids.length,
+      });
+      ids.push(...cleaned.ids);
+      hasMore = cleaned.hasMore;
+    }
+    await this.session.change('publish', { event: ['cleaned', null, 'count', String(ids.length)] });
+    return list === 'waiting' || list === 'running' ? ids.reverse() : ids;
+  }
+
+  async obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
+    const args = { withRunning: Boolean(force), limit: Number(count) };
+    if (await this.session.change('obliterate', args).catch(failing({ command: 'obliterate' }))) return 1;
+    await this.#setPaused(false);
+    return 0;
+  }
+
+  pause(isPaused: boolean): Promise<void> {
+    const event: QueueEvent = [isPaused ? 'paused' : 'resumed', null];
+    return this.link.whole(
+      this.#setPaused(isPaused)
+        .then(() => this.session.change('publish', { event }))
+        .then(),
+    );
+  }
+
+  /** The queue's own setting is the only one, so our workers, the CLI and the console agree with BullMQ. */
+  async #setPaused(isPaused: boolean): Promise<void> {
+    const calls = new AdminCalls(this.link.cluster, {});
+    await this.session.query('state', { id: '' });
+    await setQueuePaused(calls, this.queue, isPaused);
+    // The owner catches up with the controller before it counts.
+    await new StatusTopic(calls, this.queue).count();
+  }
+
+  setQueueMeta(values: Record<string, string | number | null>): Promise<number> {
+    const settings = Object.entries(values).map(([field, value]): [string, string | number | null] => [
+      SETTINGS[field] ?? field,
+      typeof value === 'number' ? String(value) : value,
+    ]);
+    return this.session.change('configure', { settings });
+  }
+
+  removeQueueMetaFields(fields: string[]): Promise<number> {
+    return this.setQueueMeta(Object.fromEntries(fields.map((field) => [field, null])));
+  }
+
+  async setRateLimit(expireTimeMs: number): Promise<void> {
+    await this.session.change('throttle', { ms: Number(expireTimeMs) });
+  }
+
+  async removeRateLimitKey(): Promise<number> {
+    return Number(await this.session.change('throttle', { ms: 0 }));
+  }
+
+  trimEvents(maxLength: number): Promise<number> {
+    return this.session.change('trimEvents', { eventsMax: Number(maxLength) });
+  }
+
+  async publishEvent(
+    { event: name, ...fields }: Record<string, string | number>,
+    maxEvents: number,
+  ): Promise<string> {
+    const event: QueueEvent = [
+      `${name}`,
+      null,
+      ...Object.entries(fields).flatMap(([key, value]) => [key, `${value ?? ''}`]),
+    ];
+    return eventIdOf(await this.session.change('publish', { event, eventsMax: numberOf(maxEvents) }));
+  }
+
+  /** Every job is in exactly one state, so none is orphaned. */
+  async removeOrphanedJobs(): Promise<number> {
+    return 0;
+  }
+
+  /** Only BullMQ before version 4 wrote that key. */
+  async removeDeprecatedPriorityKey(): Promise<number> {
+    return 0;
+  }
+}

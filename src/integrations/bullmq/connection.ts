@@ -1,0 +1,139 @@
+/** What one of BullMQ's objects has open: a session for each queue that it uses, and its waits. */
+
+import type { Cluster } from '../../client/cluster/cluster.ts';
+import type { OdradekClient } from '../../client/index.ts';
+import { ClaimClient, type ClaimSession } from '../../client/queue/claims/claim-client.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { Timer } from '../../platform/ports.ts';
+import { applicationTimeMs } from '../../platform/time/clock.ts';
+import { atMost } from '../../platform/time/retry.ts';
+import { uuidFrom } from '../../protocol/uuid.ts';
+import { connectionClosed } from './errors.ts';
+
+const TIMEOUT_MS = 30_000;
+const ATTEND_MS = 5_000;
+/** The time that closing spends on leaving the list of clients, and on calls once the cluster is known to be away. */
+const LEAVE_MS = 1_000;
+
+export interface SharedClient {
+  open(): OdradekClient;
+  close(): Promise<void>;
+}
+
+type Listener = (...args: unknown[]) => void;
+
+export class Connection {
+  readonly client: OdradekClient;
+  readonly cluster: Cluster;
+  readonly role: 'caller' | 'worker' | 'events';
+  /** Names this object in the list of a queue's clients. */
+  readonly id: string;
+  readonly listeners = new Map<string, Set<Listener>>();
+  closing: Promise<void> | undefined;
+  readonly #shared: SharedClient;
+  readonly #claims: ClaimClient;
+  readonly #timeoutMs: number;
+  readonly #sessions = new Map<string, ClaimSession>();
+  readonly #unfinished = new Set<Promise<unknown>>();
+  #waits = new AbortController();
+  #attending: { readonly queue: string; timer?: Timer } | undefined;
+  #closedError: Error | undefined;
+
+  constructor(
+    shared: SharedClient,
+    role: Connection['role'],
+    { timeoutMs = TIMEOUT_MS, replicationFactor }: { timeoutMs?: number; replicationFactor?: number },
+  ) {
+    this.client = shared.open();
+    this.cluster = this.client.internalCluster();
+    this.role = role;
+    this.id = uuidFrom(this.cluster.runtime.random.bytes(16));
+    this.#shared = shared;
+    this.#claims = ClaimClient.of(this.cluster);
+    this.#claims.replicationFactor = replicationFactor;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Fires when the current waits must end. */
+  get signal(): AbortSignal {
+    return this.#waits.signal;
+  }
+
+  session(queue: string): ClaimSession {
+    let session = this.#sessions.get(queue);
+    if (session) return session;
+    session = this.#claims.session(queue, {
+      // A worker that gave up on reporting a result would fail the job.
+      timeoutMs: this.role === 'caller' ? this.#timeoutMs : Number.POSITIVE_INFINITY,
+      nowMs: applicationTimeMs,
+      onError: (error) => this.emit('error', error),
+    });
+    if (this.#closedError) void session.close(0, this.#closedError);
+    this.#sessions.set(queue, session);
+    return session;
+  }
+
+  emit(event: string, ...args: unknown[]): void {
+    for (const listener of [...(this.listeners.get(event) ?? [])]) listener(...args);
+  }
+
+  /** Makes `close` wait for an operation of several calls. */
+  whole<T>(operation: Promise<T>): Promise<T> {
+    const forget = () => this.#unfinished.delete(operation);
+    this.#unfinished.add(operation);
+    operation.then(forget, forget);
+    return operation;
+  }
+
+  /** Lists this object among a queue's clients until it is closed. A worker also delivers what others have left. */
+  async attend(queue: string, name: string): Promise<void> {
+    const { timers } = this.cluster.runtime;
+    const isWorker = this.role === 'worker';
+    const session = this.session(queue);
+    const attending: { readonly queue: string; timer?: Timer } = { queue };
+    if (this.#attending?.timer) timers.clear(this.#attending.timer);
+    this.#attending = attending;
+    try {
+      const overdue = await session.query('attend', { client: this.id, name, isWorker });
+      if (isWorker && overdue.length > 0) void session.relay(overdue);
+    } finally {
+      const again = () => this.attend(queue, name).catch((error) => this.report(error));
+      if (this.#attending === attending && !this.closing && !this.cluster.closed)
+        attending.timer = timers.set(ATTEND_MS, again);
+    }
+  }
+
+  report(error: unknown): void {
+    if (!this.closing && !this.cluster.closed) this.emit('error', asError(error));
+  }
+
+  /** Ends the waits. With `isLasting`, later ones end at once too, until this is called without it. */
+  interrupt(isLasting: boolean): void {
+    this.#waits.abort(connectionClosed());
+    if (!isLasting && !this.closing) this.#waits = new AbortController();
+  }
+
+  /** Waits for the calls so far, unless `force` is set. `before` runs while calls can still be made. */
+  close(force: boolean, before?: () => Promise<void>): Promise<void> {
+    this.closing ??= this.#close(force, before);
+    return this.closing;
+  }
+
+  async #close(force: boolean, before: (() => Promise<void>) | undefined): Promise<void> {
+    const { timers } = this.cluster.runtime;
+    const { queue, timer } = this.#attending ?? {};
+    const timeoutMs = force ? 0 : this.role === 'caller' ? this.#timeoutMs : LEAVE_MS;
+    if (timer) timers.clear(timer);
+    this.interrupt(true);
+    await before?.();
+    if (!force) await atMost(timers, timeoutMs, Promise.allSettled(this.#unfinished));
+    const leaving =
+      queue === undefined ? undefined : this.session(queue).query('attend', { client: this.id });
+    if (leaving) await atMost(timers, force ? LEAVE_MS / 10 : LEAVE_MS, leaving).catch(() => {});
+    const error = connectionClosed();
+    this.#closedError = error;
+    await Promise.all(Array.from(this.#sessions.values(), (session) => session.close(timeoutMs, error)));
+    await this.#shared.close();
+    this.emit('close');
+  }
+}

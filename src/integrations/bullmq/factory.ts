@@ -1,0 +1,64 @@
+/** Creates the backends of BullMQ's objects, and shares one client between them. */
+
+import type { BackendFactory } from 'bullmq';
+import type { OdradekClient } from '../../client/index.ts';
+import { Odradek, type OdradekOptions } from '../../client/node.ts';
+import { check, integer, object } from '../../client/option-rules.ts';
+import { OdradekBackend } from './backend.ts';
+import { Connection, type SharedClient } from './connection.ts';
+
+/** The second argument of `odradekBackend`. */
+export interface BullMqBackendOptions {
+  /**
+   * The time for which a call is retried while the cluster is unavailable, in milliseconds. Workers and `QueueEvents`
+   * retry until they are closed. Default 30,000.
+   */
+  readonly timeoutMs?: number;
+  /** The replication factor of the queues that have to be created. Defaults to that of the cluster. */
+  readonly replicationFactor?: number;
+}
+
+const OPTIONS = object({ timeoutMs: integer(1, 2 ** 31 - 1), replicationFactor: integer(1, 32_767) });
+
+/**
+ * Returns a backend factory for BullMQ. With the options of a client, it opens one while any of BullMQ's objects is
+ * open. A client that is passed in stays open. The option `connection` of those objects is not used.
+ *
+ * ```ts
+ * setDefaultBackendFactory(odradekBackend({ bootstrap: 'ws://127.0.0.1:7001' }));
+ * ```
+ *
+ * @throws ClientError `INVALID_CONFIG` if an option is invalid
+ */
+export function odradekBackend(
+  client: OdradekOptions | OdradekClient,
+  options: BullMqBackendOptions = {},
+): BackendFactory {
+  check('odradekBackend', OPTIONS, options);
+  const shared =
+    'internalCluster' in Object(client) ? borrowed(client as OdradekClient) : owned(client as OdradekOptions);
+  return (name, opts, { blocking = false, withBlockingConnection = false } = {}) => {
+    const role = withBlockingConnection ? 'worker' : blocking ? 'events' : 'caller';
+    return new OdradekBackend(new Connection(shared, role, options), name, opts);
+  };
+}
+
+const borrowed = (client: OdradekClient): SharedClient => ({ open: () => client, close: async () => {} });
+
+/** The process can exit once the application has closed its last object. */
+function owned(options: OdradekOptions): SharedClient {
+  let client: Odradek | undefined = new Odradek(options);
+  let users = 0;
+  return {
+    open() {
+      users++;
+      client ??= new Odradek(options);
+      return client;
+    },
+    async close() {
+      const last = --users === 0 ? client : undefined;
+      if (last) client = undefined;
+      await last?.close();
+    },
+  };
+}

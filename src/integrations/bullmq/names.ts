@@ -1,0 +1,47 @@
+/** Maps the names of BullMQ's queues, which can have any character, to ours and back. No two get the same name. */
+
+import { checkQueueName } from '../../client/queue/names.ts';
+import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
+
+export const DEFAULT_PREFIX = 'bull';
+/** What a topic's name cannot contain, what would read as an escape, and what would name another queue's topic. */
+const ESCAPED =
+  /[^\w.-]|-(?=-[0-9A-F]{2})|(?<=^dlq)\.|\.(?=(?:high|low|delayed|replies|removed|status)$)|^_(?=_)|^\.(?=\.?$)/gu;
+
+const escaped = (character: string): string =>
+  Array.from(new TextEncoder().encode(character), (byte) => `--${byte.toString(16).padStart(2, '0')}`)
+    .join('')
+    .toUpperCase();
+
+/**
+ * Returns the Odradek queue that holds the jobs of a BullMQ queue. With the default prefix, a name of letters, digits,
+ * dots, underscores and hyphens stays as it is. Any other byte becomes `--` and two hexadecimal digits.
+ *
+ * @throws ClientError `INVALID_CONFIG` if the result has more than 200 characters
+ */
+export function queueNameOf(name: string, prefix: string = DEFAULT_PREFIX): string {
+  const queue = (prefix === DEFAULT_PREFIX ? name : `${prefix}:${name}`).replace(ESCAPED, escaped);
+  checkQueueName(queue);
+  return queue;
+}
+
+/** Returns BullMQ's `prefix:name` of one of our queues. */
+export function qualifiedNameOf(queue: string): string {
+  const name = queue.replace(/(?:--[0-9A-F]{2})+/g, (run) => decodeURIComponent(run.replaceAll('--', '%')));
+  return name.includes(':') ? name : `${DEFAULT_PREFIX}:${name}`;
+}
+
+/** Returns our queue for BullMQ's `prefix:name`. Only the prefix can contain a colon. */
+export function queueOf(qualifiedName: string): string {
+  const at = qualifiedName.lastIndexOf(':');
+  return queueNameOf(qualifiedName.slice(at + 1), at < 0 ? DEFAULT_PREFIX : qualifiedName.slice(0, at));
+}
+
+/** Returns BullMQ's `prefix:name:id` for our key of a job. */
+export function bullKeyOf(key: string): string {
+  const { queue, id } = parseJobKey(key);
+  return `${qualifiedNameOf(queue)}:${id}`;
+}
+
+export const keyOf = (job: { readonly queue: string; readonly id: string }): string =>
+  jobKeyOf({ queue: queueOf(job.queue), id: job.id });

@@ -1,0 +1,260 @@
+/** The methods of a backend that read jobs, their children and the queue's settings and events. */
+
+import type { DependenciesOpts, JobJson, JobState, JobType, StreamReadRaw } from 'bullmq';
+import { ClientError } from '../../client/errors.ts';
+import type { ChildState, JobListName, QueueEvent } from '../../protocol/job-calls.ts';
+import { parseJobKey } from '../../protocol/job-tracking.ts';
+import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
+import { BackendBase } from './base.ts';
+import { connectionClosed } from './errors.ts';
+import { jobJsonOf } from './jobs.ts';
+import { bullKeyOf } from './names.ts';
+
+/** Our names of the settings that the owner applies. */
+export const SETTINGS: Readonly<Record<string, string>> = {
+  max: 'rateJobs',
+  duration: 'rateIntervalMs',
+  'opts.maxLenEvents': 'eventsMax',
+};
+const LISTS: Readonly<Record<string, JobListName | undefined>> = {
+  wait: 'waiting',
+  waiting: 'waiting',
+  prioritized: 'prioritized',
+  delayed: 'delayed',
+  'waiting-children': 'waiting-children',
+  active: 'running',
+  completed: 'completed',
+  failed: 'failed',
+};
+const CHILDREN = {
+  processed: 'completed',
+  unprocessed: 'pending',
+  ignored: 'ignored',
+  failed: 'failed',
+} as const;
+const CHILDREN_PER_PAGE = 20;
+
+/** Returns undefined for `paused`, because the jobs of a paused queue stay `waiting`, and for `repeat`. */
+export function listOf(type: string): JobListName | undefined {
+  if (Object.hasOwn(LISTS, type) || type === 'paused' || type === 'repeat') return LISTS[type];
+  throw new ClientError('INVALID_CONFIG', `Unknown job state: ${type}`);
+}
+
+/** The id of an event has the form that Redis gives it: a time in milliseconds and a number. */
+export const eventIdOf = (id: number): string => `${Math.floor(id / 1_000)}-${id % 1_000}`;
+
+const fieldsOf = ([name, jobId, ...fields]: QueueEvent): string[] =>
+  jobId === null ? ['event', name, ...fields] : ['event', name, 'jobId', jobId, ...fields];
+
+const indexes = (start: unknown, end: unknown) => ({ start: Number(start), end: Number(end) });
+
+export class ReadingBackend extends BackendBase {
+  /** The last event when `QueueEvents` became ready. Its `$` means that, so that no event falls between two reads. */
+  #firstEventId = 0;
+
+  protected override async connect(): Promise<void> {
+    if (this.link.role !== 'events') return await super.connect();
+    this.#firstEventId = (await this.session.query('events', {}))?.lastId ?? 0;
+  }
+
+  override async setName(name: string): Promise<void> {
+    // `QueueEvents` calls this when it starts to listen, which may be long after it was created.
+    const events = this.link.role === 'events' && this.connect().catch(() => {});
+    await Promise.all([super.setName(name), events]);
+  }
+
+  async readEvents(id: string, blockTimeout: number): Promise<StreamReadRaw> {
+    const [ms, number = 0] = id.split('-').map(Number);
+    const waitMs = Math.ceil(
+      Math.min(blockTimeout > 0 ? blockTimeout : Number.POSITIVE_INFINITY, JOB_CALL_LIMITS.waitMs),
+    );
+    const { signal } = this.link;
+    try {
+      await this.waitUntilReady();
+      const after = id === '$' ? this.#firstEventId : Number(ms) * 1_000 + number;
+      const { events = [] } = (await this.session.wait('events', { after }, waitMs, signal)) ?? {};
+      const entries = events.map(([eventId, event]) => [eventIdOf(eventId), fieldsOf(event)]);
+      return (entries.length > 0 ? [[this.toKey('events'), entries]] : null) as StreamReadRaw;
+    } catch (error) {
+      throw signal.aborted ? connectionClosed() : error;
+    }
+  }
+
+  async getJobData(jobId: string): Promise<JobJson | undefined> {
+    const job = await this.session.query('job', { id: `${jobId}` });
+    return job ? jobJsonOf(job) : undefined;
+  }
+
+  async getState(jobId: string): Promise<JobState | 'unknown'> {
+    const state = await this.session.query('state', { id: `${jobId}` });
+    return state === 'running' ? 'active' : (state ?? 'unknown');
+  }
+
+  async isJobInState(state: string, jobId: string): Promise<boolean> {
+    const list = listOf(state);
+    return (await this.getState(jobId)) === (list === 'running' ? 'active' : list);
+  }
+
+  async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
+    const job = await this.session.query('job', { id: `${jobId}` });
+    const status = job ? ['completed', 'failed'].indexOf(job.state) + 1 : -1;
+    const missing = `Missing key for job ${this.toKey(jobId)}. isFinished`;
+    return returnValue
+      ? [status, job ? ((status === 1 ? job.result : job.error) ?? 'null') : missing]
+      : status;
+  }
+
+  async getJobLogs(
+    jobId: string,
+    start: number,
+    end: number,
+    asc: boolean,
+  ): Promise<{ logs: string[]; count: number }> {
+    const { items, total } = await this.session.range('log', {
+      id: `${jobId}`,
+      ...indexes(start, end),
+      isReversed: !asc,
+    });
+    return { logs: items, count: total };
+  }
+
+  getDeduplicationJobId(deduplicationId: string): Promise<string | null> {
+    return this.session.query('deduplicated', { id: `${deduplicationId}` });
+  }
+
+  async getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
+    const [counts, schedules] = await Promise.all([
+      this.session.query('counts', { dueBefore: delayedTimestamp }),
+      types.includes('repeat') ? this.getJobSchedulersCount() : 0,
+    ]);
+    return types.map((type) => (type === 'repeat' ? schedules : (counts[LISTS[type] as JobListName] ?? 0)));
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.session.query('schedules', { start: 1, end: 0 })).total;
+  }
+
+  getCountsPerPriority(priorities: number[]): Promise<number[]> {
+    return this.session.query('priorityCounts', { priorities: priorities.map(Number) });
+  }
+
+  async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
+    const ranges = types.map(async (type) => {
+      const list = LISTS[type];
+      if (!list) return [];
+      const { items } = await this.session.range('list', { list, ...indexes(start, end), isReversed: !asc });
+      // BullMQ reverses the states that Redis keeps in lists.
+      return asc && (list === 'waiting' || list === 'running') ? items.reverse() : items;
+    });
+    return (await Promise.all(ranges)) as [string][];
+  }
+
+  async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
+    const counts = await this.session.query('childCounts', { id: `${jobId}` });
+    return types.map((type) => counts?.[CHILDREN[type as keyof typeof CHILDREN]] ?? 0);
+  }
+
+  async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<object> {
+    const names = Object.keys(CHILDREN) as (keyof typeof CHILDREN)[];
+    const paged = names.filter((name) => opts[name]);
+    const parts = (paged.length > 0 ? paged : names).map(async (name) => {
+      const { cursor = 0, count = opts[name] ? CHILDREN_PER_PAGE : 0 } = opts[name] ?? {};
+      const { items, total } = await this.#children(jobId, CHILDREN[name], cursor, cursor + count - 1);
+      const values = items.map(([key, text]) => [key, name === 'processed' ? JSON.parse(text) : text]);
+      const isMap = name === 'processed' || name === 'ignored';
+      const next = cursor + count < total || name === 'failed' ? cursor + count : 0;
+      return {
+        [name]: isMap ? Object.fromEntries(values) : items.map(([key]) => key),
+        ...(opts[name] && { [`next${name[0]?.toUpperCase()}${name.slice(1)}Cursor`]: next }),
+      };
+    });
+    return Object.assign({}, ...(await Promise.all(parts)));
+  }
+
+  async getProcessedChildrenValues(jobId: string): Promise<Record<string, string>> {
+    return Object.fromEntries((await this.#children(jobId, 'completed', 0, -1)).items);
+  }
+
+  async getIgnoredChildrenFailures(jobId: string): Promise<Record<string, string>> {
+    return Object.fromEntries((await this.#children(jobId, 'ignored', 0, -1)).items);
+  }
+
+  /** BullMQ pages only through the finished or unfinished children of a job. */
+  async paginate(
+    key: string,
+    { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },
+  ): Promise<{ cursor: string; items: { id: string; v?: unknown }[]; total: number; jobs: JobJson[] }> {
+    const [, id, kind] = /^(.*):(processed|dependencies)$/s.exec(key.slice(this.toKey('').length)) ?? [];
+    if (id === undefined) throw new ClientError('INVALID_CONFIG', `${key} is not a list of children`);
+    const state = kind === 'processed' ? 'completed' : 'pending';
+    const { items, total } = await this.session.range('children', { id, state, ...indexes(start, end) });
+    const children = (fetchJobs ? items : []).map(([child]) => parseJobKey(child));
+    const jobs = await Promise.all(
+      children.map(({ queue, id }) => this.link.session(queue).query('job', { id })),
+    );
+    return {
+      cursor: '0',
+      items: items.map(([child, text]) => ({
+        id: bullKeyOf(child),
+        ...(text !== null && { v: JSON.parse(text) }),
+      })),
+      total,
+      jobs: jobs.flatMap((job) => (job ? jobJsonOf(job) : [])),
+    };
+  }
+
+  async getMetrics(
+    state: 'completed' | 'failed',
+    start = 0,
+    end = -1,
+  ): Promise<[string[], string[], number]> {
+    const { count, sinceMs, earlierCount, items, total } = await this.session.range('metrics', {
+      state,
+      ...indexes(start, end),
+    });
+    return [[count, sinceMs, earlierCount].map(String), items.map(String), total];
+  }
+
+  async getClientList(): Promise<string[]> {
+    const clients = await this.session.query('clients', {});
+    return [clients.map(({ client, name }) => `id=${client} name=${name.replace(/\s/g, '_')}`).join('\n')];
+  }
+
+  async getQueueMeta(): Promise<Record<string, string>> {
+    const { settings, isPaused } = await this.session.query('settings', {});
+    const fieldOf = (name: string) => Object.keys(SETTINGS).find((field) => SETTINGS[field] === name) ?? name;
+    const meta = Object.fromEntries(settings.map(([name, value]) => [fieldOf(name), String(value)]));
+    return isPaused ? { ...meta, paused: '1' } : meta;
+  }
+
+  async getQueueMetaFields(fields: string[]): Promise<(string | null)[]> {
+    const meta = await this.getQueueMeta();
+    return fields.map((field) => meta[field] ?? null);
+  }
+
+  async getQueueMetaField(field: string): Promise<string | null> {
+    return (await this.getQueueMeta())[field] ?? null;
+  }
+
+  async hasQueueMetaField(field: string): Promise<boolean> {
+    return (await this.getQueueMetaField(field)) !== null;
+  }
+
+  async isMaxed(): Promise<boolean> {
+    return (await this.session.query('settings', {})).isFull;
+  }
+
+  /** Without a limit and a running interval, the result is -2, as in Redis. */
+  async getRateLimitTtl(maxJobs?: number): Promise<number> {
+    return (await this.session.query('throttledMs', { jobs: Number(maxJobs) || undefined })) ?? -2;
+  }
+
+  async #children(jobId: string, state: ChildState, start: number, end: number) {
+    const { items, total } = await this.session.range('children', {
+      id: `${jobId}`,
+      state,
+      ...indexes(start, end),
+    });
+    return { items: items.map(([key, text]): [string, string] => [bullKeyOf(key), text ?? '']), total };
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Lets a BullMQ worker run the jobs that our API or a Kafka client has added. One of our workers fetches them, and its
+ * handler lasts until BullMQ reports the outcome. Their locks, retries and dead letters are therefore the queue's own.
+ */
+
+import type { JobJson } from 'bullmq';
+import { UnrecoverableError } from '../../client/errors.ts';
+import type { Queue } from '../../client/queue/queue.ts';
+import { headerText } from '../../client/queue/replies.ts';
+import type { Job, JobContext } from '../../client/queue/types.ts';
+import type { Worker } from '../../client/queue/worker.ts';
+import { applicationTimeMs } from '../../platform/time/clock.ts';
+import type { ChangeArgs, Claimed, ClaimRequest, QueueEvent } from '../../protocol/job-calls.ts';
+import { JOB_NAME_HEADER } from '../../protocol/job-tracking.ts';
+import type { Connection } from './connection.ts';
+import { conflictError } from './errors.ts';
+
+/** The name of a job that was added without one, as in Bull. */
+const DEFAULT_NAME = '__default__';
+const CONCURRENCY_MAX = 10_000;
+const CLOSE_MS = 1_000;
+
+interface Held {
+  readonly json: JobJson;
+  readonly context: JobContext;
+  /** Ends the handler with what `outcome` returns or throws. */
+  end(outcome: () => unknown): void;
+}
+
+export class TicketBridge {
+  readonly #link: Connection;
+  readonly #queue: Queue;
+  readonly #worker: Worker;
+  /** The jobs that BullMQ has yet to take, and those that it runs. */
+  readonly #ready: Held[] = [];
+  readonly #running = new Map<string, Held>();
+  #onReady: (() => void) | undefined;
+
+  constructor(link: Connection, queue: string, concurrency: number) {
+    this.#link = link;
+    this.#queue = link.client.queue(queue);
+    this.#worker = this.#queue.work((job, context) => this.#hold(job, context), {
+      concurrency: Math.min(CONCURRENCY_MAX, Math.ceil(concurrency)),
+    });
+    this.#worker.on('error', ({ error }) => link.report(error));
+    // BullMQ has reported it already.
+    this.#worker.on('failed', () => {});
+  }
+
+  get hasReady(): boolean {
+    return this.#ready.length > 0;
+  }
+
+  get(id: string): Held | undefined {
+    return this.#running.get(id);
+  }
+
+  /** Like `wait`, but returns null as soon as a job is ready here that the queue may start. */
+  async unlessReady<T>(wait: (signal: AbortSignal) => Promise<T>, signal: AbortSignal): Promise<T | null> {
+    const stop = new AbortController();
+    const end = () => stop.abort();
+    this.#worker.resume();
+    this.#onReady = end;
+    signal.addEventListener('abort', end);
+    try {
+      return signal.aborted || this.hasReady ? null : await wait(stop.signal);
+    } catch (error) {
+      if (!stop.signal.aborted) throw error;
+      return null;
+    } finally {
+      signal.removeEventListener('abort', end);
+    }
+  }
+
+  /** Returns the response to `moveToActive`, unless no job is ready. */
+  async take({ rateLimit, worker }: ClaimRequest): Promise<unknown[] | undefined> {
+    if (!this.#link.signal.aborted) this.#worker.resume();
+    if (!this.hasReady) return undefined;
+    const { isGranted, throttledMs } = await this.#session.change('permit', { rateLimit });
+    // Another worker may be free of the limit, and a job that waits here would keep its lock meanwhile.
+    if (!isGranted) this.#giveBack(throttledMs || CLOSE_MS / 4);
+    const held = this.#ready.shift();
+    if (!held) return throttledMs > 0 ? [null, 0, throttledMs, 0] : undefined;
+    const { json } = held;
+    Object.assign(json, { processedOn: applicationTimeMs(), processedBy: worker });
+    this.#running.set(json.id, held);
+    this.#publish(['active', json.id, 'prev', 'waiting']);
+    return [json, json.id, 0, 0];
+  }
+
+  progress(id: string, progress: unknown): Promise<void> | undefined {
+    const stored = this.get(id)?.context.progress(progress);
+    if (stored) this.#publish(['progress', id, 'data', JSON.stringify(progress)]);
+    return stored;
+  }
+
+  /** The queue decides whether a failed job is retried, unless its error is an `UnrecoverableError`. */
+  async finish({
+    id,
+    state,
+    result = 'null',
+    error = '',
+    headers,
+  }: ChangeArgs<'finish'>): Promise<undefined> {
+    const [stack = ''] = (JSON.parse(headers?.[0]?.[1] ?? '[]') as string[]).slice(-1);
+    this.#end(id, 'moveToFinished', () => {
+      if (state === 'completed') return JSON.parse(result);
+      const failure = stack.startsWith('UnrecoverableError')
+        ? new UnrecoverableError(error)
+        : new Error(error);
+      throw Object.assign(failure, { stack });
+    });
+    const isDone = state === 'completed';
+    this.#publish([
+      state,
+      id,
+      isDone ? 'returnvalue' : 'failedReason',
+      isDone ? result : error,
+      'prev',
+      'active',
+    ]);
+  }
+
+  async release({ id, delayMs = 0 }: ChangeArgs<'release'>): Promise<Claimed> {
+    const { context } = this.get(id) as Held;
+    this.#end(id, 'moveToDelayed', () => context.postpone(delayMs));
+    return { throttledMs: (await this.#session.query('throttledMs', {})) ?? 0 };
+  }
+
+  /** Returns the jobs that BullMQ has not taken, and fetches no others until it asks for one. */
+  pause(): void {
+    this.#worker.pause();
+    this.#giveBack(0);
+  }
+
+  async close(): Promise<void> {
+    this.pause();
+    await this.#queue.close({ timeoutMs: this.#running.size > 0 ? 0 : CLOSE_MS });
+  }
+
+  get #session() {
+    return this.#link.session(this.#queue.name);
+  }
+
+  #hold(job: Job, context: JobContext): Promise<unknown> {
+    const json = {
+      id: job.id,
+      name: headerText(job.headers, JOB_NAME_HEADER) ?? DEFAULT_NAME,
+      data: JSON.stringify(job.value),
+      opts: {},
+      progress: 0,
+      delay: 0,
+      priority: 0,
+      timestamp: job.timestamp,
+      attemptsStarted: job.attempt,
+      attemptsMade: job.attempt - 1,
+      stalledCounter: 0,
+    } as JobJson;
+    // A job whose lock was lost can return while BullMQ still runs it.
+    if (this.#link.signal.aborted || this.#running.has(job.id)) context.postpone(CLOSE_MS / 4);
+    return new Promise((resolve) => {
+      const held = {
+        json,
+        context,
+        end: (outcome: () => unknown) => resolve(Promise.resolve().then(outcome)),
+      };
+      context.signal.addEventListener('abort', () => {
+        if (this.#ready.includes(held))
+          this.#ready
+            .splice(this.#ready.indexOf(held), 1)[0]
+            ?.end(() => Promise.reject(context.signal.reason));
+      });
+      this.#ready.push(held);
+      this.#onReady?.();
+    });
+  }
+
+  #end(id: string, command: string, outcome: () => unknown): void {
+    const { context, end } = this.get(id) as Held;
+    this.#running.delete(id);
+    end(outcome);
+    if (context.signal.aborted) throw conflictError('unlocked', { command, id });
+  }
+
+  #giveBack(delayMs: number): void {
+    for (const { context, end } of this.#ready.splice(0)) end(() => context.postpone(delayMs));
+  }
+
+  #publish(event: QueueEvent): void {
+    this.#session.change('publish', { event }).catch((error) => this.#link.report(error));
+  }
+}
