@@ -159,7 +159,10 @@ export class JobOwner {
       parts[0]?.[0].attempt,
     ).then(
       (outcomes) => {
-        for (const [at, [{ resolve }]] of parts.entries()) resolve(outcomes[at] as Outcome);
+        // A caller must learn of its job before a worker announces it. These all run before the next flush.
+        for (const [at, [{ resolve }]] of parts.entries())
+          if (at > 0) this.cluster.runtime.timers.soon(() => resolve(outcomes[at] as Outcome));
+        parts[0]?.[0].resolve(outcomes[0] as Outcome);
       },
       (error) => {
         for (const [{ reject }] of parts) reject(error);

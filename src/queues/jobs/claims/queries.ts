@@ -135,8 +135,8 @@ export const QUERIES: Queries = {
     };
   },
   work(store, args) {
-    const isOpen = mayStart(store);
-    const dueAt = isOpen && store.lists.waiting.size > 0 ? 0 : isOpen ? firstDueAt(store) : undefined;
+    // The claims of workers also move due jobs while the queue is paused.
+    const dueAt = store.lists.waiting.size > 0 && mayStart(store) ? 0 : firstDueAt(store);
     const hasPlainJobs = !args.knowsPlainJobs && store.rules.hasPlainJobs();
     const isNews = dueAt === 0 || (dueAt !== undefined && dueAt < (args.dueAt ?? Number.POSITIVE_INFINITY));
     return isNews || hasPlainJobs ? { dueAt, hasPlainJobs } : null;
