@@ -26,9 +26,16 @@ function intervalTick(
   return Math.floor(startAt === undefined && offsetMs > 0 ? upcoming : Math.max(startAt ?? 0, nowMs));
 }
 
-function addTick(store: ClaimStore, id: string, schedule: Schedule, job: NewJob, count: number): Tick {
+function addTick(
+  store: ClaimStore,
+  id: string,
+  schedule: Schedule,
+  job: NewJob,
+  count: number,
+  dueAt = schedule.nextAt,
+): Tick {
   const { nextAt: atMs } = schedule;
-  const tick = { id, atMs, delayMs: Math.max(0, atMs - store.callMs), count };
+  const tick = { id, atMs, delayMs: Math.max(0, dueAt - store.callMs), count };
   const { name, value } = schedule.job;
   const { headers, options, priority, isLifo } = job;
   const added = {
@@ -61,9 +68,10 @@ export function setSchedule(
   if (isReplaced && everyMs) nextAt = lastAt ?? nextAt;
   const isTaken = () => store.hasId(jobIdOf(id, nextAt)) && !(isReplaced && nextAt === before?.nextAt);
   for (let skipped = 0; isTaken(); skipped++) {
-    if (!everyMs) throw new JobConflict('tick-in-use');
+    if (!everyMs && !isReplaced) throw new JobConflict('tick-in-use');
     if (skipped === TAKEN_TICKS_MAX) throw new JobConflict('ticks-in-use');
-    nextAt += everyMs;
+    // The job of this tick was promoted. Its replacement needs another id, but keeps the due time.
+    nextAt += everyMs ?? 1;
   }
   if (isReplaced) removeJob(store, pending, { change: 'discarded' });
   const offsetMs = isReplaced ? (rule.offsetMs ?? before?.offsetMs) : ownOffsetMs;
@@ -73,6 +81,7 @@ export function setSchedule(
     { ...rule, offsetMs, nextAt, count: before?.count ?? 1 },
     rule.job,
     1,
+    everyMs ? nextAt : wantedAt,
   );
   return { id: jobIdOf(id, nextAt), delayMs };
 }
