@@ -39,6 +39,11 @@ const text = z.string();
 const label = z.string().max(1024);
 /** The queue, a colon and the id of a job. */
 const jobKey = z.string().max(1300);
+/** A message to a child names both parts, and an invalid one would block all later messages to that queue. */
+const childKey = jobKey.refine((key) => {
+  const [, queueName, id] = /^([^:]*):(.*)$/s.exec(key) ?? [];
+  return queue.safeParse(queueName).success && name.safeParse(id).success;
+}, 'must be a queue, a colon and an id');
 const time = z
   .number()
   .min(-(2 ** 53))
@@ -141,7 +146,7 @@ export const flowMessage = z.discriminatedUnion('type', [
   z.object({
     type: z.literal('child'),
     id: name,
-    child: jobKey,
+    child: childKey,
     /** `discarded` is a removal that also removes a parent without other children. `rejected` has another parent. */
     change: z.enum(['added', 'retried', 'completed', 'failed', 'removed', 'discarded', 'rejected']),
     /** The result or the error. */

@@ -221,7 +221,7 @@ export class ClaimStore {
   /** Returns a setting as a number. */
   setting(name: 'concurrency' | 'rateJobs' | 'rateIntervalMs' | 'eventsMax'): number | undefined {
     const value = Number(this.settings.get(name));
-    return Number.isNaN(value) ? undefined : value;
+    return Number.isFinite(value) ? value : undefined;
   }
 
   /** Reserves consecutive numbers, and returns the first. They follow the clock, so they also grow after a restore. */
@@ -321,10 +321,9 @@ export class ClaimStore {
     maps.cost = 0;
     if (!this.hasChanges) return [];
     this.events.seal(this.eventsMax);
-    const entries = [...maps.changed];
-    maps.changed.clear();
     this.saveCounters();
-    const records = [...maps.changed].map(recordOf).concat(this.#removals);
+    const entries = [...maps.changed];
+    const records = entries.splice(-1).map(recordOf).concat(this.#removals);
     for (const job of this.#changed) {
       if (!job.isContentStored) records.push(contentRecord(job));
       records.push(statusRecord(job, this.rules.queue, this.callMs));

@@ -19,6 +19,8 @@ export class StoredMaps {
   readonly #loaded = new Map<string, Map<string, string>>();
 
   write(key: string, text: string | null): void {
+    // The order of the records is that of log lines and events after a failover.
+    this.changed.delete(key);
     this.changed.set(key, text);
     this.cost += key.length + (text?.length ?? 0);
   }

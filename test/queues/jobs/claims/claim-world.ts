@@ -1,0 +1,100 @@
+/** The claimable jobs of one queue without a node: a table, the compacted log of its records, and a manual clock. */
+
+import { KafkaError } from '../../../../src/protocol/errors.ts';
+import {
+  CHILD_STATES,
+  type ChangeArgs,
+  CLAIMABLE_STATES,
+  type JobChange,
+} from '../../../../src/protocol/job-calls.ts';
+import type { CallBatch } from '../../../../src/protocol/messages/job-calls.ts';
+import { type ClaimRules, LoadedClaims } from '../../../../src/queues/jobs/claims/claim-store.ts';
+import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
+import { textOf } from '../../../../src/queues/jobs/claims/claimable-job.ts';
+
+type StoredRecord = Parameters<LoadedClaims['load']>[1];
+
+export class ClaimWorld {
+  readonly queue: string;
+  readonly time: { nowMs: number };
+  /** The newest record of each key, in the order of the log. */
+  readonly log = new Map<string, StoredRecord>();
+  isPaused = false;
+  isFull = false;
+  table: ClaimTable;
+
+  constructor(queue: string, time = { nowMs: 1_800_000_000_000 }) {
+    this.queue = queue;
+    this.time = time;
+    this.table = this.load();
+  }
+
+  /** Returns the table that a new owner would have. */
+  load(): ClaimTable {
+    const rules: ClaimRules = {
+      queue: this.queue,
+      topicId: 'topic',
+      nowMs: () => this.time.nowMs,
+      monotonicMs: () => this.time.nowMs,
+      advanceMs: () => 0,
+      config: () => ({ isPaused: this.isPaused, concurrencyLimit: 0, rateLimit: undefined }),
+      maxMessageBytes: () => 2 ** 20,
+      checkRoom: () => (this.isFull ? new KafkaError('POLICY_VIOLATION') : undefined),
+      hasPlainJobs: () => false,
+      tracked: { byId: () => undefined, byToken: () => undefined },
+      onStalled: () => {},
+    };
+    const loaded = new LoadedClaims();
+    for (const [key, record] of this.log) loaded.load(key, record);
+    return new ClaimTable(rules, loaded, () => {});
+  }
+
+  /** Appends the records of the current step, and returns their number. */
+  flush(): number {
+    const records = this.table.store.takeRecords();
+    for (const { key, value, headers = [] } of records) {
+      this.log.delete(textOf(key));
+      if (value) this.log.set(textOf(key), { value, headers });
+    }
+    return records.length;
+  }
+
+  batchOf(calls: readonly (readonly [string, unknown])[], session = '', sequence = 0): CallBatch {
+    const { nowMs } = this.time;
+    return {
+      session,
+      sequence,
+      calls: calls.map(([name, args]) => ({ name, args: JSON.stringify(args), nowMs })),
+    };
+  }
+
+  /** Runs calls in one step, and returns their results as text. */
+  run(...calls: { [Name in JobChange]: [Name, ChangeArgs<Name>] }[JobChange][]): string[] {
+    const results = this.table.change(this.batchOf(calls), () => {});
+    this.flush();
+    return results;
+  }
+}
+
+/** Returns everything that a failover must preserve, except for the outbox and the counters. */
+export function stateOf({ store }: ClaimTable): unknown {
+  const { lists, logs } = store;
+  const jobs = CLAIMABLE_STATES.flatMap((state) => [...lists[state].walk()]).map((job) => ({
+    ...job.view,
+    token: job.token,
+    order: job.order,
+    rank: job.rank,
+    dueAt: job.dueAt,
+    lock: job.lock,
+    isOrphan: job.isOrphan,
+    missingChildren: job.missingChildren,
+    children: CHILD_STATES.map((state) =>
+      Array.from(job.children?.[state] ?? [], (key) => [key, store.linkOf(job, key)]),
+    ),
+    log: Array.from({ length: logs.count(job.token) }, (_, at) => logs.line(job.token, at)),
+  }));
+  const maps = [store.settings, store.deduplications, store.schedules, store.minutes, store.received];
+  const entries = maps.map((map) => [...map.entries()]);
+  // JSON treats an undefined member like a missing one.
+  return JSON.parse(JSON.stringify({ size: store.size, jobs, entries, events: store.events.read(0) }));
+}

@@ -1,0 +1,66 @@
+import { expect, test } from 'vitest';
+import { ClaimWorld, stateOf } from './claim-world.ts';
+
+function withJob(): ClaimWorld {
+  const world = new ClaimWorld('q');
+  world.run(['add', { jobs: [{ id: 'x', name: 'name', value: '1', addedAt: 0 }] }]);
+  return world;
+}
+
+test('only the holder of the current lock ends an attempt', () => {
+  const world = withJob();
+  const finish = (lock: string) => world.run(['finish', { id: 'x', lock, state: 'completed' }]);
+  const recover = () => world.run(['recoverStalled', { stallsMax: 1, intervalMs: 0 }]);
+  world.run(['claim', { lock: 'first', lockMs: 100 }]);
+  expect([recover(), recover()]).toEqual([['[]'], ['[]']]);
+  world.time.nowMs += 100;
+  expect([finish('first'), recover()]).toEqual([['!"unlocked"'], ['["x"]']]);
+  world.run(['claim', { lock: 'second', lockMs: 100 }]);
+  world.table = world.load();
+  expect([finish('first'), finish('second')]).toEqual([['!"other-lock"'], ['{}']]);
+});
+
+test('a log that is cleared and written again in one step survives a failover', () => {
+  const world = withJob();
+  const log = (line: string, keep?: number) => ['log', { id: 'x', line, keep }] satisfies ['log', object];
+  world.run(log('old'), log('old', 1));
+  world.run(['trimLog', { id: 'x', keep: 0 }], log('first'), log('second'));
+  expect(world.load().query('log', { id: 'x', start: 0, end: -1 }).items).toEqual(['first', 'second']);
+});
+
+test('a generated id is not used again after a failover, even if its step has saved the counters early', () => {
+  const world = new ClaimWorld('q');
+  const add = ['add', { jobs: [{ name: 'name', value: '1', addedAt: 0 }] }] satisfies ['add', object];
+  expect(world.run(['throttle', { ms: 0 }], add)[1]).toBe('["1"]');
+  world.run(['throttle', { ms: 0 }], ['remove', { id: '1', withChildren: false }], add);
+  world.table = world.load();
+  expect(world.run(['remove', { id: '2', withChildren: false }], add)[1]).toBe('["3"]');
+});
+
+test('an infinite setting does not cost the counters in a failover', () => {
+  const world = withJob();
+  world.run(
+    [
+      'configure',
+      {
+        settings: [
+          ['rateJobs', 5],
+          ['rateIntervalMs', 'Infinity'],
+        ],
+      },
+    ],
+    ['claim', { lock: 'lock', lockMs: 100 }],
+  );
+  expect(world.load().store.counters).toEqual(world.table.store.counters);
+});
+
+test.each(['no colon', 'other:', 'not a queue:x', 'other:\ud800'])(
+  'the child %j is rejected, because no message to it could be delivered',
+  (child) => {
+    const world = withJob();
+    const before = stateOf(world.table);
+    const message = { type: 'child', id: 'x', child, change: 'added' } as const;
+    expect(world.run(['deliver', { from: 'other', messages: [[1, message]] }])[0]).toMatch(/^!.*child/);
+    expect(stateOf(world.table)).toEqual(before);
+  },
+);
