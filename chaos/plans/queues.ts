@@ -106,4 +106,8 @@ export const QUEUES = {
   jobModel: failovers.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
   /** Like `jobModel`, with requests that are duplicated, reordered, interrupted or late. */
   jobModelNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
+  /** Like `queueFailovers`, with claimable jobs and their flows across queues. */
+  claimableJobs: failovers.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
+  /** The calls on claimable jobs are duplicated, reordered, interrupted or late. */
+  claimableJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

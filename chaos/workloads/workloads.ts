@@ -6,6 +6,7 @@ import { Prng } from '../sim/prng.ts';
 import type { SimWorld } from '../sim/world.ts';
 import { backups } from './backups/index.ts';
 import { restores } from './backups/restores.ts';
+import { claimableJobs } from './claimable-jobs.ts';
 import { ClientMachine } from './client-machine.ts';
 import { journalDrill } from './drills/journal-drill.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
@@ -53,6 +54,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   ...TIER_WORKLOADS,
   progress,
   noEviction,
+  claimableJobs,
 ];
 
 export interface WorkloadsOptions {
