@@ -1,5 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 import { BACKUP_BUGS } from './backups.ts';
+import { CLAIMABLE_JOB_BUGS } from './claimable-jobs.ts';
 import { CLIENT_BUGS } from './clients.ts';
 import { COMPACTION_BUGS } from './compaction.ts';
 import { CONTENDED_BUGS } from './contended.ts';
@@ -47,4 +48,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...STREAM_BUGS,
   ...QUORUM_RECOVERY_BUGS,
   ...PARTIAL_FAILURE_BUGS,
+  ...CLAIMABLE_JOB_BUGS,
 ];

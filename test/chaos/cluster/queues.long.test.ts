@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { CLAIMABLE_JOB_SITUATIONS } from '../../../chaos/workloads/claimable-jobs.ts';
 import { JOB_MODEL_SITUATIONS } from '../../../chaos/workloads/job-model/index.ts';
 import { QUEUE_SITUATIONS } from '../../../chaos/workloads/queues/situations.ts';
 import { TRACKED_JOB_SITUATIONS } from '../../../chaos/workloads/tracked-jobs.ts';
@@ -29,4 +30,10 @@ test('random calls of the job API match the reference', { timeout: TIMEOUT_MS },
   const failovers = await simulate('queues', ['--scenario', 'jobModel', '--seeds', '5']);
   const network = await simulate('queues', ['--scenario', 'jobModelNetwork', '--base', '6', '--seeds', '3']);
   expect(JOB_MODEL_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
+});
+
+test('claimable jobs and their flows keep their guarantees', { timeout: TIMEOUT_MS }, async () => {
+  const failovers = await simulate('queues', ['--scenario', 'claimableJobs', '--seeds', '3']);
+  const network = await simulate('queues', ['--scenario', 'claimableJobsNetwork', '--seeds', '2']);
+  expect(CLAIMABLE_JOB_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
 });

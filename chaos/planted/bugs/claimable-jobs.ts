@@ -1,0 +1,60 @@
+import type { PlantedBug } from '../planted-bug.ts';
+
+const FUZZ = {
+  file: 'test/queues/jobs/claims/table-fuzz.test.ts',
+  title: 'seed 1: a reloaded table is equal',
+};
+
+/** Bugs in claimable jobs. */
+export const CLAIMABLE_JOB_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'claimable job is acknowledged before it is durable',
+    row: 'a call responds once its records are replicated',
+    file: 'src/queues/jobs/claims/claim-service.ts',
+    replace: 'await committed;',
+    by: 'committed.catch(() => {});',
+    scenario: 'claimableJobs',
+    seedsMax: 30,
+    test: { file: 'test/queues/jobs/claims/service.test.ts', title: 'until its records are durable' },
+  },
+  {
+    name: 'claimable job is added again by a retry after a failover',
+    row: "a session's last results are stored with their effects",
+    file: 'src/queues/jobs/claims/claim-table.ts',
+    replace: 'if (store.hasChanges) this.#sessions.set(id, entry);',
+    by: 'if (false);',
+    scenario: 'claimableJobs',
+    seedsMax: 30,
+    test: FUZZ,
+  },
+  {
+    name: 'claimable job loses its message to another queue in a failover',
+    row: 'a message is stored with the change that causes it',
+    file: 'src/queues/jobs/claims/outbox.ts',
+    replace: 'this.#messages.set(',
+    by: '((key, value) => this.#messages.remember(key, value, 0))(',
+    scenario: 'claimableJobs',
+    seedsMax: 30,
+    test: FUZZ,
+  },
+  {
+    name: 'claimable job is finished by a worker that has lost its lock',
+    row: 'only the holder of the lock ends an attempt',
+    file: 'src/queues/jobs/claims/attempts.ts',
+    replace: "if (lock !== NO_LOCK && job.lock !== lock) throw new JobConflict('other-lock');",
+    by: ';',
+    scenario: 'claimableJobs',
+    seedsMax: 60,
+    test: { file: 'test/queues/jobs/claims/table.test.ts', title: 'only the holder of the current lock' },
+  },
+  {
+    name: 'claimable job starts after its first child',
+    row: 'a parent waits until all of its children have completed',
+    file: 'src/queues/jobs/claims/flows.ts',
+    replace: 'missingChildren > 0 || Boolean(children?.pending.size);',
+    by: '!children?.completed.size;',
+    scenario: 'claimableJobs',
+    seedsMax: 10,
+    trips: 'parent before its children',
+  },
+];
