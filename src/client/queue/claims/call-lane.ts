@@ -32,6 +32,8 @@ export interface LaneOptions {
   readonly timeoutMs: number;
   /** The clock by which delays start and end. Default: the client's wall clock. */
   readonly nowMs?: () => number;
+  /** If false, a call fails instead of creating a queue that is missing. Default true. */
+  readonly mayCreate?: boolean;
 }
 
 export interface CallResult {
@@ -83,7 +85,11 @@ export class CallLane {
     const sending = this.owner.retry(
       (attempt) =>
         this.owner.send(isChange, [batch], attempt, waitMs).then(([outcome]) => outcome as Outcome),
-      { timeoutMs: this.#options.timeoutMs, signal: stop, mayCreate: () => true },
+      {
+        timeoutMs: this.#options.timeoutMs,
+        signal: stop,
+        mayCreate: () => this.#options.mayCreate !== false,
+      },
     );
     return parse(name, (await abortable(sending, stop)).results[0] as string);
   }
@@ -115,7 +121,7 @@ export class CallLane {
     const limits = {
       timeoutMs: this.#options.timeoutMs,
       signal: this.#closing.signal,
-      mayCreate: () => pending[0]?.mayCreate === true,
+      mayCreate: () => this.#options.mayCreate !== false && pending[0]?.mayCreate === true,
     };
     while (pending.length > 0) {
       const { isChange } = pending[0] as Pending;
