@@ -12,6 +12,8 @@ import { readUtf8, utf8Bytes, writeUtf8 } from './utf8.ts';
 export const TRACKING_HEADER = 'odradek.job.tracking';
 /** The name of a job that is not claimable. */
 export const JOB_NAME_HEADER = 'odradek.job.name';
+/** The stack traces of a claimable job's failed attempts, as a JSON array. */
+export const STACKS_HEADER = 'bullmq.stacktrace';
 /** The keys of a status topic that start with this hold the commands of transactions. */
 export const COMMAND_KEY_PREFIX = 'odradek.command:';
 /** The keys that start with this, and end with a token, hold the content of a job. The value is its options. */

@@ -172,7 +172,16 @@ function summaryText(queues: readonly QueueDescription[]): string {
   const warnings = queues.flatMap(({ name, problems }) =>
     problems.map((problem) => yellow(printable(`${name}: ${problem}`))),
   );
-  return [table(['queue', ...COUNTS, 'oldest', ...Object.keys(MORE_COUNTS)], rows), ...warnings].join('\n');
+  const failures = queues.flatMap(({ name, claimable }) =>
+    claimable?.failed
+      ? `${name}: ${claimable.failed} of BullMQ's jobs failed; see "odradek queues tracked ${name} --state failed"`
+      : [],
+  );
+  return [
+    table(['queue', ...COUNTS, 'oldest', ...Object.keys(MORE_COUNTS)], rows),
+    ...failures,
+    ...warnings,
+  ].join('\n');
 }
 
 interface CreateArguments extends QueueArguments {

@@ -8,6 +8,7 @@ import {
   LIMIT,
   limitOption,
   named,
+  noteClaimable,
   type QueueArguments,
   rawQueue,
   timeText,
@@ -54,7 +55,7 @@ function list(
   options: QueueArguments & { readonly schedules: boolean; readonly limit: number | undefined },
 ): Promise<void> {
   const { schedules, limit = LIMIT } = options;
-  return withQueue(options, async ({ client }) => {
+  return withQueue(options, async ({ client, admin }) => {
     const queue = rawQueue(client, options.queue);
     const entries: Entry[] = [];
     for await (const entry of schedules ? queue.schedules() : queue.delayed())
@@ -75,6 +76,7 @@ function list(
         ),
       );
     if (hasMore) note(`only the first ${limit} are shown (--limit)`);
+    if (!schedules && !options.json) await noteClaimable(admin, options.queue, ['delayed']);
   });
 }
 

@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
+import { lastStackOf, nameOf, withoutLog } from '../../client/queue/job-details.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
 import { printJson } from '../../values/json.ts';
 import { type CommonOptions, example } from '../options.ts';
@@ -13,6 +14,7 @@ import {
   LIMIT,
   limitOption,
   named,
+  noteClaimable,
   type QueueArguments,
   rawQueue,
   recordJson,
@@ -120,6 +122,7 @@ function list(options: ListArguments): Promise<void> {
         ),
       );
     if (next !== undefined) note(`more jobs follow (--from ${next})`);
+    else if (!options.json) await noteClaimable(admin, queue, state ? [state] : STATES);
   });
 }
 
@@ -132,13 +135,15 @@ function show(options: QueueArguments & { readonly id: string }): Promise<void> 
         `queue ${queue} has no job "${id}"; a completed job is found only if it was tracked, and until its status expires`,
       );
     const tracked = found.status && (await rawQueue(client, queue).getJob(id));
-    say(options.json ? printableJson(foundJson(found, tracked)) : foundText(found, tracked));
+    const log = found.status ? await rawQueue(client, queue).getJobLogs(id).catch(withoutLog) : [];
+    say(options.json ? printableJson(foundJson(found, tracked, log)) : foundText(found, tracked, log));
   });
 }
 
 function foundJson(
   { job, delayedJob, deadLetter, ...others }: FoundJob,
   tracked: JobRecord | undefined,
+  log: readonly string[],
 ): string {
   const records = [
     job && `,"job":${jobJson(job)}`,
@@ -146,6 +151,7 @@ function foundJson(
       `,"delayedJob":{"key":${printJson(bytesAsJson(delayedJob.key))},"value":${printJson(bytesAsJson(delayedJob.value))}}`,
     deadLetter && `,"deadLetter":${jobJson(deadLetter)}`,
     tracked && `,"record":${recordJson(tracked)}`,
+    log.length > 0 ? `,"log":${JSON.stringify(log)}` : '',
   ];
   return `${stringifyExact(others).slice(0, -1)}${records.join('')}}`;
 }
@@ -153,6 +159,7 @@ function foundJson(
 function foundText(
   { id, state, status, job, delayedUntil, delayedJob, deadLetter }: FoundJob,
   tracked: JobRecord | undefined,
+  log: readonly string[],
 ): string {
   const record = job ?? deadLetter;
   const content = record ?? delayedJob;
@@ -161,6 +168,7 @@ function foundText(
   const json = (value: unknown) => (value === undefined ? undefined : stringifyExact(value));
   const facts: Record<string, Cell> = {
     id,
+    name: nameOf(tracked ?? status, record?.headers),
     state,
     attempts: status?.attempts ?? record?.attempts,
     added: optionalTime(status?.addedAt ?? job?.timestamp),
@@ -182,7 +190,8 @@ function foundText(
   );
   for (const [name, text] of Object.entries({
     error: deadLetter?.error ?? status?.error,
-    stack: deadLetter?.stack,
+    stack: deadLetter?.stack ?? lastStackOf(tracked?.headers),
+    log: log.join('\n'),
   }))
     if (text)
       lines.push(

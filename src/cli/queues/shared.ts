@@ -2,11 +2,12 @@
 
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
-import type { JobRecord, Odradek } from '../../client/node.ts';
+import type { Admin, JobRecord, Odradek } from '../../client/node.ts';
 import { bytes } from '../../client/serde.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { type CommonOptions, integer, NUMERIC, optional } from '../options.ts';
+import { note } from '../output.ts';
 import { contentMembers, utf8Text } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 
@@ -109,4 +110,12 @@ export function ageText(ms: number | null): string | null {
   ] as const;
   const [unit, unitMs] = units.find(([, size]) => ms >= 2 * size) ?? ['s', 1000];
   return `${Math.floor(ms / unitMs)} ${unit}`;
+}
+
+/** Points to the jobs that BullMQ has added, which are in no topic that a list of records could show. */
+export async function noteClaimable(admin: Admin, queue: string, states: readonly string[]): Promise<void> {
+  const { claimable = {} } = await admin.describeQueue(queue).catch(() => ({ claimable: {} }));
+  for (const [state, count] of Object.entries<number>(claimable))
+    if (count > 0 && states.includes(state))
+      note(`BullMQ has added ${count} more (odradek queues tracked ${queue} --state ${state})`);
 }

@@ -18,6 +18,8 @@ export interface Deduplication {
 
 /** The options of one job. */
 export interface JobOptions {
+  /** The name that the handler gets as `job.name`, of at most 256 characters. It does not track the job. */
+  readonly name?: string | undefined;
   /** Ignores further jobs with the same id for a time. It does not track the job, so `getJob` requires `jobId` instead. */
   readonly deduplication?: Deduplication | undefined;
   /**
@@ -107,7 +109,7 @@ export class AddManyError extends ClientError {
 
 /** The options of `queue.schedule`. */
 export interface ScheduleOptions
-  extends Pick<JobOptions, 'key' | 'headers' | 'priority' | 'attempts' | 'backoff'>,
+  extends Pick<JobOptions, 'name' | 'key' | 'headers' | 'priority' | 'attempts' | 'backoff'>,
     QueueAddOptions {
   /**
    * Tracks the job of each tick under the id `<schedule id>@<tick>`. `attempts`, `backoff` and a numeric `priority`

@@ -51,6 +51,7 @@ import {
   storedOptionsOf,
   timingOf,
   trackedId,
+  withName,
   withoutTracking,
 } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
@@ -261,7 +262,7 @@ export class JobAdder<V> {
     try {
       if (what === 'add' && typeof value === 'string') {
         const mayBeName = !this.#context.hasValueSerde && JOB_NAME.test(value);
-        const warning = checkOptionsAfterText(job, third, mayBeName);
+        const warning = checkOptionsAfterText(job, third, mayBeName, this.#context.hasValueSerde);
         if (warning) this.#context.cluster.warnOnce(warning);
       } else checkOptions(what, job);
       checkValue(value);
@@ -365,7 +366,7 @@ export class JobAdder<V> {
       const message = `a job for ${name} cannot be serialized: ${asError(cause).message}`;
       throw new ClientError('SERIALIZATION_FAILED', message, { cause });
     }
-    const headers = withoutTracking(plain.headers ?? []);
+    const headers = withName(withoutTracking(plain.headers ?? []), job.name);
     checkHeaders(headers);
     if (!delay) return { topic, key: plain.key, value: plain.value, serializedHeaders: headers };
     const key = string.serialize(delay.key, name);

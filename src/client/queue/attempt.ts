@@ -3,7 +3,7 @@
 import type { Isolate, Timer } from '../../platform/ports.ts';
 import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { trackingOf } from '../../protocol/job-tracking.ts';
+import { JOB_NAME_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
@@ -15,6 +15,7 @@ import { shown } from '../option-rules.ts';
 import { ENLIST, type Transaction, type TransactionParticipant } from '../producer/transactional-producer.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
+import { logLineOf } from './claims/job-feeds.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
 import { checkValue } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
@@ -46,11 +47,12 @@ export interface AttemptHost<V, R> {
 }
 
 /** After a timeout, the job stays locked while its handler stops, so that the next attempt does not overlap it. */
-const GRACE_MS_MAX = 5_000;
+export const GRACE_MS_MAX = 5_000;
 const POSTPONE_MS_MAX = 365 * 86_400_000;
 
 class AcquiredJob<V> implements Job<V> {
   readonly id: string;
+  readonly name: string | undefined;
   readonly value: V;
   readonly key: string | null;
   readonly attempt: number;
@@ -67,6 +69,7 @@ class AcquiredJob<V> implements Job<V> {
     this.id =
       headerText(record.headers, JOB_ID_HEADER) ??
       positionalJobId(source.topic, source.partition, record.offset);
+    this.name = headerText(record.headers, JOB_NAME_HEADER);
     this.value = value;
     this.key = record.key && lenientText(record.key);
     this.attempt = attempt;
@@ -107,6 +110,10 @@ class LazyContext<V, R> implements JobContext {
 
   get progress(): JobContext['progress'] {
     return (value) => this.#attempt.progress(value);
+  }
+
+  get log(): JobContext['log'] {
+    return (line) => this.#attempt.log(line);
   }
 
   get postpone(): JobContext['postpone'] {
@@ -219,11 +226,16 @@ export class Attempt<V, R> {
     return Promise.resolve();
   }
 
+  log(line: string): Promise<void> {
+    const logged = this.#tracked?.log(logLineOf(line));
+    if (logged) this.#host.hold(logged);
+    else
+      this.#host.warn('The log of a job is stored only if it has a jobId, or its queue has the option track');
+    return logged ?? Promise.resolve();
+  }
+
   postpone(delayMs: number): never {
-    if (typeof delayMs !== 'number' || !(delayMs >= 0 && delayMs <= POSTPONE_MS_MAX)) {
-      const message = `postpone: the delay must be from 0 to ${POSTPONE_MS_MAX} ms, not ${shown(delayMs)}`;
-      throw new ClientError('INVALID_CONFIG', message);
-    }
+    checkPostponement(delayMs);
     if (!this.#delivery.canPostpone) throw unsupported(FEATURE_LEVEL.jobLeases, 'postponing a job requires');
     this.#delivery.checkUndecided();
     if (!this.#hasEnded) this.#postponeMs = Math.ceil(delayMs);
@@ -439,9 +451,15 @@ export class Attempt<V, R> {
   }
 }
 
+export function checkPostponement(delayMs: number): void {
+  if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= POSTPONE_MS_MAX) return;
+  const message = `postpone: the delay must be from 0 to ${POSTPONE_MS_MAX} ms, not ${shown(delayMs)}`;
+  throw new ClientError('INVALID_CONFIG', message);
+}
+
 /** Also compares the name, because an application may contain several copies of this package. */
-const isUnrecoverable = (error: Error | undefined): boolean =>
+export const isUnrecoverable = (error: Error | undefined): boolean =>
   error instanceof UnrecoverableError || error?.name === 'UnrecoverableError';
 
-const errorOf = (thrown: unknown): Error =>
+export const errorOf = (thrown: unknown): Error =>
   thrown instanceof Error ? thrown : new Error(errorText(thrown), { cause: thrown });

@@ -8,7 +8,7 @@ const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   ['delay', 'use delayMs'],
   ['jobId', 'it is an option of queue.add, and of the jobs of a flow'],
   ['data', 'use value'],
-  ['name', "put the job's name in its value"],
+  ['name', 'it is an option of queue.add'],
   ['opts', 'put the options beside value'],
   ['deduplication', 'it is an option of queue.add'],
   ['ttl', 'use deduplication: { id, ms }'],

@@ -26,6 +26,7 @@ import {
   storedOptionsOf,
   timingOf,
   trackedId,
+  withName,
   withoutTracking,
 } from './job-options.ts';
 import { tracedAdd } from './traced-add.ts';
@@ -151,7 +152,7 @@ export class FlowAdder<V> {
         key,
         value,
         headers: [
-          ...withoutTracking(headers),
+          ...withName(withoutTracking(headers), job.name),
           ...(context.hasValueSerde && name !== this.#context.name ? [SERDE_MARK] : []),
         ],
         ...timing,

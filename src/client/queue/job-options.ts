@@ -8,7 +8,7 @@ import {
   EVERY_MS,
   JOB_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
-import { TRACKING_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
+import { JOB_NAME_HEADER, TRACKING_HEADER, textBytes, trackingOf } from '../../protocol/job-tracking.ts';
 import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { utf8Bytes } from '../../protocol/utf8.ts';
@@ -51,7 +51,16 @@ const priority = rule(
       ? Number.isInteger(given) && given >= 0 && given <= PRIORITY_MAX
       : PRIORITIES.includes(given),
 );
-const TRACKED_CONTENT = { ...CONTENT, priority, attempts, backoff };
+const TRACKED_CONTENT = {
+  ...CONTENT,
+  priority,
+  attempts,
+  backoff,
+  name: rule(
+    'a string of at most 256 characters',
+    (name: string) => typeof name === 'string' && name.length <= 256,
+  ),
+};
 const JOB: Rules<JobOptions> = {
   ...TRACKED_CONTENT,
   rerun: ofType('boolean'),
@@ -73,10 +82,6 @@ const CHILD: Rules<FlowChild> = {
   delayMs: checkedLater,
   at: checkedLater,
   queue: checkedLater,
-  name: rule(
-    'a string of at most 256 characters',
-    (name) => typeof name === 'string' && (name as string).length <= 256,
-  ),
   children: rule('an array of jobs', Array.isArray),
 };
 const { queue: _, ...ROOT } = CHILD;
@@ -133,7 +138,7 @@ export function checkOptions(what: keyof typeof CALLS, options: object): void {
 
 /** The options whose names are also common in the data of a job. */
 const DATA_FIELDS = ['id', 'key', 'jobId', 'priority'];
-const VALUE_FIRST = "BullMQ's add(name, data, options) is add({ name, ...data }, options) here";
+const VALUE_FIRST = "BullMQ's add(name, data, options) is add(data, { name, ...options }) here";
 
 /**
  * Checks the options of `add` with a string, which may be the name of a BullMQ job that is followed by its data.
@@ -143,12 +148,17 @@ export function checkOptionsAfterText(
   options: JobOptions,
   third: unknown,
   mayBeName: boolean,
+  hasValueSerde: boolean,
 ): string | undefined {
   if (typeof third === 'object') throw invalidJob(`add has no third argument; ${VALUE_FIRST}`);
   const problem = CALLS.add(options, '');
   if (problem)
     throw invalidJob(
       `${problem}${problem.endsWith('?') ? '' : '.'} If these are not options: ${VALUE_FIRST}`,
+    );
+  if (options.name !== undefined && !hasValueSerde)
+    throw invalidJob(
+      `a string with the option name requires the queue option value: json(). If these are not options: ${VALUE_FIRST}`,
     );
   const names = Object.keys(options);
   if (options.id !== undefined && names.length === 1)
@@ -302,6 +312,18 @@ export const withoutTracking = (headers: readonly RecordHeader[]): readonly Reco
   headers.length > 0 && trackingOf(headers)
     ? headers.filter(({ key }) => key !== TRACKING_HEADER && key !== JOB_ID_HEADER)
     : headers;
+
+/** Adds the header with a job's name. It replaces that of another job, whose headers a handler may have passed on. */
+export const withName = (
+  headers: readonly RecordHeader[],
+  name: string | undefined,
+): readonly RecordHeader[] =>
+  name === undefined
+    ? headers
+    : [
+        ...headers.filter(({ key }) => key !== JOB_NAME_HEADER),
+        { key: JOB_NAME_HEADER, value: textBytes(name) },
+      ];
 
 /** Returns a job's value and headers in the delay topic. The `target` is omitted for the queue's main topic. */
 export function delayedContent(

@@ -1,6 +1,7 @@
 /** The public types for reading, listing, changing and cleaning tracked jobs. */
 
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { Abortable } from '../waiting.ts';
 import type { JobOptions } from './add-types.ts';
 import type { FlowOptions } from './flow-types.ts';
 import type { JobState, JobStatus } from './job-status.ts';
@@ -74,4 +75,22 @@ export interface CleanedJobs {
 export interface JobChanges<V> extends Pick<JobOptions, 'delayMs' | 'at' | 'priority'> {
   /** The new data, which the job's next attempt receives. */
   readonly value?: V | undefined;
+}
+
+/** The options of `queue.events`. */
+export interface JobEventsOptions extends Abortable {
+  /** Starts after the event with this `id`, or with 0 at the oldest that is kept. By default only new events are yielded. */
+  readonly after?: number | undefined;
+}
+
+/** An event of `queue.events`. Its type and fields have the names that BullMQ's `QueueEvents` uses. */
+export interface JobEvent {
+  /** The number of the event, which increases within its queue. */
+  readonly id: number;
+  /** The type, such as `added`, `waiting`, `active`, `progress`, `completed`, `failed` or `stalled`. */
+  readonly type: string;
+  /** The id of the job, or null for an event of the whole queue. */
+  readonly jobId: string | null;
+  /** The other fields, such as `failedReason`. The fields `returnvalue` and `data` are JSON text. */
+  readonly fields: Readonly<Record<string, string>>;
 }

@@ -3,7 +3,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import type { JobContent } from '../../protocol/job-tracking.ts';
+import { JOB_NAME_HEADER, type JobContent } from '../../protocol/job-tracking.ts';
 import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
 import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
@@ -26,8 +26,8 @@ import type {
 } from './job-record-types.ts';
 import { LetterRetries } from './letter-retries.ts';
 import { PRIORITIES, queueTopicNames } from './names.ts';
-import { lenientText } from './replies.ts';
-import type { StoredContent, StoredStatus } from './status-topic.ts';
+import { headerText, lenientText } from './replies.ts';
+import { isClaimable, type StoredContent, type StoredStatus } from './status-topic.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
 
 const LIST = object(
@@ -125,7 +125,11 @@ export class JobRecords<V, R> {
     if (value !== undefined) {
       if (!content) throw withoutValue(id);
       const jobs = [
-        { queue, topic: status.tracking.topic, ...(await withValue(this.#queue, queue, content, value)) },
+        {
+          queue,
+          topic: isClaimable(status) ? queue : status.tracking.topic,
+          ...(await withValue(this.#queue, queue, content, value)),
+        },
       ];
       // The value goes first, so that the job never runs early with the old one.
       if (!(await this.#change(JOB_COMMAND.update, job, { jobs }))) return false;
@@ -133,7 +137,8 @@ export class JobRecords<V, R> {
     if (!isMoved) return true;
     const place = priority === undefined ? undefined : placeOf({ priority });
     const context = this.#tracked.contextOf(queue);
-    await Promise.all([place && context.ensure(place.role), isTimed && context.ensure('delayed')]);
+    if (!isClaimable(status))
+      await Promise.all([place && context.ensure(place.role), isTimed && context.ensure('delayed')]);
     const fields = place && { queue, topic: context.topics[place.role], priority: place.priority };
     return await this.#change(JOB_COMMAND.reschedule, job, { ...fields, ...timing, isTimed });
   }
@@ -149,6 +154,7 @@ export class JobRecords<V, R> {
     const job = await this.#find(id, false);
     const { state = 'failed', queue = this.#queue.name, tracking } = job?.status ?? {};
     if (job && job.status.finishedAt === undefined) return false;
+    if (job && isClaimable(job.status)) return await this.#change(JOB_COMMAND.rerun, job, {});
     const { clock, timers } = this.#queue.cluster.runtime;
     const letters = this.#letters.get(queue) ?? new LetterRetries(this.#calls, queue);
     this.#letters.set(queue, letters);
@@ -258,9 +264,10 @@ export class JobRecords<V, R> {
   async #decoded(
     queue: string,
     content: JobContent,
-  ): Promise<Pick<JobRecord<V, R>, 'value' | 'key' | 'headers'>> {
+  ): Promise<Pick<JobRecord<V, R>, 'value' | 'key' | 'headers' | 'name'>> {
     const { key, headers } = content;
-    const known = { key: key && lenientText(key), headers };
+    const name = headerText(headers, JOB_NAME_HEADER);
+    const known = { key: key && lenientText(key), headers, ...(name !== undefined && { name }) };
     try {
       return { value: await decodeValue(this.#queue, queue, content), ...known };
     } catch (error) {
@@ -313,7 +320,7 @@ export class JobRecords<V, R> {
         .topicOf()
         .list({ state: 'failed', limit: JOBS_LISTED_MAX, from, isNewestFirst: false });
       const old = page.statuses.filter(({ finishedAt = 0 }) => olderThanMs === 0 || finishedAt <= beforeMs);
-      for (const { queue, tracking } of old)
+      for (const { queue, tracking } of old.filter((status) => !isClaimable(status)))
         tokens.set(queue, (tokens.get(queue) ?? new Set<string>()).add(tracking.token));
       from = old.length < page.statuses.length ? undefined : page.next;
     }

@@ -16,6 +16,7 @@ import { ShareMember } from '../share/member.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
 import { Alarm, ChangeSignal } from '../waiting.ts';
 import { Attempt, type AttemptHost, startJobSpan } from './attempt.ts';
+import { Claimer, type ClaimerHost } from './claims/claimer.ts';
 import type { QueueContext } from './context.ts';
 import { errorWithCauses } from './error-report.ts';
 import { PRIORITIES } from './names.ts';
@@ -50,8 +51,13 @@ const SETTINGS_REFRESH_MS = 10_000;
 const REPEAT_MS = 10_000;
 /** The time for the last acknowledgements and for leaving the group, without and after a deadline. */
 const LEAVE_MS = { max: 10_000, min: 1_000 };
+/** The time for which free slots wait for a fetched job that had to be returned, before claimable jobs get them. */
+const REFETCH_MS_MAX = 500;
 
-export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
+/** The workers of these handlers run no claimable jobs, because a BullMQ worker beside them does. */
+export const unclaimingHandlers = new WeakSet<object>();
+
+export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, ClaimerHost<V, R> {
   readonly time: Time;
   readonly events: Emitter<WorkerEvents<V, R>>;
   readonly isolate: Isolate;
@@ -69,6 +75,13 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   readonly #progress: ChangeSignal;
   readonly #stopListening: () => void;
   readonly #warnedAtMs = new Map<string, number>();
+  /** Exists once a heartbeat has said that the queue may have claimable jobs. */
+  #claimer: Claimer<V, R> | undefined;
+  /** Fetched and claimable jobs take turns while there are both. */
+  #isClaimsTurn = false;
+  /** True if a fetched job was returned for lack of a slot, and none has started since. */
+  #owesSlot = false;
+  #refetchAlarm: Alarm | undefined;
   #lastFailure = { message: '', atMs: 0 };
   /** The number of jobs that occupy a slot while their schema loads, or while their lease or status is checked. */
   #loading = 0;
@@ -100,14 +113,26 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
       topics: new Map(PRIORITIES.map((priority, rank) => [topics[priority], rank])),
       renewsLocks: true,
       bufferedMsMax: BUFFERED_MS_MAX,
-      demand: () => (this.#isActive ? this.#prefetch.demand(this.#busy + this.#member.buffer.size) : 0),
+      // Fetches continue during claims, or a backlog of claimable jobs would hide the others.
+      demand: () =>
+        this.isActive
+          ? this.#prefetch.demand(this.#busy - (this.#claimer?.claiming ?? 0) + this.#member.buffer.size)
+          : 0,
       onRecords: () => {
         this.attemptsMax = this.#member.deliveryCountLimit || this.attemptsMax;
         this.wake();
       },
-      onError: (error) => this.#onFailure(error),
+      onError: (error) => this.onFailure(error),
       onAssigned: () => spec.onReady(),
-      onSurplus: () => this.#prefetch.reset(),
+      onSurplus: () => {
+        this.#prefetch.reset();
+        this.#owesSlot = (this.#claimer?.running.size ?? 0) > 0;
+      },
+      onMayClaim: (mayClaim) => {
+        if (this.#claimer) this.#claimer.setEnabled(mayClaim);
+        else if (mayClaim && this.#closing === undefined && !unclaimingHandlers.has(spec.handler))
+          this.#claimer = new Claimer(this, spec.handler, spec.options);
+      },
     });
     this.#stopListening = cluster.onReset(() => {
       this.#isConfigured = false;
@@ -118,9 +143,10 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
 
   /** Starts jobs or, if the worker is paused or closing, returns those that it has fetched. */
   wake(): void {
-    if (this.#isActive) this.#startJobs(this.time.clock.monotonicMs());
+    if (this.isActive) this.#startJobs(this.time.clock.monotonicMs());
     else this.#member.buffer.release();
     this.#member.wake();
+    if (this.#closing !== undefined && this.#claimer) this.#progress.notify();
   }
 
   setConcurrency(concurrency: number): void {
@@ -176,12 +202,17 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     this.queue.cluster.runtime.warnings.warn({ queue: this.queue.name, err }, message);
   }
 
-  get #isActive(): boolean {
+  get isActive(): boolean {
     return this.#isConfigured && this.#closing === undefined && !this.#spec.isPaused();
   }
 
+  get hasFreeSlot(): boolean {
+    return this.#busy < this.#prefetch.concurrency;
+  }
+
   get #busy(): number {
-    return this.#running.size + this.#loading;
+    const claimer = this.#claimer;
+    return this.#running.size + this.#loading + (claimer ? claimer.claiming + claimer.running.size : 0);
   }
 
   async #close(): Promise<void> {
@@ -189,11 +220,17 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     this.#settingsAlarm.clear();
     this.#stopListening();
     this.wake();
-    while (this.#running.size + this.#held > 0 && leftMs() > 0) await this.#progress.next(this.#closeByMs);
+    while (this.#running.size + (this.#claimer?.running.size ?? 0) + this.#held > 0 && leftMs() > 0)
+      await this.#progress.next(this.#closeByMs);
+    this.#refetchAlarm?.clear();
     this.#hasStopped = true;
     for (const attempt of [...this.#running]) attempt.abandon(closedError('worker'));
     const leaveMs = Math.min(LEAVE_MS.max, Math.max(LEAVE_MS.min, leftMs()));
-    await Promise.all([this.#member.close(leaveMs), this.transactions.close(leaveMs)]);
+    await Promise.all([
+      this.#member.close(leaveMs),
+      this.transactions.close(leaveMs),
+      this.#claimer?.close(leaveMs),
+    ]);
   }
 
   async #syncSettings(): Promise<void> {
@@ -209,14 +246,14 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
         this.wake();
       }
     } catch (error) {
-      this.#onFailure(asError(error));
+      this.onFailure(asError(error));
     }
     const pauseMs = this.#isConfigured ? SETTINGS_REFRESH_MS : RETRY_MS;
     if (this.#closing === undefined) this.#settingsAlarm.set(this.time.clock.monotonicMs() + pauseMs);
   }
 
   /** Reports the error of an operation that is going to be retried. */
-  #onFailure(error: Error): void {
+  onFailure(error: Error): void {
     if (this.#closing !== undefined) return;
     this.#spec.onReady(error);
     const nowMs = this.time.clock.monotonicMs();
@@ -227,19 +264,42 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
 
   #startJobs(firstMs: number): void {
     const { buffer } = this.#member;
-    for (
-      let isFirst = true;
-      this.#busy < this.#prefetch.concurrency && buffer.size > 0 && this.#isActive;
-      isFirst = false
-    ) {
+    for (let isFirst = true; this.hasFreeSlot && this.isActive; isFirst = false) {
+      if (this.#claimer?.isReady && this.#takesClaim(firstMs)) {
+        this.#isClaimsTurn = false;
+        this.#claimer.claim();
+        continue;
+      }
+      if (buffer.size === 0) return;
       const nowMs = isFirst ? firstMs : this.time.clock.monotonicMs();
       if (nowMs >= (this.#turnEndMs ?? this.#beginTurn(nowMs))) return;
       const delivery = buffer.take(nowMs);
-      if (delivery === undefined) return;
+      if (delivery === undefined) {
+        // Whatever keeps the buffered jobs from starting must not hold up the claimable ones.
+        if (this.#claimer?.isReady) this.#claimer.claim();
+        return;
+      }
+      this.#isClaimsTurn = true;
+      this.#owesSlot = false;
       const loading = delivery.recheck(nowMs) ?? delivery.prepare('value', this.queue.value);
       if (loading === undefined) this.#start(delivery, nowMs);
       else void this.#startAfter(loading, delivery);
     }
+  }
+
+  /** Decides whether a free slot goes to a claimable job. */
+  #takesClaim(nowMs: number): boolean {
+    if (this.#isClaimsTurn) return true;
+    if (this.#member.buffer.size > 0) return false;
+    if (this.#owesSlot && !this.#refetchAlarm) {
+      this.#refetchAlarm = new Alarm(this.time, () => {
+        this.#refetchAlarm = undefined;
+        this.#owesSlot = false;
+        this.wake();
+      });
+      this.#refetchAlarm.set(nowMs + REFETCH_MS_MAX);
+    }
+    return !this.#owesSlot;
   }
 
   #beginTurn(nowMs: number): number {
@@ -285,7 +345,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
         );
     } catch (error) {
       // An outage of the status topic is not the job's fault, so it costs no attempt.
-      this.#onFailure(asError(error));
+      this.onFailure(asError(error));
       this.hold(tracked.release());
       await this.#returnLater(delivery);
     }
@@ -320,12 +380,12 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
         loading = delivery.prepare('value', this.queue.value)
       )
         await loading;
-      if (this.#isActive && delivery.state === 'held') this.#start(delivery, this.time.clock.monotonicMs());
+      if (this.isActive && delivery.state === 'held') this.#start(delivery, this.time.clock.monotonicMs());
       else delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
     } catch (error) {
       if (isRetriable(error)) {
         // An outage of the schema registry is not the job's fault, so it costs no attempt.
-        this.#onFailure(asError(error));
+        this.onFailure(asError(error));
         await sleep(this.time.timers, RETRY_MS);
         delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
       } else this.#rejectUndecodable(delivery, asError(error));

@@ -38,7 +38,7 @@ export interface JobStatus<R = unknown, P = unknown> {
   readonly startedAt?: number;
   /** The time at which the state became final. */
   readonly finishedAt?: number;
-  /** The name that a flow gave the job. */
+  /** The job's name. The status topic has it only for the jobs of flows, and for those that BullMQ has added. */
   readonly name?: string;
   /** The id of the job's parent in a flow. */
   readonly parent?: string;

@@ -26,6 +26,8 @@ import type {
   CleanedJobs,
   CleanJobsOptions,
   JobChanges,
+  JobEvent,
+  JobEventsOptions,
   JobRecord,
   JobRecordPage,
   JobStateCounts,
@@ -88,8 +90,8 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /**
-   * Adds a job, and resolves once all in-sync replicas have stored it. The value comes first: unlike in BullMQ, a job
-   * has no name.
+   * Adds a job, and resolves once all in-sync replicas have stored it. The value comes first: unlike in BullMQ, the
+   * job's name is an option.
    */
   add(value: V, options?: AddOptions): Promise<AddedJob>;
   add(value: V, options: AddOptions = {}, third?: unknown): Promise<AddedJob> {
@@ -137,6 +139,19 @@ export class Queue<V = unknown, R = unknown> {
    */
   getJob<P = unknown>(id: string): Promise<JobRecord<V, R, P> | undefined> {
     return this.#call(id, ({ records }) => records.get(id) as Promise<JobRecord<V, R, P> | undefined>);
+  }
+
+  /** Returns the lines that handlers have logged for a tracked job, oldest first. Requires feature level 21. */
+  getJobLogs(id: string): Promise<string[]> {
+    return this.#call(id, ({ tracked }) => tracked.logOf(id));
+  }
+
+  /**
+   * Yields the events of the jobs that BullMQ has added, and of other jobs while a BullMQ worker runs them, until the
+   * queue is closed. Requires feature level 21.
+   */
+  async *events(options?: JobEventsOptions): AsyncIterable<JobEvent> {
+    yield* (await this.#load()).tracked.events(options);
   }
 
   /** Lists the tracked jobs in one state, including the children of this queue's flows. Requires feature level 18. */

@@ -14,6 +14,7 @@ import {
   textBytes,
 } from '../../protocol/job-tracking.ts';
 import { type FoundRecord, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
 import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -120,6 +121,19 @@ export async function hasStatusTopic(calls: AdminCalls, queue: string): Promise<
   return topics[0]?.queue === queue;
 }
 
+/** True for a job that BullMQ has added. It has neither a ticket nor a dead letter. */
+export const isClaimable = ({ tracking }: StoredStatus): boolean =>
+  tracking.token.startsWith(CLAIMABLE_TOKEN_PREFIX);
+
+interface TopicCounts {
+  readonly counts: JobStateCounts;
+  /** The number of waiting jobs without a ticket. */
+  readonly held: number;
+  /** The part of `counts` that BullMQ has added, and the number of its workers. */
+  readonly claimable: JobStateCounts;
+  readonly workers: number;
+}
+
 export class StatusTopic {
   readonly name: string;
   /** True once the cluster is known to have the feature level of job records. */
@@ -174,16 +188,20 @@ export class StatusTopic {
   }
 
   /** Counts the jobs by state, and the waiting ones without a ticket. If the topic does not exist, there are none. */
-  async count(): Promise<{ counts: JobStateCounts; held: number }> {
-    const { counts = [], held = 0 } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
-    return {
-      counts: Object.fromEntries(JOB_STATES.map((state, at) => [state, counts[at] ?? 0])) as JobStateCounts,
-      held,
-    };
+  async count(): Promise<TopicCounts> {
+    const {
+      counts = [],
+      held = 0,
+      claimable = [],
+      workers = 0,
+    } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
+    const byState = (numbers: readonly number[]) =>
+      Object.fromEntries(JOB_STATES.map((state, at) => [state, numbers[at] ?? 0])) as JobStateCounts;
+    return { counts: byState(counts), held, claimable: byState(claimable), workers };
   }
 
   /** Like `count`, but returns undefined below the feature level of job records. */
-  countIfSupported(): Promise<{ counts: JobStateCounts; held: number } | undefined> {
+  countIfSupported(): Promise<TopicCounts | undefined> {
     return this.count().catch((error) => (isUnsupported(error) ? undefined : Promise.reject(error)));
   }
 

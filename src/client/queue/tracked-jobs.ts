@@ -24,8 +24,11 @@ import { errorText } from '../share/delivery.ts';
 import { type Abortable, abortable, abortedError } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { QueueAddOptions, QueueWriteOptions } from './add-types.ts';
+import { ClaimClient, type ClaimSession } from './claims/claim-client.ts';
+import { followEvents, readLog } from './claims/job-feeds.ts';
 import { QueueContext } from './context.ts';
 import { lookupId } from './job-options.ts';
+import type { JobEvent, JobEventsOptions } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
 import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from './names.ts';
 import {
@@ -67,6 +70,8 @@ export class TrackedJobs<R> {
   readonly #subscriptions = new Set<Subscription<string, Uint8Array>>();
   /** The other queues that flows have named. */
   readonly others = new Map<string, QueueContext>();
+  readonly #sessions = new Map<string, ClaimSession>();
+  readonly #closing = new AbortController();
   #tokenPrefix: string | undefined;
   #tokenCount = 0;
   #allowedIn: string | undefined;
@@ -82,6 +87,23 @@ export class TrackedJobs<R> {
     const topic = this.#topics.get(queue) ?? new StatusTopic(this.#calls, queue);
     this.#topics.set(queue, topic);
     return topic;
+  }
+
+  /** Returns the session for the logs and events that a queue's owner keeps. */
+  sessionOf(queue = this.#queue.name): ClaimSession {
+    const { cluster } = this.#queue;
+    const options = { timeoutMs: this.#calls.timeoutMs, mayCreate: false, onError() {} };
+    const session = this.#sessions.get(queue) ?? ClaimClient.of(cluster).session(queue, options);
+    this.#sessions.set(queue, session);
+    return session;
+  }
+
+  logOf(id: string): Promise<string[]> {
+    return readLog(this.sessionOf(), id);
+  }
+
+  events(options: JobEventsOptions = {}): AsyncGenerator<JobEvent> {
+    return followEvents(this.sessionOf(), () => this.#queue.ensure('status'), options, this.#closing.signal);
   }
 
   /** Returns the context of this queue, or of another one with JSON values. */
@@ -265,6 +287,7 @@ export class TrackedJobs<R> {
 
   /** Fails the calls that follow a job. */
   close(): void {
+    this.#closing.abort();
     for (const subscription of this.#subscriptions) subscription.close();
   }
 

@@ -19,6 +19,7 @@ import type { Time } from '../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 import { type OnLoss, stringifyExact } from '../exact-json.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
+import { JobConflictError } from './claims/call-lane.ts';
 import type { QueueContext } from './context.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
 import { withValue } from './job-content.ts';
@@ -33,6 +34,8 @@ import { unsupported } from './unsupported.ts';
 const RENEWAL_MS = 500;
 const BUSY_MS = 50;
 const RETRY_MS = 1_000;
+/** The owner keeps logs in memory, so only this many lines of a job stay. */
+const LOG_LINES_MAX = 10_000;
 
 export interface TrackedRunHost<R> {
   readonly time: Time;
@@ -62,6 +65,8 @@ export class TrackedRun<R> {
   /** The progress that waits for the previous one to be stored. A newer value replaces it. */
   #progress: string | undefined;
   #progressSent: Promise<void> | undefined;
+  /** The last line of the log. A caller that sees the job's outcome must find it. */
+  #logged: Promise<void> | undefined;
 
   private constructor(host: TrackedRunHost<R>, delivery: Delivery, tracking: Tracking, id: string) {
     this.#host = host;
@@ -134,6 +139,16 @@ export class TrackedRun<R> {
     this.#progress = text;
     this.#progressSent ??= this.#sendProgress();
     return this.#progressSent;
+  }
+
+  /** Resolves once the line is stored, or that has failed. */
+  log(line: string): Promise<void> {
+    const session = this.#host.tracked.sessionOf(this.#tracking.owner);
+    this.#logged = session.change('log', { id: this.#id, line, keep: LOG_LINES_MAX }).then(
+      () => {},
+      (error) => void (error instanceof JobConflictError || this.#host.report(asError(error))),
+    );
+    return this.#logged;
   }
 
   async update(value: unknown): Promise<Verdict> {
@@ -240,6 +255,7 @@ export class TrackedRun<R> {
   /** Retries for as long as the ticket is locked. */
   async #report(type: number, fields: Partial<JobCommandInput> | undefined): Promise<Verdict> {
     if (this.#progressSent) await this.#progressSent;
+    if (this.#logged) await this.#logged;
     for (;;) {
       try {
         return await this.#topic.send(this.#command(type, fields));

@@ -90,6 +90,8 @@ export interface WorkerOptions extends QueueSettings {
 export interface Job<V = unknown> {
   /** The id that `add` returned. It stays the same across retries. */
   readonly id: string;
+  /** The name that the job was added with, if any. */
+  readonly name?: string | undefined;
   /** The deserialized value. */
   readonly value: V;
   /** The key, or null if the job has none. */
@@ -104,9 +106,9 @@ export interface Job<V = unknown> {
   readonly headers: readonly RecordHeader[];
   /** The topic of the job's record. */
   readonly topic: string;
-  /** The partition of the job's record. */
+  /** The partition of the job's record, or -1 for a job that BullMQ has added. */
   readonly partition: number;
-  /** The offset of the job's record. */
+  /** The offset of the job's record, or -1 for a job that BullMQ has added. */
   readonly offset: number;
 }
 
@@ -119,7 +121,8 @@ export interface JobContext {
   readonly signal: AbortSignal;
   /**
    * Calls `run` in a transaction that also acknowledges the job, and commits it. The records and jobs that
-   * `run` adds become visible exactly once. Call it as the last step of the handler.
+   * `run` adds become visible exactly once. Call it as the last step of the handler. It fails with
+   * `INVALID_STATE` for a job that BullMQ has added.
    */
   readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>) => Promise<T>;
   /**
@@ -127,6 +130,11 @@ export interface JobContext {
    * value is sent, and the promise never rejects. For a job that is not tracked, it has no effect.
    */
   readonly progress: (value: unknown) => Promise<void>;
+  /**
+   * Appends a line to the log of a tracked job, which `queue.getJobLogs` returns. It need not be awaited, and the
+   * promise never rejects. For a job that is not tracked, it has no effect. Requires feature level 21.
+   */
+  readonly log: (line: string) => Promise<void>;
   /**
    * Ends the attempt by throwing, and runs the job again after `delayMs`. The attempt is not counted.
    *

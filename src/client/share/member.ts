@@ -35,6 +35,8 @@ interface MemberOptions {
   onAssigned?(): void;
   /** Called when records were returned because they waited too long. */
   onSurplus?(): void;
+  /** Called after each heartbeat, with whether the group has claimable jobs that the member may run. */
+  onMayClaim?(mayClaim: boolean): void;
 }
 
 const BUFFERED_BYTES_MAX = 16 * 2 ** 20;
@@ -101,6 +103,7 @@ export class ShareMember {
         cluster.requestUpdate();
         this.#membership.heartbeatSoon();
       },
+      onMayClaim: (mayClaim) => options.onMayClaim?.(mayClaim),
       wake: () => this.wake(),
       onError: (error) => {
         if (this.#closing === undefined) options.onError(error);

@@ -74,6 +74,7 @@ export class Membership {
         this.assignment = response.assignment?.topicPartitions ?? this.assignment;
         this.#onAssignment();
       }
+      if (!this.#isStopped) this.#host.onMayClaim?.(response.mayClaim === true);
       const { heartbeatIntervalMs } = response;
       if (this.#isWanted) pauseMs = HEARTBEAT_PAUSE_MS_MIN;
       else pauseMs = this.#host.hasLeases ? this.#host.align(heartbeatIntervalMs) : heartbeatIntervalMs;

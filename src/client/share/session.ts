@@ -40,6 +40,8 @@ export interface SessionHost {
   hasOtherWork(): boolean;
   /** Called when a leader reports that the member's topics or their leaders may have changed. */
   onMetadataStale(): void;
+  /** Gets the field `mayClaim` of each heartbeat. */
+  onMayClaim?(mayClaim: boolean): void;
   wake(): void;
   onError(error: Error): void;
 }

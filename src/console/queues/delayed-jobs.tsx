@@ -12,12 +12,26 @@ import type { Column } from '../ui/table.tsx';
 import { type Action, Actions, Facts, headersText, textOf } from './job-details.tsx';
 import { ID_COLUMN, JobList, PAGE_JOBS, type Page, relative, VALUE_COLUMN } from './job-list.tsx';
 import type { TabProps } from './queue-access.ts';
+import { ClaimableLink, List } from './tracked-jobs.tsx';
 
 type Schedule = JobSchedule<Uint8Array>;
 
-export function DelayedJobs({ jobs }: TabProps) {
+export function DelayedJobs(props: TabProps) {
+  const { jobs, queue } = props;
+  const claimable = queue.claimable?.delayed ?? 0;
+  if (claimable > 0 && claimable === queue.delayed)
+    return (
+      <section class="panel jobs">
+        <List {...props} state="delayed" what="delayed jobs" />
+      </section>
+    );
   return (
     <section class="panel jobs">
+      {claimable > 0 && (
+        <div class="panel-head">
+          <ClaimableLink queue={queue} state="delayed" />
+        </div>
+      )}
       <JobList what="delayed jobs" load={(from) => pageOf(jobs.delayed(), from)} columns={DELAYED} />
     </section>
   );

@@ -5,7 +5,7 @@ import type { Problem } from '../cluster/problems.ts';
 import { count, counted, duration, shortCount } from '../text/format.ts';
 
 export type Figure = {
-  [Field in keyof QueueDescription]: QueueDescription[Field] extends number | null ? Field : never;
+  [Field in keyof QueueDescription]-?: QueueDescription[Field] extends number | null ? Field : never;
 }[keyof QueueDescription];
 
 const NAMES_MAX = 3;

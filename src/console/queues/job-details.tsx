@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks';
 import { stringifyExact } from '../../client/exact-json.ts';
 import { printableLines } from '../../platform/text/printable.ts';
+import { STACKS_HEADER } from '../../protocol/job-tracking.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
@@ -18,9 +19,13 @@ export function textOf(value: unknown): string | undefined {
 /** Formats the application's headers, one per line. */
 export const headersText = (headers: readonly RecordHeader[] = []): string | undefined =>
   headers
-    .filter(({ key }) => !key.startsWith('odradek.'))
+    .filter(({ key }) => !key.startsWith('odradek.') && key !== STACKS_HEADER)
     .map(({ key, value }) => `${key}: ${textOf(value)}`)
     .join('\n') || undefined;
+
+/** Returns as much of the end of a text as a fact shows. */
+export const endOf = (text = ''): string | undefined =>
+  text.length > TEXT_LENGTH_MAX ? `…${text.slice(1 - TEXT_LENGTH_MAX)}` : text || undefined;
 
 /** Lists the facts that have a value. */
 export function Facts({ facts }: { readonly facts: Record<string, string | number | null | undefined> }) {

@@ -1,6 +1,7 @@
 import { useMemo, useState } from 'preact/hooks';
 import { parsePosition } from '../../client/admin/queues/dead-letter-records.ts';
 import type { DeadLetter, FoundJob, JobRecord, JobState } from '../../client/index.ts';
+import { lastStackOf, nameOf, withoutLog } from '../../client/queue/job-details.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
@@ -9,7 +10,7 @@ import { admin } from '../session.ts';
 import { duration, time } from '../text/format.ts';
 import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
-import { type Action, Actions, Facts, headersText, textOf } from './job-details.tsx';
+import { type Action, Actions, endOf, Facts, headersText, textOf } from './job-details.tsx';
 import type { TabProps } from './queue-access.ts';
 
 /** An unfinished job with a status is found by one lookup. Any other may require a scan, so it is polled rarely. */
@@ -18,6 +19,7 @@ const FINAL: readonly JobState[] = ['completed', 'failed', 'cancelled'];
 
 interface Found extends FoundJob {
   readonly tracked?: JobRecord | undefined;
+  readonly log?: readonly string[];
 }
 
 interface Props extends TabProps {
@@ -70,7 +72,9 @@ const recordOf = (queue: string, { job, deadLetter }: FoundJob) =>
 async function find({ queue, jobs, id, letter }: Props): Promise<Found | undefined> {
   if (letter) return { id, state: 'failed', deadLetter: letter };
   const found = await admin().findJob(queue.name, id);
-  return found?.status ? { ...found, tracked: await jobs.getJob(id) } : found;
+  if (!found?.status) return found;
+  const [tracked, log] = await Promise.all([jobs.getJob(id), jobs.getJobLogs(id).catch(withoutLog)]);
+  return { ...found, tracked, log };
 }
 
 function actionsOn(found: FoundJob, { queue, jobs, mayWrite }: TabProps): Action[] {
@@ -112,7 +116,7 @@ function actionsOn(found: FoundJob, { queue, jobs, mayWrite }: TabProps): Action
   return actions;
 }
 
-function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter, tracked }: Found) {
+function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter, tracked, log }: Found) {
   const record = job ?? deadLetter;
   const content = record ?? delayedJob;
   const at = (ms: number | null | undefined) => (typeof ms === 'number' ? time(ms) : undefined);
@@ -124,7 +128,7 @@ function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter, tra
     Started: at(status?.startedAt),
     Finished: at(status?.finishedAt ?? deadLetter?.failedAtMs),
     Worker: job?.worker,
-    Name: status?.name,
+    Name: nameOf(tracked ?? status, record?.headers),
     Parent: status?.parent,
     Children: status?.children,
     Key: tracked?.key ?? textOf(content?.key ?? undefined),
@@ -134,6 +138,7 @@ function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter, tra
     Progress: textOf(status?.progress),
     Result: textOf((tracked ?? status)?.result),
     Error: deadLetter?.error ?? status?.error,
-    Stack: deadLetter?.stack,
+    Stack: deadLetter?.stack ?? lastStackOf(tracked?.headers),
+    Log: endOf(log?.join('\n')),
   };
 }

@@ -6,14 +6,28 @@ import { count, counted, duration, time } from '../text/format.ts';
 import type { Column } from '../ui/table.tsx';
 import { ID_COLUMN, JobList, PAGE_JOBS, VALUE_COLUMN } from './job-list.tsx';
 import type { TabProps } from './queue-access.ts';
+import { ClaimableLink, List } from './tracked-jobs.tsx';
 
 const STATES = ['waiting', 'running', 'retrying'] as const;
 
 /** Lists the jobs that have entered a queue and are not finished. */
-export function Jobs({ queue }: TabProps) {
+export function Jobs(props: TabProps) {
+  const { queue } = props;
   const { path, query } = route.value;
-  const state = STATES.find((each) => each === query.state);
-  const held = queue.waiting - queue.partitions.reduce((sum, { waiting }) => sum + waiting, 0);
+  const { claimable } = queue;
+  // BullMQ's jobs are listed by state, and take the place of a list of records that would be empty.
+  const showsClaimable =
+    claimable !== undefined && queue.partitions.every((of) => of.waiting + of.running + of.retrying === 0);
+  const first = showsClaimable
+    ? claimable.waiting === 0 && claimable.running > 0
+      ? 'running'
+      : 'waiting'
+    : undefined;
+  const state = STATES.find((each) => each === query.state) ?? first;
+  const held =
+    queue.waiting -
+    (claimable?.waiting ?? 0) -
+    queue.partitions.reduce((sum, { waiting }) => sum + waiting, 0);
   return (
     <section class="panel jobs">
       <div class="panel-head">
@@ -22,22 +36,28 @@ export function Jobs({ queue }: TabProps) {
           value={state ?? ''}
           onChange={({ currentTarget }) => go(path, { state: currentTarget.value })}
         >
-          <option value="">All states</option>
+          {!showsClaimable && <option value="">All states</option>}
           {STATES.map((each) => (
             <option key={each}>{each}</option>
           ))}
         </select>
-        {held > 0 && (
+        {!showsClaimable && <ClaimableLink queue={queue} state="waiting" />}
+        {!showsClaimable && <ClaimableLink queue={queue} state="running" />}
+        {held > 0 && !showsClaimable && (
           <a href={linkTo(['queues', queue.name, 'tracked'])}>
             {counted(held, 'more job')} with a numeric priority
           </a>
         )}
       </div>
-      <JobList
-        what={`${state ?? 'unfinished'} jobs`}
-        load={(from) => admin().listJobs(queue.name, { state, from, limit: PAGE_JOBS })}
-        columns={COLUMNS}
-      />
+      {showsClaimable && state ? (
+        <List {...props} state={state} what={`${state} jobs`} />
+      ) : (
+        <JobList
+          what={`${state ?? 'unfinished'} jobs`}
+          load={(from) => admin().listJobs(queue.name, { state, from, limit: PAGE_JOBS })}
+          columns={COLUMNS}
+        />
+      )}
     </section>
   );
 }

@@ -6,7 +6,7 @@ import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
-import { counted } from '../text/format.ts';
+import { counted, shortCount } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
 import { Tabs } from '../ui/tabs.tsx';
@@ -18,7 +18,7 @@ import { Jobs } from './jobs.tsx';
 import { type TabProps, useQueueAccess } from './queue-access.ts';
 import { QueueActions } from './queue-actions.tsx';
 import { Problems } from './queues-page.tsx';
-import { CompletedJobs, TrackedJobs, WaitingParents } from './tracked-jobs.tsx';
+import { CompletedJobs, FailedJobs, TrackedJobs, WaitingParents } from './tracked-jobs.tsx';
 
 interface Tab {
   readonly name: string;
@@ -33,6 +33,7 @@ const TABS: readonly [Tab, ...Tab[]] = [
   { name: 'schedules', title: 'Schedules', View: Schedules, figure: 'schedules' },
   { name: 'parents', title: 'Waiting parents', View: WaitingParents, figure: 'waitingChildren' },
   { name: 'completed', title: 'Completed', View: CompletedJobs, figure: 'completed' },
+  { name: 'failed', title: 'Failed', View: FailedJobs },
   { name: 'dead', title: 'Dead letters', View: DeadLetters, figure: 'dead' },
   { name: 'tracked', title: 'All tracked', View: TrackedJobs },
 ];
@@ -88,7 +89,10 @@ export function QueuePage() {
           </dl>
           <Tabs
             label="Lists of jobs"
-            tabs={TABS.map((each) => ({ name: each.name, title: titleOf(each, props.queue) }))}
+            // Only BullMQ's jobs fail without a dead letter.
+            tabs={TABS.filter((each) => each.name !== 'failed' || each === tab || props.queue.claimable).map(
+              (each) => ({ name: each.name, title: titleOf(each, props.queue) }),
+            )}
             chosen={tab.name}
             linkOf={(each) => linkTo(['queues', name, each])}
           />
@@ -105,8 +109,12 @@ async function describe(name: string): Promise<QueueDescription> {
   return admin().describeQueue(name);
 }
 
-const titleOf = ({ title, figure }: Tab, queue: QueueDescription): string =>
-  figure && figureOf(queue, figure) !== 0 ? `${title} (${figureText(queue, figure)})` : title;
+const titleOf = ({ name, title, figure }: Tab, queue: QueueDescription): string =>
+  name === 'failed' && queue.claimable?.failed
+    ? `${title} (${shortCount(queue.claimable.failed)})`
+    : figure && figureOf(queue, figure) !== 0
+      ? `${title} (${figureText(queue, figure)})`
+      : title;
 
 function FindJob() {
   const [id, setId] = useState('');

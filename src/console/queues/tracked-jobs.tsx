@@ -2,10 +2,12 @@
 
 import { useMemo } from 'preact/hooks';
 import type { JobRecord, JobState } from '../../client/index.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
-import { count, duration, shortCount } from '../text/format.ts';
+import { linkTo } from '../route.ts';
+import { count, counted, duration, shortCount } from '../text/format.ts';
 import type { Column } from '../ui/table.tsx';
 import { textOf } from './job-details.tsx';
 import { Excerpt, ID_COLUMN, JobList, PAGE_JOBS, relative, VALUE_COLUMN } from './job-list.tsx';
@@ -22,6 +24,25 @@ export const WaitingParents = (props: TabProps) => (
     <List {...props} state="waiting-children" what="jobs that wait for their children" />
   </section>
 );
+
+export const FailedJobs = (props: TabProps) => (
+  <section class="panel jobs">
+    <List {...props} state="failed" what="failed jobs" />
+  </section>
+);
+
+/** Links to the jobs in a state that BullMQ has added, which no list of records has. */
+export function ClaimableLink({
+  queue,
+  state,
+}: Pick<TabProps, 'queue'> & { readonly state: 'waiting' | 'running' | 'delayed' }) {
+  const jobs = queue.claimable?.[state] ?? 0;
+  return jobs === 0 ? null : (
+    <a href={linkTo(['queues', queue.name, 'tracked'], { state })}>
+      {counted(jobs, `${state} job`)} from BullMQ
+    </a>
+  );
+}
 
 export function TrackedJobs(props: TabProps) {
   const { path, query } = route.value;
@@ -50,16 +71,22 @@ export function TrackedJobs(props: TabProps) {
   );
 }
 
-function List({ jobs, state, what }: TabProps & { readonly state: JobState; readonly what: string }) {
+export function List({
+  jobs,
+  queue,
+  state,
+  what,
+}: TabProps & { readonly state: JobState; readonly what: string }) {
   const isFinal = state === 'completed' || state === 'failed' || state === 'cancelled';
   return (
     <JobList
       what={what}
       load={(from) => jobs.listJobs({ state, from, limit: PAGE_JOBS, order: isFinal ? 'newest' : 'oldest' })}
-      columns={[ID_COLUMN, ...COLUMNS[state], VALUE_COLUMN]}
+      columns={[ID_COLUMN, ...(queue.claimable ? [NAME] : []), ...COLUMNS[state], VALUE_COLUMN]}
     >
       <p>
-        This list has only tracked jobs: those with a jobId, in a flow, or of a queue with the option track.
+        This list has only tracked jobs: those with a jobId, in a flow, from BullMQ, or of a queue with the
+        option track.
       </p>
     </JobList>
   );
@@ -89,6 +116,7 @@ const ATTEMPTS = figure(
   'Attempts',
   ({ attempts, options }) => `${count(attempts)}${options.attempts ? ` of ${count(options.attempts)}` : ''}`,
 );
+const NAME: Column<JobRecord> = { title: 'Name', width: 1.5, cell: ({ name }) => printable(name ?? '–') };
 const PRIORITY: Column<JobRecord> = { title: 'Priority', cell: ({ options }) => options.priority };
 
 const COLUMNS: Readonly<Record<JobState, readonly Column<JobRecord>[]>> = {

@@ -5,6 +5,7 @@
 
 import type { JobJson } from 'bullmq';
 import { UnrecoverableError } from '../../client/errors.ts';
+import { unclaimingHandlers } from '../../client/queue/job-runner.ts';
 import type { Queue } from '../../client/queue/queue.ts';
 import { headerText } from '../../client/queue/replies.ts';
 import type { Job, JobContext } from '../../client/queue/types.ts';
@@ -39,7 +40,9 @@ export class TicketBridge {
   constructor(link: Connection, queue: string, concurrency: number) {
     this.#link = link;
     this.#queue = link.client.queue(queue);
-    this.#worker = this.#queue.work((job, context) => this.#hold(job, context), {
+    const handler = (job: Job, context: JobContext) => this.#hold(job, context);
+    unclaimingHandlers.add(handler);
+    this.#worker = this.#queue.work(handler, {
       concurrency: Math.min(CONCURRENCY_MAX, Math.ceil(concurrency)),
     });
     this.#worker.on('error', ({ error }) => link.report(error));

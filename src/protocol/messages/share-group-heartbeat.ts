@@ -39,6 +39,8 @@ export const ShareGroupHeartbeat = api({
     }).nullable(),
     /** True if the member wants leases and the feature level allows them. */
     hasLeases: bool().notInKafka().optional().sinceProtocol(FEATURE_LEVEL.jobLeases),
+    /** True if the group is a queue with a status topic, whose claimable jobs the member may run. */
+    mayClaim: bool().notInKafka().optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
   }),
   errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({
     throttleTimeMs: 0,

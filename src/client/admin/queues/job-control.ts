@@ -15,10 +15,17 @@ import { readUtf8 } from '../../../protocol/utf8.ts';
 import { uuidFrom } from '../../../protocol/uuid.ts';
 import { check, object, ofType } from '../../option-rules.ts';
 import { Producer } from '../../producer/producer.ts';
+import { ClaimClient } from '../../queue/claims/claim-client.ts';
 import { lookupId, withoutTracking } from '../../queue/job-options.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
-import { hasStatusTopic, isFinal, StatusTopic, type StoredStatus } from '../../queue/status-topic.ts';
+import {
+  hasStatusTopic,
+  isClaimable,
+  isFinal,
+  StatusTopic,
+  type StoredStatus,
+} from '../../queue/status-topic.ts';
 import { explainUnknownConfig } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
 import { alterConfigs } from '../configs.ts';
@@ -62,7 +69,10 @@ export async function findJob(calls: AdminCalls, queue: string, id: string): Pro
     ({ topic, partition }) => topic === tracking.topic && partition === tracking.partition,
   );
   const job = of && !isFinal(status) ? await jobAt(calls, queue, of, tracking.offset) : undefined;
-  const deadLetter = state === 'failed' ? await deadLetterOf(calls, status.queue, id) : undefined;
+  const deadLetter =
+    state === 'failed' && !isClaimable(found.status)
+      ? await deadLetterOf(calls, status.queue, id)
+      : undefined;
   return {
     id,
     state,
@@ -105,7 +115,7 @@ export async function drainQueue(
 ): Promise<DrainedJobs> {
   check('drain', DRAIN_OPTIONS, options);
   checkQueueName(queue);
-  let count = (await hasStatusTopic(calls, queue)) ? await drainHeld(new StatusTopic(calls, queue)) : 0;
+  let count = (await hasStatusTopic(calls, queue)) ? await drainHeld(calls, queue, options) : 0;
   const remover = new Remover(calls, queue, 'the queue was drained');
   try {
     // The delay topic comes first, because its jobs move to the queue. Those that are due count as waiting.
@@ -137,9 +147,20 @@ export async function drainQueue(
 }
 
 /** Removes the tracked jobs that wait without a ticket, and waits until the tickets of the others are in the queue. */
-async function drainHeld(owner: StatusTopic): Promise<number> {
-  const held = (await owner.countIfSupported())?.held ?? 0;
-  const count = await owner.clean(HELD_JOBS, 0, held);
+async function drainHeld(calls: AdminCalls, queue: string, { delayed }: DrainOptions): Promise<number> {
+  const owner = new StatusTopic(calls, queue);
+  const { held = 0, claimable } = (await owner.countIfSupported()) ?? {};
+  let count = await owner.clean(HELD_JOBS, 0, held);
+  if (delayed && claimable) {
+    const { cluster, timeoutMs } = calls;
+    const session = ClaimClient.of(cluster).session(queue, { timeoutMs, mayCreate: false, onError() {} });
+    const args = { list: 'delayed', untilMs: Number.MAX_SAFE_INTEGER, limit: BATCH_JOBS } as const;
+    for (let left = claimable.delayed; left > 0; ) {
+      const { ids } = await session.change('clean', args);
+      count += ids.length;
+      left = ids.length === 0 ? 0 : left - ids.length;
+    }
+  }
   await owner.flush();
   return count;
 }

@@ -132,21 +132,24 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
   const total = (state: 'waiting' | 'running' | 'retrying') =>
     partitions.reduce((sum, each) => sum + each[state], 0);
   const ages = partitions.flatMap(({ oldestAgeMs }) => oldestAgeMs ?? []);
+  const { waiting = 0, running = 0, delayed = 0, failed: failedJobs = 0 } = tracked?.claimable ?? {};
+  const claimable = { waiting, running, delayed, failed: failedJobs, workers: tracked?.workers ?? 0 };
   return {
     name,
     paused,
     waiting: total('waiting') + (tracked?.held ?? 0),
-    running: total('running'),
+    running: total('running') + running,
     retrying: total('retrying'),
-    delayed: delays?.delayed ?? 0,
+    delayed: (delays?.delayed ?? 0) + delayed,
     schedules: delays?.schedules ?? 0,
     dead,
     waitingChildren: tracked?.counts['waiting-children'] ?? 0,
     completed: tracked?.counts.completed ?? 0,
     oldestAgeMs: ages.length === 0 ? null : Math.max(...ages),
-    workers: group?.members.length ?? 0,
+    workers: (group?.members.length ?? 0) + claimable.workers,
     completedPerMinute: rate('completedPerMinute'),
     failedPerMinute: rate('failedPerMinute'),
+    ...(Object.values(claimable).some(Boolean) && { claimable }),
     uncounted: [...uncounted],
     partitions,
     problems: problems.sort(),
@@ -203,6 +206,13 @@ export async function deleteQueue(calls: AdminCalls, name: string): Promise<stri
   const topics = await topicsToDelete(calls, name);
   // An unmarked main topic stays, because it may hold more than jobs.
   if (!topics.includes(name) && !(await listQueues(calls)).includes(name)) throw unknownQueue(name);
+  // A status topic that is unavailable must not prevent the deletion.
+  const quick = new AdminCalls(cluster, { timeoutMs: BEST_EFFORT_TIMEOUT_MS, signal: calls.signal });
+  if (
+    topics.includes(queueTopicNames(name).status) &&
+    (await countTracked(quick, name).catch(ignoreFailure))?.workers
+  )
+    throw new KafkaError('NON_EMPTY_GROUP', `queue "${name}" has BullMQ workers; stop them first`);
   const configs = await calls.retry(() => describeConfigs(cluster, { group: name }));
   const resets = configs.filter(({ source }) => source === 'group').map((config) => [config.name, null]);
   const group = await findShareGroup(calls, name, { includeAuthorizedOperations: true });

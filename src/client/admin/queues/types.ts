@@ -34,8 +34,13 @@ export interface QueueDescription extends JobCounts {
   readonly waitingChildren: number;
   /** The number of completed tracked jobs that are still kept. It is 0 below feature level 18. */
   readonly completed: number;
-  /** The number of members of the queue's share group. */
+  /** The number of members of the queue's share group, and of BullMQ workers. */
   readonly workers: number;
+  /**
+   * The jobs that BullMQ has added, and its workers. It is absent if there are none. The fields of the same names
+   * include these counts. Such a job has no dead letter when it fails, so `dead` does not include `failed`.
+   */
+  readonly claimable?: Readonly<Record<'waiting' | 'running' | 'delayed' | 'failed' | 'workers', number>>;
   /** The number of jobs completed in the last minute. It is null for 10 s after a leader change, and below feature level 18. */
   readonly completedPerMinute: number | null;
   /** The number of attempts that failed or lost their worker in the last minute, or null like `completedPerMinute`. */

@@ -1,6 +1,8 @@
 /** The share group APIs that the group coordinator serves (KIP-932). */
 
 import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { statusTopicOf } from '../../../protocol/job-tracking.ts';
 import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share-group-offsets.ts';
 import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-share-group-offsets.ts';
@@ -10,17 +12,34 @@ import { WriteShareState } from '../../../protocol/messages/write-share-state.ts
 import { rejectionFor } from '../../../protocol/rejection.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';
+import type { BrokerContext } from '../context.ts';
 import { clientOf, ownerOf, watchMember, withShownHosts } from '../group-clients.ts';
 import { afterPoolCheck } from '../pooled-connections.ts';
+import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { checkExact } from '../validation/exact-integers.ts';
 
 export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, (context, request, from) => {
   watchMember(context, request, from);
-  return afterPoolCheck(context, request, 'heartbeat', from, () =>
+  const response = afterPoolCheck(context, request, 'heartbeat', from, () =>
     context.coordinator.shareHeartbeat(request, clientOf(context, from)),
   );
+  return request.wantsLeases && mayClaim(context, request.groupId, from)
+    ? response.then((fields) => ({ ...fields, mayClaim: true }))
+    : response;
 });
+
+/** A worker that lacks the permissions is not told of the topic, so it causes neither errors nor audit entries. */
+function mayClaim({ image, access }: BrokerContext, queue: string, from: RequestContext): boolean {
+  const topic = statusTopicOf(queue);
+  return (
+    image().featureLevel >= FEATURE_LEVEL.claimableJobs &&
+    image().topicByName(topic)?.config.jobs?.targets.includes(queue) === true &&
+    (['read', 'write'] as const).every(
+      (operation) => access.may(from, operation, 'topic', topic) && !access.keyScope(from, operation, topic),
+    )
+  );
+}
 
 export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, request, from) => {
   const response = await context.coordinator.shares.describe(request);
