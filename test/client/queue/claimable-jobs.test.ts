@@ -203,7 +203,7 @@ describe('a worker', () => {
     const changes = vi.spyOn(ClaimService.prototype, 'change');
     await wait(40_000);
     expect(changes).not.toHaveBeenCalled();
-    await run(client.admin().deleteTopic('jobs.status'));
+    await run(client.admin().deleteTopics(['jobs.status']));
     await wait(40_000);
     expect(await topics()).not.toContain('jobs.status');
     expect(w.errors).toEqual([]);
