@@ -1,7 +1,9 @@
 /** Runs `odradek queues` against a cluster. */
 import { once } from 'node:events';
+import { Queue as BullQueue } from 'bullmq';
 import { expect, onTestFinished, test } from 'vitest';
 import { string, UnrecoverableError } from '../../src/client/node.ts';
+import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { runBin } from './support/bin.ts';
 
@@ -160,4 +162,20 @@ test('jobs are added, listed by state, promoted, retried and cleaned', { timeout
   expect(await retention()).toBe(String(14 * 86_400_000));
   await json('retention reports --dead-letters forever');
   expect(await retention()).toBe('-1');
+});
+
+test('the jobs that BullMQ has added are counted and shown with their logs', {
+  timeout: 120_000,
+}, async () => {
+  const cluster = await startCluster({ nodes: 1 });
+  onTestFinished(() => cluster.stop());
+  const odradek = (line: string) =>
+    runBin('odradek', ['queues', ...line.split(' '), '--bootstrap', cluster.bootstrap]);
+  const bull = new BullQueue('mails', { connection: {} }, odradekBackend(cluster.client()));
+  await (await bull.add('welcome', { to: 'ada' })).log('\x1b[2Jqueued');
+  await bull.close();
+  const [job, jobs] = await Promise.all([odradek('job mails 1'), odradek('jobs mails')]);
+  expect(job.stdout).toMatch(/name +welcome\nstate +waiting.*\nlog .*queued/s);
+  expect(job.stdout).not.toContain('\x1b');
+  expect(jobs.stderr).toContain('BullMQ has added 1 more');
 });

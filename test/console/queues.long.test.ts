@@ -1,8 +1,10 @@
 /** Operates job queues through the console, in Chromium. */
 
+import { Queue as BullQueue } from 'bullmq';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type Odradek, type Queue, UnrecoverableError } from '../../src/client/node.ts';
+import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
@@ -51,6 +53,33 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
   const fact = (title: string) =>
     eventually(() => page.locator(`dt:text-is("${title}") + dd`).last().textContent());
   const expectAccessible = async () => expect(await accessibilityViolationsOf(page)).toEqual([]);
+
+  test('lists the jobs that BullMQ has added, and shows their names and logs as text', async () => {
+    const bull = new BullQueue('mails', { connection: {} }, odradekBackend(client));
+    await bull.addBulk([
+      { name: 'bounce', data: 'bad' },
+      { name: 'digest', data: 2, opts: { delay: HOUR_MS } },
+    ]);
+    const queue = client.queue('mails');
+    const worker = queue.work((_, { log }) =>
+      log(MARKUP).then(() => Promise.reject(new Error('no mailbox'))),
+    );
+    await new Promise((resolve) => worker.on('failed', resolve));
+    await worker.close();
+    await bull.add('welcome', { to: 'ada' });
+    await bull.close();
+    await open('queues/mails');
+    await column('Jobs', 2).toEqual(['welcome']);
+    await follow('Delayed (1)');
+    await column('Jobs', 2).toEqual(['digest']);
+    await follow('Failed (1)');
+    await column('Jobs', 2).toEqual(['bounce']);
+    await open('queues/mails/failed?job=1');
+    await fact('Name').toBe('bounce');
+    await fact('Log').toBe(MARKUP);
+    await fact('Stack').toContain('Error: no mailbox');
+    await expectAccessible();
+  });
 
   /** Runs the jobs of a queue until `dead` of them have failed. Jobs with the value `fine` complete. */
   async function fail(queue: Queue, dead: number): Promise<void> {
