@@ -14,7 +14,7 @@ import {
   textBytes,
 } from '../../protocol/job-tracking.ts';
 import { type FoundRecord, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
-import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
+import { CLAIMABLE_TOKEN_PREFIX, FAILURE_MARK, RunJobCalls } from '../../protocol/messages/job-calls.ts';
 import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -223,6 +223,27 @@ export class StatusTopic {
     for (let last = JOBS_CLEANED_MAX; last === JOBS_CLEANED_MAX && count < expected; count += last) {
       const request = uuidFrom(this.#calls.cluster.runtime.random.bytes(16));
       last = (await this.send({ ...command, request })).number ?? 0;
+    }
+    return count;
+  }
+
+  /** Like `clean`, but only for the delayed jobs that BullMQ has added. The others have tickets to remove. */
+  async removeDelayedClaimable(expected: number): Promise<number> {
+    const { clock, random } = this.#calls.cluster.runtime;
+    const args = JSON.stringify({
+      list: 'delayed',
+      untilMs: Number.MAX_SAFE_INTEGER,
+      limit: JOBS_CLEANED_MAX,
+    });
+    let count = 0;
+    for (let last = 1; last > 0 && count < expected; count += last) {
+      const calls = [{ name: 'clean', args, nowMs: Math.floor(clock.wallMs()) }];
+      const batches = [{ session: uuidFrom(random.bytes(16)), sequence: 0, calls }];
+      const response = await this.#query(RunJobCalls, { topic: this.name, batches });
+      const result = response?.batches[0]?.results[0] ?? '{"ids":[]}';
+      if (result.startsWith(FAILURE_MARK))
+        throw new KafkaError('UNKNOWN_SERVER_ERROR', `delayed jobs could not be removed: ${result.slice(1)}`);
+      last = JSON.parse(result).ids.length;
     }
     return count;
   }

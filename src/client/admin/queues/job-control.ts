@@ -15,7 +15,6 @@ import { readUtf8 } from '../../../protocol/utf8.ts';
 import { uuidFrom } from '../../../protocol/uuid.ts';
 import { check, object, ofType } from '../../option-rules.ts';
 import { Producer } from '../../producer/producer.ts';
-import { ClaimClient } from '../../queue/claims/claim-client.ts';
 import { lookupId, withoutTracking } from '../../queue/job-options.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
@@ -151,16 +150,7 @@ async function drainHeld(calls: AdminCalls, queue: string, { delayed }: DrainOpt
   const owner = new StatusTopic(calls, queue);
   const { held = 0, claimable } = (await owner.countIfSupported()) ?? {};
   let count = await owner.clean(HELD_JOBS, 0, held);
-  if (delayed && claimable) {
-    const { cluster, timeoutMs } = calls;
-    const session = ClaimClient.of(cluster).session(queue, { timeoutMs, mayCreate: false, onError() {} });
-    const args = { list: 'delayed', untilMs: Number.MAX_SAFE_INTEGER, limit: BATCH_JOBS } as const;
-    for (let left = claimable.delayed; left > 0; ) {
-      const { ids } = await session.change('clean', args);
-      count += ids.length;
-      left = ids.length === 0 ? 0 : left - ids.length;
-    }
-  }
+  if (delayed && claimable) count += await owner.removeDelayedClaimable(claimable.delayed);
   await owner.flush();
   return count;
 }

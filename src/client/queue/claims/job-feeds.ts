@@ -12,7 +12,7 @@ import { abortable, abortedError } from '../../waiting.ts';
 import { lookupId } from '../job-options.ts';
 import type { JobEvent, JobEventsOptions } from '../job-record-types.ts';
 import type { JobState, JobStatus } from '../job-status.ts';
-import type { TrackedJobs } from '../tracked-jobs.ts';
+import type { StatusTopic, StoredStatus } from '../status-topic.ts';
 import type { ClaimSession } from './claim-client.ts';
 
 const EVENTS = object({ after: integer(0, Number.MAX_SAFE_INTEGER), signal: checkedLater });
@@ -39,9 +39,9 @@ export async function readLog(session: ClaimSession, id: string): Promise<string
 }
 
 /** The parent's link has the outcome of a child whose status is gone, or is in a queue that the worker may not read. */
-export async function childStatusesOf<R>(
+export async function childStatusesOf(
   session: ClaimSession,
-  tracked: TrackedJobs<R>,
+  tracked: { topicOf(queue: string): StatusTopic; decode(status: StoredStatus): Promise<JobStatus> },
   parent: string,
 ): Promise<JobStatus[]> {
   const statusOf = async (key: string, text: string | null, state: JobState): Promise<JobStatus> => {
