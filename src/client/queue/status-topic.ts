@@ -14,6 +14,7 @@ import {
   textBytes,
 } from '../../protocol/job-tracking.ts';
 import { type FoundRecord, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { CLAIMABLE_TOKEN_PREFIX, FAILURE_MARK, RunJobCalls } from '../../protocol/messages/job-calls.ts';
 import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -120,6 +121,19 @@ export async function hasStatusTopic(calls: AdminCalls, queue: string): Promise<
   return topics[0]?.queue === queue;
 }
 
+/** True for a job that BullMQ has added. It has neither a ticket nor a dead letter. */
+export const isClaimable = ({ tracking }: StoredStatus): boolean =>
+  tracking.token.startsWith(CLAIMABLE_TOKEN_PREFIX);
+
+interface TopicCounts {
+  readonly counts: JobStateCounts;
+  /** The number of waiting jobs without a ticket. */
+  readonly held: number;
+  /** The part of `counts` that BullMQ has added, and the number of its workers. */
+  readonly claimable: JobStateCounts;
+  readonly workers: number;
+}
+
 export class StatusTopic {
   readonly name: string;
   /** True once the cluster is known to have the feature level of job records. */
@@ -174,16 +188,20 @@ export class StatusTopic {
   }
 
   /** Counts the jobs by state, and the waiting ones without a ticket. If the topic does not exist, there are none. */
-  async count(): Promise<{ counts: JobStateCounts; held: number }> {
-    const { counts = [], held = 0 } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
-    return {
-      counts: Object.fromEntries(JOB_STATES.map((state, at) => [state, counts[at] ?? 0])) as JobStateCounts,
-      held,
-    };
+  async count(): Promise<TopicCounts> {
+    const {
+      counts = [],
+      held = 0,
+      claimable = [],
+      workers = 0,
+    } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
+    const byState = (numbers: readonly number[]) =>
+      Object.fromEntries(JOB_STATES.map((state, at) => [state, numbers[at] ?? 0])) as JobStateCounts;
+    return { counts: byState(counts), held, claimable: byState(claimable), workers };
   }
 
   /** Like `count`, but returns undefined below the feature level of job records. */
-  countIfSupported(): Promise<{ counts: JobStateCounts; held: number } | undefined> {
+  countIfSupported(): Promise<TopicCounts | undefined> {
     return this.count().catch((error) => (isUnsupported(error) ? undefined : Promise.reject(error)));
   }
 
@@ -205,6 +223,27 @@ export class StatusTopic {
     for (let last = JOBS_CLEANED_MAX; last === JOBS_CLEANED_MAX && count < expected; count += last) {
       const request = uuidFrom(this.#calls.cluster.runtime.random.bytes(16));
       last = (await this.send({ ...command, request })).number ?? 0;
+    }
+    return count;
+  }
+
+  /** Like `clean`, but only for the delayed jobs that BullMQ has added. The others have tickets to remove. */
+  async removeDelayedClaimable(expected: number): Promise<number> {
+    const { clock, random } = this.#calls.cluster.runtime;
+    const args = JSON.stringify({
+      list: 'delayed',
+      untilMs: Number.MAX_SAFE_INTEGER,
+      limit: JOBS_CLEANED_MAX,
+    });
+    let count = 0;
+    for (let last = 1; last > 0 && count < expected; count += last) {
+      const calls = [{ name: 'clean', args, nowMs: Math.floor(clock.wallMs()) }];
+      const batches = [{ session: uuidFrom(random.bytes(16)), sequence: 0, calls }];
+      const response = await this.#query(RunJobCalls, { topic: this.name, batches });
+      const result = response?.batches[0]?.results[0] ?? '{"ids":[]}';
+      if (result.startsWith(FAILURE_MARK))
+        throw new KafkaError('UNKNOWN_SERVER_ERROR', `delayed jobs could not be removed: ${result.slice(1)}`);
+      last = JSON.parse(result).ids.length;
     }
     return count;
   }
