@@ -37,6 +37,7 @@ export const MATRIX_ROWS: Readonly<Record<string, readonly string[]>> = {
   'wal-outbox': ['connectors/outbox', 'connectors/sources'],
   pipeline: ['connectors/sources', 'streams', 'connectors/sinks'],
   nest: ['integrations/nest'],
+  bullmq: ['integrations/bullmq', 'client/queue/claims', 'queues/jobs'],
 };
 
 /** Long tests outside `test/X` that a change to `src/X` also selects, and those that test files outside `src/`. */
@@ -48,6 +49,7 @@ const ALSO_SELECTED: Readonly<Record<string, readonly string[]>> = {
   'test/releases/': ['src/client/', 'src/streams/'],
   'test/streams/views/': ['src/connectors/'],
   'test/releases/tracked-jobs.': ['src/queues/'],
+  'test/integrations/bullmq/': ['src/client/queue/claims/', 'src/queues/jobs/claims/'],
   ...Object.fromEntries(
     Object.entries(MATRIX_ROWS).map(([row, directories]) => [
       `test/matrix/features/${row}.`,

@@ -9,6 +9,8 @@ import type { Site } from './site.ts';
 export interface Feature {
   /** The topics to which its writer sends. */
   readonly inputs: readonly string[];
+  /** The topics whose copy stalls before a forced promotion. Defaults to its inputs. */
+  readonly lagging?: readonly string[];
   /** The roles of its users. */
   readonly grants: readonly (Grant & { readonly user: string })[];
   /** The node config that its guide requires. */

@@ -55,7 +55,7 @@ export const plannedPromotion: Event = async (cell) => {
  */
 export const forcedPromotion: Event = async (cell) => {
   const [primary, standby] = [await cell.startCluster(), await cell.startCluster()];
-  const mirror = await startStallingMirror(primary, standby, cell.feature.inputs);
+  const mirror = await startStallingMirror(primary, standby, cell.feature.lagging ?? cell.feature.inputs);
   await cell.deploy(accessTo(primary));
   const copiedMs = Date.now();
   await cell.underLoad(async () => {
