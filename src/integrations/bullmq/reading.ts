@@ -217,7 +217,12 @@ export class ReadingBackend extends BackendBase {
 
   async getClientList(): Promise<string[]> {
     const clients = await this.session.query('clients', {});
-    return [clients.map(({ client, name }) => `id=${client} name=${name.replace(/\s/g, '_')}`).join('\n')];
+    // The owner does not keep addresses, but Bull Board ignores a client without one.
+    return [
+      clients
+        .map(({ client, name }) => `id=${client} addr=unknown name=${name.replace(/\s/g, '_')}`)
+        .join('\n'),
+    ];
   }
 
   async getQueueMeta(): Promise<Record<string, string>> {
