@@ -127,7 +127,9 @@ test('its other routes work, and the one for the statistics of Redis says why it
   expect(await queue.getJob('good')).toBeUndefined();
   await call('PUT', 'queues/books/empty');
   expect(await queue.getWaitingCount()).toBe(0);
+  await call('POST', 'queues/books/add', { name: 'last', data: {}, options: {} });
   await call('PUT', 'queues/books/pause');
   await call('PUT', 'queues/books/obliterate');
-  expect(await queue.getJobs()).toEqual([]);
+  // As in Redis, a parent that waits for another queue stays.
+  expect(await queue.getJobs()).toMatchObject([{ id: 'book' }]);
 });
