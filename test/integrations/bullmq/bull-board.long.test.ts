@@ -4,7 +4,6 @@ import type { AddressInfo } from 'node:net';
 import { createBullBoard } from '@bull-board/api';
 import { BullMQAdapter } from '@bull-board/api/bullMQAdapter';
 import { ExpressAdapter } from '@bull-board/express';
-import type { Queue } from 'bullmq';
 import express from 'express';
 import { expect, onTestFinished, test } from 'vitest';
 import { chromium, launch } from '../../browser/support/chromium.ts';
@@ -12,11 +11,14 @@ import { PATIENCE } from '../../patience.ts';
 import { HOUR_MS, useCluster } from './support.ts';
 
 const bull = useCluster();
+type Queue = ReturnType<typeof bull.queue>;
 
 /** Returns the address of a board. */
 async function serve(...queues: Queue[]): Promise<string> {
   const serverAdapter = new ExpressAdapter();
-  createBullBoard({ queues: queues.map((queue) => new BullMQAdapter(queue)), serverAdapter });
+  // Bull Board's types expect the Redis backend, and its two packages have their own copies of them.
+  const adapters = queues.map((queue) => new BullMQAdapter(queue as never));
+  createBullBoard({ queues: adapters, serverAdapter: serverAdapter as never });
   const server = express().use(serverAdapter.getRouter()).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close().closeAllConnections());
   await once(server, 'listening');

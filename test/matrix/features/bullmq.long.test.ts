@@ -112,7 +112,7 @@ testRow('bullmq', {
       },
 
       async check(site, sinceMs) {
-        const mails = new Queue<Mail, number>('mails', { connection: {} }, odradekBackend(site.client()));
+        const mails = new Queue('mails', { connection: {} }, odradekBackend(site.client()));
         const jobs = await mails.getCompleted().finally(() => mails.close());
         const wrong = jobs.filter(
           ({ data: { n }, returnvalue, attemptsMade }) =>
