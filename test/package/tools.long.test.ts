@@ -61,6 +61,7 @@ const IN_NODE = {
   statements: 1,
   postgres: expect.stringMatching(/^STORE_UNAVAILABLE /),
   s3: 'MISSING_PACKAGE this connector needs the package @aws-sdk/client-s3: npm install @aws-sdk/client-s3',
+  backend: 'waiting',
   functions: ['function', 'function'],
 };
 
@@ -147,6 +148,17 @@ describe.skipIf(!nest)('TypeScript 5', () => {
       skipLibCheck: true,
     };
     expect(await compile(source, options)).toBe('');
+  });
+
+  test('accepts the backend as the default one of BullMQ', async () => {
+    const source = `
+      import { setDefaultBackendFactory } from 'bullmq';
+      import { odradekBackend } from 'odradek/bullmq';
+      setDefaultBackendFactory(odradekBackend({ bootstrap: 'ws://127.0.0.1:7001' }));
+      // @ts-expect-error: a backend factory is no number.
+      export const wrong: number = odradekBackend({ bootstrap: 'ws://127.0.0.1:7001' });`;
+    const paths = { bullmq: [join(root, 'node_modules/bullmq/dist/esm/index.d.ts')] };
+    expect(await compile(source, { module: 'nodenext', skipLibCheck: true, paths })).toBe('');
   });
 
   test('checks the declarations under node10, without esModuleInterop or skipLibCheck', async () => {

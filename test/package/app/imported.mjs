@@ -1,4 +1,5 @@
 export * as odradek from 'odradek';
+export * as bullmq from 'odradek/bullmq';
 export * as live from 'odradek/live';
 export * as nest from 'odradek/nest';
 export * as otel from 'odradek/otel';

@@ -80,8 +80,16 @@ const sinkFailure = (sinks, client, config) =>
     .sink(client, { topics: 'words', group: 'sink', retryMs: 0, ...config })
     .catch(({ code, message }) => `${code} ${message}`);
 
+/** Calls the backend as a `Queue` does. The entry point must load without BullMQ, which is an optional peer. */
+async function addedByBackend({ odradekBackend }, client) {
+  const backend = odradekBackend(client)('mails', {});
+  const state = await backend.getState(await backend.addJob({ name: 'send', data: '{}', opts: {}, timestamp: 1 }, ''));
+  await backend.close();
+  return state;
+}
+
 exports.inNode = async (modules) => {
-  const { odradek, nest, otel, outbox, react, sinks, sources, testing, thrower = odradek } = modules;
+  const { odradek, bullmq, nest, otel, outbox, react, sinks, sources, testing, thrower = odradek } = modules;
   const cluster = await testing.startCluster({ storage: 'folder' });
   const { bootstrap } = cluster;
   const portable = await exports.portable(modules, bootstrap, 'node');
@@ -103,6 +111,7 @@ exports.inNode = async (modules) => {
     statements: statements.length,
     postgres: await sinkFailure(sinks, client, { kind: 'postgres', url: bootstrap.replace('ws:', 'postgres:') }),
     s3: await sinkFailure(sinks, client, { kind: 's3', bucket: 'b', region: 'r', endpoint }),
+    backend: await addedByBackend(bullmq, client),
     functions: [typeof sources.source, typeof react.useTable],
   };
   await client.close();
