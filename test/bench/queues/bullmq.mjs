@@ -1,7 +1,12 @@
-/** Opens a BullMQ queue. Finished jobs are removed, as in the other systems. */
-export async function open(require, port) {
-  const { Queue, Worker } = require('bullmq');
-  const connection = { host: '127.0.0.1', port: Number(port) };
+/** Opens a BullMQ queue on Valkey's port or Odradek's URL. Finished jobs are removed, as in the other systems. */
+export async function open(require, address) {
+  const { Queue, Worker, setDefaultBackendFactory } = require('bullmq');
+  const isOdradek = address.startsWith('ws://');
+  const connection = isOdradek ? {} : { host: '127.0.0.1', port: Number(address) };
+  if (isOdradek) {
+    const { odradekBackend } = await import('odradek/bullmq');
+    setDefaultBackendFactory(odradekBackend({ bootstrap: address }));
+  }
   const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } });
   const jobOf = ({ value, dueMs }) => {
     const timestamp = Date.now();

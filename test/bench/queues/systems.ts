@@ -56,9 +56,24 @@ export async function startOdradek(nodes: number): Promise<QueueSystem> {
   return withClient(ODRADEK, cluster, ['odradek', resolve('.'), cluster.local.bootstrap]);
 }
 
-export async function startBullMq(nodes: number): Promise<QueueSystem> {
+function bullMqProject(): string {
   const packages = npmProject(`bullmq@${BULLMQ_VERSION}`, 'ioredis@6.2.0');
   if (packages === undefined) throw new Error('npm could not install BullMQ');
+  return packages;
+}
+
+export async function startBullMqOnOdradek(nodes: number): Promise<QueueSystem> {
+  const packages = bullMqProject();
+  const cluster = await odradekCluster(nodes);
+  return withClient(`BullMQ ${BULLMQ_VERSION}, ${ODRADEK}`, cluster, [
+    'bullmq',
+    packages,
+    cluster.local.bootstrap,
+  ]);
+}
+
+export async function startBullMq(nodes: number): Promise<QueueSystem> {
+  const packages = bullMqProject();
   const valkey = await Valkey.start(nodes);
   return withClient(BULLMQ, valkey, ['bullmq', packages, `${valkey.port}`]);
 }
