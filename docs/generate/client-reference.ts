@@ -24,6 +24,7 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
     'client/live/node',
     'integrations/react/index',
     'integrations/nest/index',
+    'integrations/bullmq/index',
     'schemas/serdes/index',
     'connectors/sinks/index',
     'connectors/sources/index',
