@@ -108,12 +108,15 @@ try {
   for (const state of STATES)
     for (let start = 0; start < (await source.getJobCountByTypes(state)); start += PAGE)
       for (const job of await source.getJobs([state], start, start + PAGE - 1, true))
-        if (job && (job.attemptsStarted > 0 || !nextJobIds.has(job.id))) await once(`job ${job.id} of ${job.timestamp}`, () => copyJob(job, state));
+        if (job && (job.attemptsStarted > 0 || !nextJobIds.has(job.id)))
+          await once(`job ${job.id} of ${job.timestamp}`, () => copyJob(job, state));
   for (const scheduler of schedulers)
     await once(`scheduler ${scheduler.key}`, () => copyScheduler(scheduler));
   await once('limits', copyLimits);
   console.log(counts);
-  console.log('Never copied: completed jobs, logs, progress, events, metrics and the count of attempts made.');
+  console.log(
+    'Never copied: completed jobs, logs, progress, events, metrics and the count of attempts made.',
+  );
   if (counts['left behind'] > 0) process.exitCode = 1;
 } finally {
   await Promise.all([source, target, ledger, failer].map((each) => each?.close()));
