@@ -52,6 +52,8 @@ const count = z
   .number()
   .min(0)
   .max(2 ** 53);
+/** A sum of times, which can exceed their limit. */
+const instant = z.number();
 const index = z.int();
 const flag = z.boolean().optional();
 const headers = z.array(z.tuple([label, text])).max(100);
@@ -117,7 +119,7 @@ export const newJob = z.object({
 export type NewJob = z.infer<typeof newJob>;
 
 /** The schedule that has added a job, and the time, delay and number of its tick. */
-export const tick = z.object({ id: name, atMs: time, delayMs: time, count });
+export const tick = z.object({ id: name, atMs: instant, delayMs: instant, count });
 export type Tick = z.infer<typeof tick>;
 
 /** A schedule has one job at a time that has not started. The worker that starts it adds the next. */
@@ -137,7 +139,7 @@ const scheduleRule = z.object({
   details: text.optional(),
   job: newJob,
 });
-export const schedule = scheduleRule.extend({ nextAt: time, count });
+export const schedule = scheduleRule.extend({ nextAt: instant, count });
 export type Schedule = z.infer<typeof schedule>;
 
 /** What the queues of a flow tell each other. `id` and `ids` are jobs of the receiver. */
@@ -275,7 +277,7 @@ export const JOB_QUERIES = {
   attend: z.object({ client: label, name: label.optional(), isWorker: flag }),
   clients: none,
   /** Returns null unless a job can be claimed, or the first due time or `hasPlainJobs` is not the known one. */
-  work: z.object({ client: label, dueAt: time.optional(), knowsPlainJobs: flag }),
+  work: z.object({ client: label, dueAt: instant.optional(), knowsPlainJobs: flag }),
   /** Returns null unless there are events after that id. Without an id, it returns only the newest id. */
   events: z.object({ after: count.optional() }),
 };

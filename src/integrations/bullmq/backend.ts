@@ -16,7 +16,7 @@ import type { ChangeArgs, Claimed, ClaimRequest } from '../../protocol/job-calls
 import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import { ChangingBackend } from './changing.ts';
 import { failing } from './errors.ts';
-import { failureOf, keepRuleOf, nextJobOf, numberOf } from './jobs.ts';
+import { clamped, failureOf, keepRuleOf, nextJobOf, numberOf } from './jobs.ts';
 import { keyOf } from './names.ts';
 import { TicketBridge } from './ticket-bridge.ts';
 import { AttemptSpans } from './tracing.ts';
@@ -123,7 +123,7 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     const args = {
       id,
       lock: token,
-      delayMs: Number(delay),
+      delayMs: clamped(delay),
       isCounted: !skipAttempt,
       ...failureOf(fieldsToUpdate),
       next,
@@ -173,7 +173,7 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     const all = ids.map((id, at): [string, string] => [id, tokens[at] ?? '']);
     const lost = await this.session.renew({
       locks: all.filter(([id]) => !this.#bridge?.get(id)),
-      lockMs: Number(duration),
+      lockMs: clamped(duration),
     });
     return [...lost, ...ids.filter((id) => this.#bridge?.get(id)?.context.signal.aborted)];
   }
@@ -183,8 +183,8 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     // A worker that always has claimable jobs never waits, so it would not learn of the others.
     const work = this.#bridge ? null : this.session.query('work', { client: this.link.id });
     const args = {
-      stallsMax: Math.min(maxStalledCount, Number.MAX_SAFE_INTEGER),
-      intervalMs: stalledInterval,
+      stallsMax: clamped(maxStalledCount),
+      intervalMs: clamped(stalledInterval),
     };
     const [stalled, known] = await Promise.all([this.session.change('recoverStalled', args), work]);
     if (known?.hasPlainJobs) this.#openBridge();
@@ -209,8 +209,11 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
 
   #claim(lock: string, worker = this.opts.name): ClaimRequest {
     const { lockDuration = LOCK_MS, limiter } = this.opts;
-    const rateLimit = limiter && { jobs: Number(limiter.max), intervalMs: Math.abs(limiter.duration) };
-    return { lock, lockMs: Number(lockDuration), worker, rateLimit };
+    const rateLimit = limiter && {
+      jobs: clamped(limiter.max),
+      intervalMs: clamped(Math.abs(limiter.duration)),
+    };
+    return { lock, lockMs: clamped(lockDuration), worker, rateLimit };
   }
 
   /** The jobs of the bridge go first. The worker asks for one once it has been given no other. */

@@ -5,7 +5,8 @@ import type { ClaimSession } from '../../client/queue/claims/claim-client.ts';
 import { toBase64 } from '../../protocol/scram.ts';
 import type { Connection } from './connection.ts';
 import { noRedis } from './errors.ts';
-import { DEFAULT_PREFIX, queueNameOf } from './names.ts';
+import { queueNameOf } from './names.ts';
+import { prefixOf } from './redis-options.ts';
 
 /** The keys of a queue in Redis. BullMQ and its dashboards derive names from them. */
 const KEYS = [
@@ -38,7 +39,7 @@ export class BackendBase {
   constructor(link: Connection, name: string, opts: Partial<WorkerOptions>) {
     this.link = link;
     this.name = name;
-    this.prefix = opts.prefix ?? DEFAULT_PREFIX;
+    this.prefix = prefixOf(opts);
     this.queue = name && queueNameOf(name, this.prefix);
     this.qualifiedName = `${this.prefix}:${name}`;
     this.opts = opts;

@@ -10,7 +10,7 @@ import type { QueueEvent } from '../../protocol/job-calls.ts';
 import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
 import { AddingBackend } from './adding.ts';
 import { conflictError, failing } from './errors.ts';
-import { numberOf } from './jobs.ts';
+import { clamped, numberOf } from './jobs.ts';
 import { eventIdOf, listOf, SETTINGS } from './reading.ts';
 
 const JOBS_PER_CALL = 1_000;
@@ -38,7 +38,7 @@ export class ChangingBackend extends AddingBackend {
 
   async changeDelay(id: string, delay: number): Promise<void> {
     const operation = { command: 'changeDelay', id, state: 'delayed' };
-    await this.session.change('reschedule', { id, delayMs: Number(delay) }).catch(failing(operation));
+    await this.session.change('reschedule', { id, delayMs: clamped(delay) }).catch(failing(operation));
   }
 
   async changePriority(id: string, priority = 0, lifo = false): Promise<void> {
@@ -52,7 +52,7 @@ export class ChangingBackend extends AddingBackend {
 
   async promoteJobs(count = JOBS_PER_CALL): Promise<number> {
     return Number(
-      await this.session.change('retryAll', { state: 'delayed', limit: Number(count), untilMs: TIME_MAX }),
+      await this.session.change('retryAll', { state: 'delayed', limit: clamped(count), untilMs: TIME_MAX }),
     );
   }
 
@@ -76,7 +76,7 @@ export class ChangingBackend extends AddingBackend {
     timestamp = applicationTimeMs(),
   ): Promise<number> {
     return Number(
-      await this.session.change('retryAll', { state, limit: Number(count), untilMs: Number(timestamp) }),
+      await this.session.change('retryAll', { state, limit: clamped(count), untilMs: clamped(timestamp) }),
     );
   }
 
@@ -155,7 +155,7 @@ export class ChangingBackend extends AddingBackend {
   }
 
   async obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
-    const args = { withRunning: Boolean(force), limit: Number(count) };
+    const args = { withRunning: Boolean(force), limit: clamped(count) };
     if (await this.session.change('obliterate', args).catch(failing({ command: 'obliterate' }))) return 1;
     await this.#setPaused(false);
     return 0;
@@ -192,7 +192,7 @@ export class ChangingBackend extends AddingBackend {
   }
 
   async setRateLimit(expireTimeMs: number): Promise<void> {
-    await this.session.change('throttle', { ms: Number(expireTimeMs) });
+    await this.session.change('throttle', { ms: clamped(expireTimeMs) });
   }
 
   async removeRateLimitKey(): Promise<number> {

@@ -7,13 +7,16 @@ import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
+import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
 import { connectionClosed } from './errors.ts';
 
 const TIMEOUT_MS = 30_000;
 const ATTEND_MS = 5_000;
-/** The time that closing spends on leaving the list of clients, and on calls once the cluster is known to be away. */
+/** The time that closing spends on leaving the list of clients, and that a worker spends on its last calls. */
 const LEAVE_MS = 1_000;
+/** This many failures in a row take about 4 s, which is longer than a failover. They are then reported at this interval. */
+const OUTAGE = { attempts: 8, reportMs: 5_000 };
 
 export interface SharedClient {
   open(): OdradekClient;
@@ -38,11 +41,18 @@ export class Connection {
   #waits = new AbortController();
   #attending: { readonly queue: string; timer?: Timer } | undefined;
   #closedError: Error | undefined;
+  readonly #stopListening: () => void;
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
+  /** Set while `close` waits for calls. */
+  #giveUp: (() => void) | undefined;
 
   constructor(
     shared: SharedClient,
     role: Connection['role'],
-    { timeoutMs = TIMEOUT_MS, replicationFactor }: { timeoutMs?: number; replicationFactor?: number },
+    {
+      timeoutMs = TIMEOUT_MS,
+      replicationFactor,
+    }: { timeoutMs?: number | undefined; replicationFactor?: number },
   ) {
     this.client = shared.open();
     this.cluster = this.client.internalCluster();
@@ -52,6 +62,15 @@ export class Connection {
     this.#claims = ClaimClient.of(this.cluster);
     this.#claims.replicationFactor = replicationFactor;
     this.#timeoutMs = timeoutMs;
+    this.#stopListening = this.cluster.events.on('retry', ({ topic = '', attempts, error }) => {
+      const isOwn = this.#sessions.has(topic.slice(0, -statusTopicOf('').length));
+      if (attempts < OUTAGE.attempts || !isOwn) return;
+      const nowMs = this.cluster.runtime.clock.monotonicMs();
+      this.#giveUp?.();
+      if (nowMs < this.#reportedAtMs + OUTAGE.reportMs) return;
+      this.#reportedAtMs = nowMs;
+      this.report(error);
+    });
   }
 
   /** Fires when the current waits must end. */
@@ -126,13 +145,18 @@ export class Connection {
     if (timer) timers.clear(timer);
     this.interrupt(true);
     await before?.();
-    if (!force) await atMost(timers, timeoutMs, Promise.allSettled(this.#unfinished));
+    const outage = new Promise<void>((resolve) => (this.#giveUp = resolve));
+    const settled = Promise.allSettled(this.#unfinished).then(() =>
+      Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())),
+    );
+    if (!force) await atMost(timers, timeoutMs, Promise.race([settled, outage]));
     const leaving =
       queue === undefined ? undefined : this.session(queue).query('attend', { client: this.id });
     if (leaving) await atMost(timers, force ? LEAVE_MS / 10 : LEAVE_MS, leaving).catch(() => {});
     const error = connectionClosed();
     this.#closedError = error;
-    await Promise.all(Array.from(this.#sessions.values(), (session) => session.close(timeoutMs, error)));
+    this.#stopListening();
+    await Promise.all(Array.from(this.#sessions.values(), (session) => session.close(0, error)));
     await this.#shared.close();
     this.emit('close');
   }

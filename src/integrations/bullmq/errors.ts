@@ -1,5 +1,6 @@
 /** Turns the conflicts of calls into the errors that BullMQ documents, with their codes. */
 
+import { hasCode } from '../../client/fitted-send.ts';
 import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
 import type { Conflict } from '../../protocol/job-calls.ts';
 
@@ -47,6 +48,11 @@ export function conflictError(
 export const failing =
   (operation: Operation) =>
   (error: unknown): never => {
+    // The processor has succeeded, and another run would return as much.
+    if (operation.command === 'moveToFinished' && hasCode(error, ['MESSAGE_TOO_LARGE']))
+      throw Object.assign(new Error((error as Error).message, { cause: error }), {
+        name: 'UnrecoverableError',
+      });
     throw error instanceof JobConflictError ? conflictError(error.reason, operation) : error;
   };
 

@@ -4,14 +4,17 @@ import type { BackendFactory } from 'bullmq';
 import type { OdradekClient } from '../../client/index.ts';
 import { Odradek, type OdradekOptions } from '../../client/node.ts';
 import { check, integer, object } from '../../client/option-rules.ts';
+import { LruMap } from '../../platform/lru-map.ts';
 import { OdradekBackend } from './backend.ts';
 import { Connection, type SharedClient } from './connection.ts';
+import { queueNameOf } from './names.ts';
+import { prefixOf, serverOf, timeoutOf } from './redis-options.ts';
 
 /** The second argument of `odradekBackend`. */
 export interface BullMqBackendOptions {
   /**
    * The time for which a call is retried while the cluster is unavailable, in milliseconds. Workers and `QueueEvents`
-   * retry until they are closed. Default 30,000.
+   * retry until they are closed. Default 30,000, or 1,000 if the object's `connection` has `enableOfflineQueue: false`.
    */
   readonly timeoutMs?: number;
   /** The replication factor of the queues that have to be created. Defaults to that of the cluster. */
@@ -22,7 +25,7 @@ const OPTIONS = object({ timeoutMs: integer(1, 2 ** 31 - 1), replicationFactor: 
 
 /**
  * Returns a backend factory for BullMQ. With the options of a client, it opens one while any of BullMQ's objects is
- * open. A client that is passed in stays open. The option `connection` of those objects is not used.
+ * open. A client that is passed in stays open. Nothing connects to the `connection` of those objects.
  *
  * ```ts
  * setDefaultBackendFactory(odradekBackend({ bootstrap: 'ws://127.0.0.1:7001' }));
@@ -37,9 +40,22 @@ export function odradekBackend(
   check('odradekBackend', OPTIONS, options);
   const shared =
     'internalCluster' in Object(client) ? borrowed(client as OdradekClient) : owned(client as OdradekOptions);
+  const servers = new LruMap<string, string>(10_000);
   return (name, opts, { blocking = false, withBlockingConnection = false } = {}) => {
     const role = withBlockingConnection ? 'worker' : blocking ? 'events' : 'caller';
-    return new OdradekBackend(new Connection(shared, role, options), name, opts);
+    // An invalid name must fail before the client has another user.
+    const queue = name && queueNameOf(name, prefixOf(opts));
+    const connection = new Connection(shared, role, {
+      ...options,
+      timeoutMs: options.timeoutMs ?? timeoutOf(opts),
+    });
+    const server = serverOf(opts);
+    if (queue && server && !servers.has(queue)) servers.set(queue, server);
+    if (queue && server && servers.get(queue) !== server)
+      connection.cluster.warnOnce(
+        `odradek/bullmq: the queue ${name} has two Redis servers in its options, but is one queue here; give each its own prefix`,
+      );
+    return new OdradekBackend(connection, name, opts);
   };
 }
 

@@ -23,7 +23,11 @@ const DEFAULT_BACKOFF = { type: 'exponential', delayMs: 1_000 } as const;
 
 /** Redis turns numeric strings into numbers, and programs rely on that for values from the environment. */
 export const numberOf = (value: unknown): number | undefined =>
-  value === undefined || value === null || value === '' ? undefined : Number(value);
+  value === undefined || value === null || value === '' ? undefined : clamped(Number(value));
+
+/** JSON has no infinity, and no limit or delay beyond this differs from it in effect. */
+export const clamped = (value: number): number =>
+  Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value));
 
 const atLeastZero = (value: unknown): number | undefined =>
   (numberOf(value) ?? -1) < 0 ? undefined : numberOf(value);
@@ -34,7 +38,7 @@ export function keepRuleOf(option: boolean | number | KeepJobs | undefined): Kee
   const { age, count, limit } = option as { age?: number; count?: number; limit?: number };
   return {
     count: atLeastZero(count),
-    ageMs: atLeastZero(age) && Number(age) * 1_000,
+    ageMs: atLeastZero(age) && clamped(Number(age) * 1_000),
     limit: atLeastZero(limit),
   };
 }

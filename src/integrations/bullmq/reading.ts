@@ -7,7 +7,7 @@ import { parseJobKey } from '../../protocol/job-tracking.ts';
 import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import { BackendBase } from './base.ts';
 import { connectionClosed } from './errors.ts';
-import { jobJsonOf } from './jobs.ts';
+import { clamped, jobJsonOf } from './jobs.ts';
 import { bullKeyOf } from './names.ts';
 
 /** Our names of the settings that the owner applies. */
@@ -46,7 +46,10 @@ export const eventIdOf = (id: number): string => `${Math.floor(id / 1_000)}-${id
 const fieldsOf = ([name, jobId, ...fields]: QueueEvent): string[] =>
   jobId === null ? ['event', name, ...fields] : ['event', name, 'jobId', jobId, ...fields];
 
-const indexes = (start: unknown, end: unknown) => ({ start: Number(start), end: Number(end) });
+const indexes = (start: unknown, end: unknown) => ({
+  start: clamped(Number(start)),
+  end: clamped(Number(end)),
+});
 
 export class ReadingBackend extends BackendBase {
   /** The last event when `QueueEvents` became ready. Its `$` means that, so that no event falls between two reads. */

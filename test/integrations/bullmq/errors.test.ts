@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { Queue } from 'bullmq';
 import { expect, onTestFinished, test } from 'vitest';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
@@ -42,4 +43,60 @@ test('a cluster at an older feature level names the level that is required', asy
   const queue = new Queue('old', OPTIONS, odradekBackend(cluster.client())).on('error', () => {});
   onTestFinished(() => queue.close());
   await expect(queue.add('job', {})).rejects.toThrow(`feature level ${FEATURE_LEVEL.claimableJobs}`);
+});
+
+test('a job that is parked forever does not stop a worker, nor does an infinite limit', async () => {
+  const queue = bull.queue('parked');
+  const worker = bull.worker('parked', async () => {}, {
+    limiter: { max: Number.POSITIVE_INFINITY, duration: 10 },
+  });
+  await queue.add('parked', {}, { delay: Number.MAX_SAFE_INTEGER });
+  for (const name of ['first', 'second']) {
+    const completed = once(worker, 'completed');
+    await queue.add(name, {});
+    expect((await completed)[0].name).toBe(name);
+  }
+});
+
+test('a result of 2 MiB is stored, and one that is too large does not run its job again', async () => {
+  const [queue, events] = [bull.queue('results'), bull.events('results')];
+  const runs: number[] = [];
+  const run = async ({ data }: { data: number }) => 'x'.repeat(runs.push(data) && data * 2 ** 20);
+  bull
+    .worker('results', run)
+    .removeAllListeners('error')
+    .on('error', () => {});
+  const [stored, large] = await queue.addBulk(
+    [2, 5].map((data) => ({ name: 'job', data, opts: { attempts: 3 } })),
+  );
+  const failure = large.waitUntilFinished(events).catch((error) => error.message);
+  expect(await stored.waitUntilFinished(events)).toHaveLength(2 * 2 ** 20);
+  expect(await failure).toContain('max.message.bytes');
+  expect(runs).toEqual([2, 5]);
+});
+
+test('queues of one name in different Redis databases stay apart', async () => {
+  const backend = odradekBackend(bull.cluster().client());
+  const connections = [{}, { db: 1 }, { url: 'redis://cache/2' }, { db: 2 }];
+  const queues = connections.map((connection) => new Queue('tenants', { connection }, backend));
+  onTestFinished(async () => void (await Promise.all(queues.map((queue) => queue.close()))));
+  for (const queue of queues) await queue.add('job', {});
+  expect(await Promise.all(queues.map((queue) => queue.count()))).toEqual([1, 1, 2, 2]);
+});
+
+test('without a cluster, a queue reports an error, fails fast if asked to, and closes', async () => {
+  const cluster = await startCluster({ nodes: 1 });
+  await cluster.stop();
+  const backend = odradekBackend({ bootstrap: cluster.bootstrap, retryBackoffMs: 1, retryBackoffMaxMs: 20 });
+  const hasty = new Queue('away', { connection: { enableOfflineQueue: false } }, backend).on(
+    'error',
+    () => {},
+  );
+  const patient = new Queue('away', OPTIONS, backend).on('error', () => {});
+  const reported = once(patient, 'error');
+  const waiting = patient.add('job', {}).catch((error) => error.message);
+  await expect(hasty.add('job', {})).rejects.toMatchObject({ code: 'BROKER_NOT_AVAILABLE' });
+  await reported;
+  await Promise.all([hasty.close(), patient.close()]);
+  expect(await waiting).toBe('Connection is closed.');
 });

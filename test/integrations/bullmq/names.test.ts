@@ -42,7 +42,9 @@ test('every name maps to a valid queue and back, so no two share a queue', () =>
   );
 });
 
-test('a name that is too long once escaped is rejected', () => {
+test('a name whose escapes are too long is in base64url, until that is too long', () => {
   expect(queueNameOf(' '.repeat(50))).toHaveLength(200);
-  expect(() => queueNameOf(' '.repeat(51))).toThrow(expect.objectContaining({ code: 'INVALID_CONFIG' }));
+  for (const name of [' '.repeat(51), `mail-${'通知'.repeat(20)}`, 'ÿ?'.repeat(30), '--xQQ'])
+    expect(qualifiedNameOf(queueNameOf(name))).toBe(`bull:${name}`);
+  expect(() => queueNameOf(' '.repeat(148))).toThrow(expect.objectContaining({ code: 'INVALID_CONFIG' }));
 });

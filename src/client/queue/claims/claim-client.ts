@@ -209,10 +209,14 @@ export class ClaimSession {
     return this.#track(this.#client.relay(this.#lane.owner.queue, receivers)).catch(this.#report);
   }
 
+  /** Resolves once the calls so far have their outcome, and their messages are delivered. */
+  settled(): Promise<unknown> {
+    return this.#lane.settled().then(() => Promise.allSettled(this.#relays));
+  }
+
   /** Waits at most this long for the calls so far, and then rejects all others with `error`. */
   async close(timeoutMs: number, error: Error): Promise<void> {
-    const settled = this.#lane.settled().then(() => Promise.allSettled(this.#relays));
-    if (timeoutMs > 0) await atMost(this.#client.cluster.runtime.timers, timeoutMs, settled);
+    if (timeoutMs > 0) await atMost(this.#client.cluster.runtime.timers, timeoutMs, this.settled());
     this.#lane.close(error);
   }
 

@@ -149,7 +149,10 @@ export class JobOwner {
       const isSmall = calls.length <= SHARED.calls && calls.every(({ args }) => args.length <= SHARED.bytes);
       if (each.isChange && isSmall) shared.push([each, batch]);
       else if (!each.isChange) this.#dispatch(false, [[each, batch]]);
-      else this.#dispatch(true, [[{ ...each, resolve: (outcome) => this.#inTurn(() => each.resolve(outcome)) }, batch]]);
+      else
+        this.#dispatch(true, [
+          [{ ...each, resolve: (outcome) => this.#inTurn(() => each.resolve(outcome)) }, batch],
+        ]);
     }
     while (shared.length > 0) this.#dispatch(true, shared.splice(0, JOB_CALL_LIMITS.batches));
   }

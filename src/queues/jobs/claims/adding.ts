@@ -1,5 +1,6 @@
 /** Adds claimable jobs: routes those of a flow to their queues, and applies ids and deduplication. */
 
+import { KafkaError } from '../../../protocol/errors.ts';
 import type { AddResult, NewJob, ParentLink, Tick } from '../../../protocol/job-calls.ts';
 import { jobKeyOf } from '../../../protocol/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
@@ -11,10 +12,25 @@ type Deduplication = NonNullable<NewJob['deduplication']>;
 
 /** @throws KafkaError if a job is too large */
 export function checkJobs(store: ClaimStore, jobs: readonly NewJob[]): void {
+  let chars = 0;
   for (const { value, headers = [] } of jobs) {
     store.checkSize("a job's value", value, 'value');
-    for (const [key, text] of headers) store.checkSize(`the header ${key}`, text);
+    chars += value.length + checkHeaders(store, headers);
   }
+  // They may travel to another queue as one record.
+  if (jobs.length > 1 && chars > store.rules.maxMessageBytes() / 4)
+    throw new KafkaError(
+      'MESSAGE_TOO_LARGE',
+      `the jobs of one call have ${chars} characters, which is more than 1/4 of max.message.bytes of ${store.rules.queue}.status`,
+    );
+}
+
+/** Returns the length of all headers. @throws KafkaError if they are too large together */
+export function checkHeaders(store: ClaimStore, headers: ClaimableJob['headers']): number {
+  let text = '';
+  for (const [key, value] of headers) text += key + value;
+  store.checkSize("a job's options and headers", text, 'value');
+  return text.length;
 }
 
 /**

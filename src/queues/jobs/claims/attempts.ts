@@ -113,12 +113,18 @@ function checkHolder(store: ClaimStore, job: ClaimableJob, lock: string): void {
   if (job.state !== 'running') throw new JobConflict('other-state');
 }
 
+/** Returns a job's headers, with these in place of those of the same names. */
+export const withHeaders = (job: ClaimableJob, headers: ClaimableJob['headers']): ClaimableJob['headers'] => [
+  ...job.headers.filter(([key]) => !headers.some(([other]) => other === key)),
+  ...headers,
+];
+
 function endAttempt(store: ClaimStore, job: ClaimableJob, args: ChangeArgs<'finish' | 'release'>): void {
   const { lock, error, headers } = args;
   checkHolder(store, job, lock);
   job.error = error ?? job.error;
   if (!headers) return;
-  job.headers = [...job.headers.filter(([key]) => !headers.some(([other]) => other === key)), ...headers];
+  job.headers = withHeaders(job, headers);
   store.saveContent(job);
 }
 

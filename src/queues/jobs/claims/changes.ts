@@ -3,8 +3,18 @@
 import { KafkaError } from '../../../protocol/errors.ts';
 import type { ChangeArgs, JobChange, JobChangeResults, NewJob } from '../../../protocol/job-calls.ts';
 import { parseJson } from '../job-format.ts';
-import { addJobs, checkJobs, deduplicationOf } from './adding.ts';
-import { claim, finish, permit, recoverStalled, release, renew, suspend, throttle } from './attempts.ts';
+import { addJobs, checkHeaders, checkJobs, deduplicationOf } from './adding.ts';
+import {
+  claim,
+  finish,
+  permit,
+  recoverStalled,
+  release,
+  renew,
+  suspend,
+  throttle,
+  withHeaders,
+} from './attempts.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import { deliver, leaveParent } from './flows.ts';
 import { clean, drain, obliterate, remove, tellChildren } from './removal.ts';
@@ -33,19 +43,18 @@ function checkNew(store: ClaimStore, jobs: readonly NewJob[], checkQueue: CheckQ
     if (queue !== store.rules.queue) checkQueue(queue);
     if (parent && parent.queue !== store.rules.queue) checkQueue(parent.queue);
   }
-  checkRoom(store);
 }
 
 /** These texts become part of a status as they are. */
-function checkJson(store: ClaimStore, what: string, text: string | undefined): void {
-  store.checkSize(what, text);
+function checkJson(store: ClaimStore, what: string, text: string | undefined, kind?: 'value'): void {
+  store.checkSize(what, text, kind);
   if (text !== undefined && parseJson(text) === undefined)
     throw new KafkaError('INVALID_RECORD', `${what} must be JSON`);
 }
 
-function checkFailure(store: ClaimStore, { error, headers = [] }: ChangeArgs<'finish' | 'release'>): void {
+function checkFailure(store: ClaimStore, { id, error, headers }: ChangeArgs<'finish' | 'release'>): void {
   store.checkSize("a job's error", error);
-  for (const [key, text] of headers) store.checkSize(`the header ${key}`, text);
+  if (headers) checkHeaders(store, withHeaders(store.require(id), headers));
 }
 
 export const tokenOf = (store: ClaimStore, id: string): string | undefined =>
@@ -54,13 +63,14 @@ export const tokenOf = (store: ClaimStore, id: string): string | undefined =>
 export const CHANGES: Changes = {
   add(store, { jobs, isDryRun }, checkQueue) {
     checkNew(store, jobs, checkQueue);
+    checkRoom(store);
     return isDryRun ? [] : addJobs(store, jobs);
   },
   claim,
   permit,
   renew,
   finish(store, args) {
-    checkJson(store, "a job's result", args.result);
+    checkJson(store, "a job's result", args.result, 'value');
     checkFailure(store, args);
     return finish(store, args);
   },
@@ -139,10 +149,11 @@ export const CHANGES: Changes = {
   },
   trimEvents: (store, { eventsMax }) => store.events.trim(eventsMax),
   outbox: (store, { to, delivered }) => store.outbox.next(to, delivered),
+  // Nor here: the sender has accepted the jobs, and the messages behind them would free memory.
   deliver(store, args, checkQueue) {
     for (const [, message] of args.messages) {
       if (message.type === 'add') checkNew(store, message.jobs, checkQueue);
-      else if (message.type === 'child') store.checkSize("a child's result", message.text);
+      else if (message.type === 'child') store.checkSize("a child's result", message.text, 'value');
     }
     return deliver(store, args);
   },

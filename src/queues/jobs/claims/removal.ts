@@ -128,7 +128,7 @@ export function expire(store: ClaimStore, job: ClaimableJob, { count, ageMs, lim
 }
 
 /** Yields the jobs of a list, in the order in which they run or have finished. */
-export function* jobsIn({ lists }: ClaimStore, list: JobListName): Generator<ClaimableJob> {
+function* jobsIn({ lists }: ClaimStore, list: JobListName): Generator<ClaimableJob> {
   const all = list === 'prioritized' ? lists.waiting.walk(Number.MIN_VALUE) : lists[list].walk();
   for (const job of all) {
     if (list === 'waiting' && job.priority > 0) return;
