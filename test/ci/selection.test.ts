@@ -25,7 +25,7 @@ const hash = '3e0675930a';
 test.each([1, 1706, 1707])(
   'ten consecutive commits from number %i run every long test, and with two seeds every planted bug',
   (first) => {
-    const shards = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].map((later) =>
+    const shards = [...Array(SHARDS).keys()].map((later) =>
       commitShard({ hash, sourceHash: hash, depth: first + later }),
     );
     const runs = shards.map((shard) => select(shard).selected);
@@ -106,7 +106,7 @@ test('seeds follow the source, and the shards of a shallow clone follow the comm
   const commit = { hash: 'abcdef0', sourceHash: 'abcdef0', depth: undefined };
   const hashes = ['0000000', '0000001', '0000002', 'fffffff'];
   expect(hashes.map((sourceHash) => commitSeed({ ...commit, sourceHash }))).toEqual([1, 2, 3, 2 ** 28]);
-  expect(hashes.map((hash) => commitShard({ ...commit, hash }))).toEqual([2, 3, 4, 7]);
+  expect(hashes.map((hash) => commitShard({ ...commit, hash }))).toEqual([2, 3, 4, 4]);
 });
 
 test.each([

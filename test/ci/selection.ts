@@ -1,7 +1,7 @@
 /** Decides which long tests, versions and seeds a CI run uses. */
 import { layerOf } from '../tidy/layers.ts';
 
-export const SHARDS = 10;
+export const SHARDS = 11;
 /** There are about 200 planted bugs, and each takes several seconds. */
 const PLANTED_PARTS_PER_SHARD = 2;
 
