@@ -53,8 +53,7 @@ export class JobOwner {
   readonly queue: string;
   readonly #topic: string;
   readonly #replicationFactor: () => number | undefined;
-  readonly #submitted: Submitted[] = [];
-  readonly #responses: (() => void)[] = [];
+  #submitted: Submitted[] = [];
   #creating: Promise<void> | undefined;
 
   constructor(cluster: Cluster, queue: string, replicationFactor: () => number | undefined) {
@@ -148,29 +147,9 @@ export class JobOwner {
       const { calls } = batch;
       const isSmall = calls.length <= SHARED.calls && calls.every(({ args }) => args.length <= SHARED.bytes);
       if (each.isChange && isSmall) shared.push([each, batch]);
-      else if (!each.isChange) this.#dispatch(false, [[each, batch]]);
-      else
-        this.#dispatch(true, [
-          [{ ...each, resolve: (outcome) => this.#inTurn(() => each.resolve(outcome)) }, batch],
-        ]);
+      else this.#dispatch(each.isChange, [[each, batch]]);
     }
     while (shared.length > 0) this.#dispatch(true, shared.splice(0, JOB_CALL_LIMITS.batches));
-  }
-
-  /**
-   * Handles one large response per turn of the event loop, and sends its callers' next batch before the next response.
-   * Otherwise all sessions move in step, and the client and the node take turns being idle.
-   */
-  #inTurn(handle: () => void): void {
-    const next = () => {
-      this.#responses[0]?.();
-      this.cluster.runtime.timers.soon(() => {
-        this.#flush();
-        this.#responses.shift();
-        if (this.#responses.length > 0) next();
-      });
-    };
-    if (this.#responses.push(handle) === 1) next();
   }
 
   #dispatch(isChange: boolean, parts: readonly [Submitted, CallBatch][]): void {
