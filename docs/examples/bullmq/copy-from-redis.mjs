@@ -20,8 +20,9 @@ if (!name) {
   process.exit(2);
 }
 const odradek = odradekBackend({ bootstrap });
-const options = { connection: {}, prefix, skipMetasUpdate: true };
-const source = new Queue(name, { ...options, connection: { url } });
+// The backend reads the database from the URL, so the copies are in the queue that the application opens.
+const options = { connection: { url }, prefix, skipMetasUpdate: true };
+const source = new Queue(name, options);
 const target = new Queue(name, options, odradek);
 const ledger = new Queue(`${name}-copied`, options, odradek);
 const counts = { copied: 0, 'copied earlier': 0, 'left behind': 0 };

@@ -207,6 +207,16 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     return this.#bridge?.progress(id, progress) ?? super.updateProgress(id, progress);
   }
 
+  /** A job that is not tracked has no log. Our worker then warns instead of failing the job. */
+  override addLog(id: string, logRow: string, keepLogs?: number): Promise<number> {
+    const held = this.#bridge?.get(id);
+    return super
+      .addLog(id, logRow, keepLogs)
+      .catch((error) =>
+        held && error.code === -1 ? held.context.log(`${logRow}`).then(() => 0) : Promise.reject(error),
+      );
+  }
+
   #claim(lock: string, worker = this.opts.name): ClaimRequest {
     const { lockDuration = LOCK_MS, limiter } = this.opts;
     const rateLimit = limiter && {

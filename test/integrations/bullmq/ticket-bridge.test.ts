@@ -11,6 +11,7 @@ test("plain, tracked and delayed jobs run beside BullMQ's, with their names, res
   const ran: string[] = [];
   await queue.add({ n: 1 });
   bull.worker('mixed', async (job) => {
+    await job.log('started');
     ran.push(`${job.data.n} ${job.name}`);
     if (job.data.n === 2) await job.updateProgress({ step: 1 });
     return job.data.n * 2;
@@ -20,6 +21,7 @@ test("plain, tracked and delayed jobs run beside BullMQ's, with their names, res
   await bull.queue('mixed').add('own', { n: 4 });
   expect(await queue.waitForJob('tracked')).toBe(4);
   expect(await queue.getJob('tracked')).toMatchObject({ progress: { step: 1 } });
+  expect((await bull.queue('mixed').getJobLogs('tracked')).logs).toEqual(['started']);
   await expect.poll(() => ran.toSorted()).toEqual(['1 __default__', '2 send', '3 __default__', '4 own']);
   await expect.poll(() => queue.describe()).toMatchObject({ waiting: 0, running: 0, dead: 0 });
 });
