@@ -2,7 +2,7 @@ import type { PlantedBug } from '../planted-bug.ts';
 
 const FUZZ = {
   file: 'test/queues/jobs/claims/table-fuzz.test.ts',
-  title: 'seed 1: a reloaded table is equal',
+  title: 'a reloaded table is equal',
 };
 
 /** Bugs in claimable jobs. */
@@ -52,7 +52,7 @@ export const CLAIMABLE_JOB_BUGS: readonly PlantedBug[] = [
     row: 'a parent waits until all of its children have completed',
     file: 'src/queues/jobs/claims/flows.ts',
     replace: 'missingChildren > 0 || Boolean(children?.pending.size);',
-    by: '!children?.completed.size;',
+    by: 'children?.completed.size === 0;',
     scenario: 'claimableJobs',
     seedsMax: 10,
     trips: 'parent before its children',

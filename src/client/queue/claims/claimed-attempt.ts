@@ -1,8 +1,8 @@
 /** One attempt of our worker at a claimable job: the call of its handler, and the report and event that follow. */
 
 import type { Timer } from '../../../platform/ports.ts';
+import { backoffMs } from '../../../platform/time/retry.ts';
 import type { ChangeArgs, ClaimableJobView } from '../../../protocol/job-calls.ts';
-
 import { STACKS_HEADER, textBytes } from '../../../protocol/job-tracking.ts';
 import { ClientError, isRetriable, UnrecoverableError } from '../../errors.ts';
 import { errorText } from '../../share/delivery.ts';
@@ -330,10 +330,7 @@ export class ClaimedAttempt<V, R> {
   /** As in BullMQ, the jitter shortens the delay. */
   #backoffMs(): number | undefined {
     const { type, delayMs = 0, jitter = 0 } = this.#view.options.backoff ?? {};
-    const fullMs = Math.min(
-      BACKOFF_MS_MAX,
-      type === 'fixed' ? delayMs : delayMs * 2 ** (this.#job.attempt - 1),
-    );
+    const fullMs = backoffMs(type === 'fixed' ? 1 : this.#job.attempt, delayMs, BACKOFF_MS_MAX);
     const { random } = this.#host.queue.cluster.runtime;
     return Math.floor(fullMs * (1 - Math.min(1, jitter) * random.float())) || undefined;
   }
