@@ -393,13 +393,23 @@ export interface Revocation {
  * @param stamp The result of `AccessControl.stampOf` when the request was admitted
  */
 export function revocationOf<Request>(
-  { access: rules }: Api<Request, unknown>,
+  api: Api<Request, unknown>,
   { access }: GuardContext,
   request: Complete<Request>,
   from: RequestContext,
   stamp: object | undefined,
 ): Revocation | undefined {
-  const authorizer = access.isOutdated(from, stamp) && access.authorizerFor(from);
+  return access.isOutdated(from, stamp) ? denialOf(api, { access }, request, from) : undefined;
+}
+
+/** Returns what the rules of an API would deny the caller, without an audit entry. Undefined if they admit the request. */
+export function denialOf<Request>(
+  { access: rules }: Api<Request, unknown>,
+  { access }: Pick<GuardContext, 'access'>,
+  request: Complete<Request>,
+  from: RequestContext,
+): Revocation | undefined {
+  const authorizer = access.authorizerFor(from);
   if (!authorizer || rules === 'everybody') return undefined;
   const actions: Action[] = [];
   try {

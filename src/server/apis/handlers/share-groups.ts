@@ -6,10 +6,12 @@ import { statusTopicOf } from '../../../protocol/job-tracking.ts';
 import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share-group-offsets.ts';
 import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-share-group-offsets.ts';
+import { RunJobCalls } from '../../../protocol/messages/job-calls.ts';
 import { ShareGroupDescribe } from '../../../protocol/messages/share-group-describe.ts';
 import { ShareGroupHeartbeat } from '../../../protocol/messages/share-group-heartbeat.ts';
 import { WriteShareState } from '../../../protocol/messages/write-share-state.ts';
 import { rejectionFor } from '../../../protocol/rejection.ts';
+import { denialOf } from '../auth/access-control.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';
 import type { BrokerContext } from '../context.ts';
@@ -30,14 +32,13 @@ export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, (context, request
 });
 
 /** A worker that lacks the permissions is not told of the topic, so it causes neither errors nor audit entries. */
-function mayClaim({ image, access }: BrokerContext, queue: string, from: RequestContext): boolean {
+function mayClaim(context: BrokerContext, queue: string, from: RequestContext): boolean {
+  const { image } = context;
   const topic = statusTopicOf(queue);
   return (
     image().featureLevel >= FEATURE_LEVEL.claimableJobs &&
     image().topicByName(topic)?.config.jobs?.targets.includes(queue) === true &&
-    (['read', 'write'] as const).every(
-      (operation) => access.may(from, operation, 'topic', topic) && !access.keyScope(from, operation, topic),
-    )
+    !denialOf(RunJobCalls, context, { topic, batches: [] }, from)
   );
 }
 
