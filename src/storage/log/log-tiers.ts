@@ -12,7 +12,7 @@ import type { FetchedRecords, LogState } from './log-state.ts';
 import type { RemoteTier } from './remote-tier.ts';
 import type { Segment } from './segment.ts';
 import type { TimestampedOffset, TimestampSearch } from './timestamp-search.ts';
-import type { AbortedTransaction } from './transactions.ts';
+import { type AbortedTransaction, joinAborted } from './transactions.ts';
 
 type Aborted = readonly AbortedTransaction[];
 
@@ -286,12 +286,10 @@ export class LogTiers {
 
   async #abortedAcrossTiers(remote: RemoteTier, fromOffset: number, toOffset: number): Promise<Aborted> {
     this.checkNoGapBelow(toOffset);
-    const boundary = Math.min(toOffset, remote.endOffset);
+    const boundary = Math.min(toOffset, remote.endOffset, this.#state.logStartOffset);
     const older = await this.#remotely(fromOffset, remote.abortedBetween(fromOffset, boundary));
     if (boundary === toOffset) return older;
-    const markers = new Set(older.map(({ lastOffset }) => lastOffset));
-    const newer = await this.abortedBetween(boundary, toOffset);
-    return [...older, ...newer.filter(({ lastOffset }) => !markers.has(lastOffset))];
+    return joinAborted(older, await this.abortedBetween(boundary, toOffset), boundary);
   }
 
   /**

@@ -8,6 +8,29 @@ export interface AbortedTransaction {
   readonly lastOffset: number;
 }
 
+/**
+ * Joins the aborted transactions of two adjacent parts of a log that are stored separately. An unclean election may
+ * have replaced a marker since the older part was uploaded, so a transaction that only one part lists ends at `boundary`.
+ */
+export function joinAborted(
+  older: readonly AbortedTransaction[],
+  newer: readonly AbortedTransaction[],
+  boundary: number,
+): AbortedTransaction[] {
+  const idOf = (each: AbortedTransaction): string =>
+    `${each.producerId} ${each.firstOffset} ${each.lastOffset}`;
+  const inOlder = new Set(older.filter(({ lastOffset }) => lastOffset >= boundary).map(idOf));
+  const inNewer = new Set(newer.filter(({ firstOffset }) => firstOffset < boundary).map(idOf));
+  return [
+    ...older.map((each) =>
+      each.lastOffset <= boundary || inNewer.has(idOf(each)) ? each : { ...each, lastOffset: boundary },
+    ),
+    ...newer
+      .filter((each) => each.firstOffset >= boundary || !inOlder.has(idOf(each)))
+      .map((each) => (each.firstOffset >= boundary ? each : { ...each, firstOffset: boundary })),
+  ];
+}
+
 /** The transactions of one segment, stored with the producers' states at its end. */
 export interface SegmentTransactions {
   /** The aborted transactions whose marker is in this segment, in marker order. */

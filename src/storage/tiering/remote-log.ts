@@ -16,7 +16,7 @@ import type { FetchedRecords } from '../log/log-state.ts';
 import type { RemoteTier } from '../log/remote-tier.ts';
 import type { SegmentRef } from '../log/segment-object/reader.ts';
 import type { TimestampedOffset } from '../log/timestamp-search.ts';
-import type { AbortedTransaction } from '../log/transactions.ts';
+import { type AbortedTransaction, joinAborted } from '../log/transactions.ts';
 import { isStoreError } from '../object-store/object-store.ts';
 import type { TieringContext } from './context.ts';
 import { type ChildrenOf, segmentsWhere, summaryOf, trimmed } from './entry-tree.ts';
@@ -125,11 +125,12 @@ export class RemoteLog implements RemoteTier {
   abortedBetween(fromOffset: number, toOffset: number): Promise<readonly AbortedTransaction[]> {
     return this.#reading(async () => {
       // A transaction that spans several segments is listed in each of them.
-      const byMarker = new Map<number, AbortedTransaction>();
-      for await (const segment of this.#segments(fromOffset, toOffset))
-        for (const aborted of await this.#context.remote.reader.abortedBetween(segment, fromOffset, toOffset))
-          if (!byMarker.has(aborted.lastOffset)) byMarker.set(aborted.lastOffset, aborted);
-      return [...byMarker.values()].sort((a, b) => a.firstOffset - b.firstOffset);
+      let aborted: AbortedTransaction[] | undefined;
+      for await (const segment of this.#segments(fromOffset, toOffset)) {
+        const listed = await this.#context.remote.reader.abortedBetween(segment, fromOffset, toOffset);
+        aborted = aborted ? joinAborted(aborted, listed, segment.baseOffset) : listed;
+      }
+      return aborted?.sort((a, b) => a.firstOffset - b.firstOffset) ?? [];
     });
   }
 

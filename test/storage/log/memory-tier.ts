@@ -3,7 +3,7 @@ import type { FetchedRecords } from '../../../src/storage/log/log-state.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import type { RemoteTier } from '../../../src/storage/log/remote-tier.ts';
 import { firstRecordSince, type TimestampedOffset } from '../../../src/storage/log/timestamp-search.ts';
-import type { AbortedTransaction } from '../../../src/storage/log/transactions.ts';
+import { type AbortedTransaction, joinAborted } from '../../../src/storage/log/transactions.ts';
 
 /** Keeps as little on the disk as possible. */
 export const TIERING = { localRetentionMs: 0, localRetentionBytes: -1, isCopyDisabled: false };
@@ -20,13 +20,13 @@ export class MemoryTier implements RemoteTier {
   /** Runs before each request, to delay or fail it. */
   before: () => Promise<unknown> = async () => {};
   readonly #batches: Uint8Array[] = [];
-  readonly #aborted = new Map<number, AbortedTransaction>();
+  #aborted: readonly AbortedTransaction[] = [];
 
   async upload(log: PartitionLog, endOffset = log.lastStableOffset): Promise<void> {
     while (this.endOffset < endOffset) {
       const { records, nextOffset } = await log.read(this.endOffset, 2 ** 20, endOffset);
-      for (const each of await log.abortedBetween(this.endOffset, nextOffset))
-        this.#aborted.set(each.lastOffset, each);
+      const listed = await log.abortedBetween(this.endOffset, nextOffset);
+      this.#aborted = joinAborted(this.#aborted, listed, this.endOffset);
       for (const batch of records) {
         this.#batches.push(new Uint8Array(batch));
         this.sizeBytes += batch.length;
@@ -64,9 +64,7 @@ export class MemoryTier implements RemoteTier {
 
   async abortedBetween(from: number, to: number): Promise<AbortedTransaction[]> {
     await this.#request();
-    return [...this.#aborted.values()].filter(
-      ({ firstOffset, lastOffset }) => firstOffset < to && lastOffset >= from,
-    );
+    return this.#aborted.filter(({ firstOffset, lastOffset }) => firstOffset < to && lastOffset >= from);
   }
 
   async offsetForTimestamp(timestamp: number, from: number): Promise<TimestampedOffset | undefined> {

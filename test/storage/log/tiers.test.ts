@@ -122,6 +122,35 @@ describe('reads', () => {
     expect(await node.settle(countRecords(log, 0, 5))).toMatchObject({ count: 3 });
   });
 
+  test.each([
+    ['abort', 'commit', [{ producerId: 5, firstOffset: 0, lastOffset: 2 }]],
+    ['commit', 'abort', [{ producerId: 5, firstOffset: 2, lastOffset: 4 }]],
+  ])(
+    'let each tier decide its own records if an unclean election replaces %s with %s',
+    async (lost, kept, expected) => {
+      const { node, log, nowMs, append, commit, offload } = await tiered();
+      const producer = { producerId: 5, producerEpoch: 0 };
+      const send = (baseSequence: number, epoch: number) =>
+        log.appendAsLeader(batch(['x'], { ...producer, baseSequence, transactional: true }), epoch, nowMs, {
+          verification: { entry: undefined },
+        });
+      const end = (outcome: string, epoch: number) => {
+        const marker = { isCommit: outcome === 'commit', coordinatorEpoch: 0, transactionVersion: 1 };
+        log.appendMarker({ ...producer, ...marker }, epoch, nowMs);
+        return commit();
+      };
+      send(0, 0);
+      await append([1, 2, 3, 4, 5]);
+      await end(lost, 0);
+      await offload(2);
+      await node.settle(log.truncateTo(3));
+      send(1, 1);
+      await end(kept, 1);
+      expect(log.localLogStartOffset).toBe(2);
+      expect(await node.settle(Promise.resolve(log.abortedBetween(0, 5)))).toEqual(expected);
+    },
+  );
+
   test('search by time like a scan, wherever the tiers meet', async () => {
     const { node, log, append, offload } = await tiered();
     const times = [3, 1, 5, 9, 2, 9, 7, 8];

@@ -1,7 +1,8 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { string } from '../../../src/client/index.ts';
 import { UPLOAD_RATE } from '../../../src/cluster/metadata/broker-configs.ts';
 import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
+import { RemoteReader } from '../../../src/storage/tiering/read/remote-reader.ts';
 import { range, tieredTopic } from './tiered-topic.ts';
 
 test('a segment costs one put, and everything is readable through manifests after a restart', async () => {
@@ -107,6 +108,21 @@ test('an open transaction holds uploads back, and a segment lists it although it
     expect(await t.run(Promise.resolve(t.log().abortedBetween(0, toOffset)))).toMatchObject([
       { firstOffset: 0, lastOffset: 9 },
     ]);
+});
+
+test('a transaction that only one object lists as aborted hides no records of the next', async () => {
+  const t = await tieredTopic(1);
+  for (const _ of [1, 2]) {
+    await t.write(2);
+    await t.untilTiered();
+  }
+  // An unclean election has truncated the marker at offset 7 since the first upload.
+  const stale = { producerId: 1, firstOffset: 0, lastOffset: 7 };
+  using listed = vi.spyOn(RemoteReader.prototype, 'abortedBetween');
+  listed.mockImplementation(async ({ baseOffset }) => (baseOffset === 0 ? [stale] : []));
+  expect(await t.run(Promise.resolve(t.log().abortedBetween(0, 8)))).toEqual([
+    { ...stale, lastOffset: t.remote().entries[0]?.endOffset },
+  ]);
 });
 
 test('uploaded records survive the unclean election of a replica that never had them', async () => {
