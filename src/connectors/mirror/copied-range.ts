@@ -2,7 +2,7 @@
 
 import { loadCodec } from '../../protocol/compression.ts';
 import { type Decompressor, decompressWithin } from '../../protocol/decompression.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import type { CopiedLog } from '../../protocol/messages/mirror.ts';
 import { mirroredProducerId } from '../../protocol/producer-id-ranges.ts';
 import {
@@ -88,9 +88,14 @@ export async function* batchesIn({ cluster, at }: Side, from: number, to: number
   for (let offset = Math.max(from, await cluster.offsetOf(at, 'start')); offset < to; ) {
     // A fetch returns at least one batch, which is all that a single offset requires.
     const options = { waitMs: STORED_WAIT_MS, ...(to - offset === 1 && { bytesMax: 1 }) };
-    const { records } = succeeded(await cluster.fetchOne({ ...at, offset, lastEpoch: -1 }, options));
+    const fetched = await cluster.fetchOne({ ...at, offset, lastEpoch: -1 }, options);
     const before = offset;
-    for (const batch of batchesOf(records)) {
+    // Retention, or the completion of a queue's jobs, may have deleted the records since the start was listed.
+    if (fetched.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) {
+      offset = Math.max(offset, await cluster.offsetOf(at, 'start'));
+      if (offset > before) continue;
+    }
+    for (const batch of batchesOf(succeeded(fetched).records)) {
       if (batch.header.baseOffset >= to) return;
       offset = Math.max(offset, lastOffsetOf(batch.header) + 1);
       yield batch;

@@ -125,6 +125,24 @@ describe('a reversal', () => {
   );
 
   test(
+    'continues a topic whose last shared record is deleted while it is compared',
+    between(async (scene) => {
+      const { source, target } = scene;
+      await source.write('t', 'a');
+      const back = await failedOver(scene, async () => {});
+      const sides = back.connect();
+      const offsetOf = sides.source.offsetOf.bind(sides.source);
+      sides.source.offsetOf = async (at, which) => {
+        const offset = await offsetOf(at, which);
+        if (which === 'start') await target.admin.deleteRecords([{ topic: 't', partition: 0, offset: 1 }]);
+        return offset;
+      };
+      const { topics } = await reverse(sides);
+      expect(topics.map(({ outcome }) => outcome)).toEqual(['continued']);
+    }),
+  );
+
+  test(
     'ends the transactions that the former primary began, and can be repeated after each step',
     between(
       async (scene) => {
