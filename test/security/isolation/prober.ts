@@ -92,7 +92,7 @@ export class Prober {
     await this.#send({ api, kafkaVersion, bytes, responses: 1 });
   }
 
-  /** Sends each aim to every listener, and variations of it to random ones. */
+  /** Sends each aim to every listener, its variants to every node, and a random variation to a random listener. */
   async aimApi(api: AnyApi, aims: readonly Aim[]): Promise<void> {
     const hasFilter =
       api.request.shape.kind === 'struct' && api.request.shape.fields.some(([name]) => name === 'keys');
@@ -103,7 +103,8 @@ export class Prober {
       await this.#send(encode(api, [aimedRequest(api, { ...aim, partition }, this.#draw)]));
       for (const fields of VARIANTS[api.name] ?? []) {
         const request = { ...(aimedRequest(api, aim) as object), ...fields };
-        await this.#send(encode(api, [request], { clientId: this.#draw.pick(['raw', 'node-2']) }));
+        const encoded = encode(api, [request], { clientId: this.#draw.pick(['raw', 'node-2']) });
+        await Promise.all(this.#world.cluster.nodes.map(({ url }) => this.#send(encoded, url)));
       }
     }
   }
