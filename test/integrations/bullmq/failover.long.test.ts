@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
-import { start } from '../../matrix/events/commands.ts';
+import { spawnCommand } from '../../matrix/events/commands.ts';
 import { bullMqOn } from './support.ts';
 
 const IDS = [1, 2, 3];
@@ -27,11 +27,13 @@ async function startProcesses() {
       file,
       JSON.stringify({ nodeId, voters, port: basePort + nodeId, dataDir: join(dir, `${nodeId}`) }),
     );
-    return start(['start', '--config', file]);
+    return spawnCommand(['start', '--config', file]);
   };
   const statusOf = (id: number) =>
     fetch(`http://${addressOf(id)}/insyncz`).then(({ status }) => status, String);
   const nodes = IDS.map(startNode);
+  // Hooks run in reverse order, so the restarted nodes too outlive the workers that wait for them.
+  onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.end('SIGKILL')))));
   return {
     bootstrap: IDS.map((id) => `ws://${addressOf(id)}`).join(','),
     untilInSync: () => expect.poll(() => Promise.all(IDS.map(statusOf))).toEqual(IDS.map(() => 200)),

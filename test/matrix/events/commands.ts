@@ -13,7 +13,18 @@ export interface Command {
 }
 
 /** Starts the command of the release in `root`. It is killed after the test. */
-export function start(args: readonly string[], root = ROOT, env: Record<string, string> = {}): Command {
+export function start(...parameters: Parameters<typeof spawnCommand>): Command {
+  const command = spawnCommand(...parameters);
+  onTestFinished(() => command.end('SIGKILL'));
+  return command;
+}
+
+/** Like `start`, but the caller must end the command. */
+export function spawnCommand(
+  args: readonly string[],
+  root = ROOT,
+  env: Record<string, string> = {},
+): Command {
   const child = spawn(process.execPath, [join(root, 'bin/odradek'), ...args], {
     env: { ...process.env, ...env },
   });
@@ -32,7 +43,6 @@ export function start(args: readonly string[], root = ROOT, env: Record<string, 
     child.kill(signal);
     return ended;
   };
-  onTestFinished(() => end('SIGKILL'));
   return { output, done, end };
 }
 
