@@ -65,6 +65,8 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
 
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
     const { signal, id: client } = this.link;
+    // The worker was resumed before its pause had completed. This error makes it call `reconnectBlocking`.
+    signal.throwIfAborted();
     const args = { client, dueAt: this.#dueAt, knowsPlainJobs: this.#bridge !== undefined };
     const waitMs = Math.ceil(Math.min(blockTimeout * 1_000, JOB_CALL_LIMITS.waitMs));
     const wait = (stop: AbortSignal) => this.session.wait('work', args, waitMs, stop);
@@ -77,8 +79,19 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
   }
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
+    // A worker also calls this after the wait that its pause or close has ended.
+    if (this.link.signal.aborted) return [];
     const request = this.#claim(token, name);
-    return (await this.#bridge?.take(request)) ?? this.#next(await this.session.change('claim', request));
+    const plain = await this.#bridge?.take(request);
+    if (plain) return plain;
+    const claiming = this.session.change('claim', request);
+    const claimed = await this.link.unlessStranded(claiming);
+    if (claimed) return this.#next(claimed);
+    // The claim of a paused worker may still succeed, but nothing would run the job.
+    claiming
+      .then(({ job }) => job && this.moveJobFromActiveToWait(job.id, token))
+      .catch((error) => this.link.report(error));
+    return [];
   }
 
   async moveToCompleted(

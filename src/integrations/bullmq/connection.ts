@@ -43,8 +43,8 @@ export class Connection {
   #closedError: Error | undefined;
   readonly #stopListening: () => void;
   #reportedAtMs = Number.NEGATIVE_INFINITY;
-  /** Set while `close` waits for calls. */
-  #giveUp: (() => void) | undefined;
+  /** Ends the waits of `unlessStranded`. */
+  readonly #stranded = new Set<() => void>();
 
   constructor(
     shared: SharedClient,
@@ -66,7 +66,7 @@ export class Connection {
       const isOwn = this.#sessions.has(topic.slice(0, -statusTopicOf('').length));
       if (attempts < OUTAGE.attempts || !isOwn) return;
       const nowMs = this.cluster.runtime.clock.monotonicMs();
-      this.#giveUp?.();
+      if (this.signal.aborted) for (const giveUp of this.#stranded) giveUp();
       if (nowMs < this.#reportedAtMs + OUTAGE.reportMs) return;
       this.#reportedAtMs = nowMs;
       this.report(error);
@@ -102,6 +102,15 @@ export class Connection {
     this.#unfinished.add(operation);
     operation.then(forget, forget);
     return operation;
+  }
+
+  /** Resolves with `undefined` instead, if this object pauses or closes while the call waits through an outage. */
+  unlessStranded<T>(call: Promise<T>): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
+      const giveUp = (): void => resolve(undefined);
+      this.#stranded.add(giveUp);
+      call.then(resolve, reject).then(() => this.#stranded.delete(giveUp));
+    });
   }
 
   /** Lists this object among a queue's clients until it is closed. A worker also delivers what others have left. */
@@ -145,11 +154,10 @@ export class Connection {
     if (timer) timers.clear(timer);
     this.interrupt(true);
     await before?.();
-    const outage = new Promise<void>((resolve) => (this.#giveUp = resolve));
     const settled = Promise.allSettled(this.#unfinished).then(() =>
       Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())),
     );
-    if (!force) await atMost(timers, timeoutMs, Promise.race([settled, outage]));
+    if (!force) await atMost(timers, timeoutMs, this.unlessStranded(settled));
     const leaving =
       queue === undefined ? undefined : this.session(queue).query('attend', { client: this.id });
     if (leaving) await atMost(timers, force ? LEAVE_MS / 10 : LEAVE_MS, leaving).catch(() => {});

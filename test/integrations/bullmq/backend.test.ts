@@ -185,3 +185,21 @@ test('close waits for the calls in flight and for the running job', async () => 
   await closed;
   expect(await reader.getJobCounts()).toMatchObject({ completed: 1, active: 0, waiting: 19 });
 });
+
+test('a worker that is resumed before its pause has completed runs further jobs', async () => {
+  const queue = bull.queue('hesitant');
+  const [started, finishing] = [gate(), gate()];
+  const run = async ({ name }: Job) => {
+    started.open();
+    if (name === 'slow') await finishing.opened;
+  };
+  const worker = bull.worker('hesitant', run, { concurrency: 2 });
+  await queue.add('slow', {});
+  await started.opened;
+  void worker.pause();
+  await expect.poll(() => worker.isPaused()).toBe(true);
+  await worker.resume();
+  await queue.add('quick', {});
+  await expect.poll(() => queue.getCompletedCount()).toBe(1);
+  finishing.open();
+});

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { Queue } from 'bullmq';
-import { expect, onTestFinished, test } from 'vitest';
+import { Queue, Worker } from 'bullmq';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { startCluster } from '../../../src/testing/index.ts';
@@ -99,4 +99,53 @@ test('without a cluster, a queue reports an error, fails fast if asked to, and c
   await reported;
   await Promise.all([hasty.close(), patient.close()]);
   expect(await waiting).toBe('Connection is closed.');
+});
+
+describe('during an outage', () => {
+  async function idleWorker() {
+    const cluster = await startCluster({ nodes: 1 });
+    const backend = odradekBackend({
+      bootstrap: cluster.bootstrap,
+      retryBackoffMs: 1,
+      retryBackoffMaxMs: 20,
+    });
+    const queue = new Queue('idle', OPTIONS, backend).on('error', () => {});
+    const worker = new Worker(
+      'idle',
+      async () => {},
+      { ...OPTIONS, autorun: false, skipStalledCheck: true },
+      backend,
+    );
+    onTestFinished(async () => {
+      await Promise.all([worker.getBackend().close(true), queue.close()]);
+      await cluster.stop();
+    });
+    await worker.on('error', () => {}).waitUntilReady();
+    return { node: cluster.node(1), queue, worker };
+  }
+  const ending = (promise: Promise<void>) => {
+    let hasEnded = false;
+    void promise.then(() => (hasEnded = true));
+    return expect.poll(() => hasEnded).toBe(true);
+  };
+
+  test('a worker that waits for a job closes', async () => {
+    const { node, worker } = await idleWorker();
+    void worker.run();
+    await once(worker, 'drained');
+    await node.stop();
+    await ending(worker.close());
+  });
+
+  test('a worker that is claiming a job pauses, and returns the job if it gets one later', async () => {
+    const { node, queue, worker } = await idleWorker();
+    const { id = '' } = await queue.add('job', {});
+    await node.stop();
+    void worker.run();
+    await once(worker, 'error');
+    await ending(worker.pause());
+    await node.start();
+    await expect.poll(async () => (await queue.getJob(id))?.attemptsStarted).toBe(1);
+    await expect.poll(() => queue.getJobState(id)).toBe('waiting');
+  });
 });
