@@ -313,7 +313,7 @@ export const withoutTracking = (headers: readonly RecordHeader[]): readonly Reco
     ? headers.filter(({ key }) => key !== TRACKING_HEADER && key !== JOB_ID_HEADER)
     : headers;
 
-/** Adds the header with a job's name. It replaces that of another job, whose headers a handler may have passed on. */
+/** Sets the header with a job's name. A handler may have copied another job's headers, including its name. */
 export const withName = (
   headers: readonly RecordHeader[],
   name: string | undefined,
