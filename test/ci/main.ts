@@ -78,12 +78,20 @@ function report(): boolean {
     console.log(
       `These files run every time until RECORD=1 .ci/run stores their durations: ${unrecorded.join(' ')}`,
     );
-  console.log(repeatLine);
+  // Some CI systems show only the last lines of a log.
+  const failures = results.filter(({ failed }) => failed > 0).flatMap(failedParts);
+  console.log(failures.length > 0 ? `${repeatLine}  # failed: ${failures.join(', ')}` : repeatLine);
   const total = (key: 'passed' | 'failed' | 'skipped'): number =>
     results.reduce((sum, result) => sum + result[key], 0);
   const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';
   console.log(`${total('passed')} passed, ${total('failed')} failed${skipped}`);
   return total('failed') === 0;
+}
+
+function failedParts({ title, files, isBackground }: StageResult): string[] {
+  // The tests that a planted bug breaks are meant to fail.
+  const paths = isBackground ? [] : files.filter(({ failed }) => failed > 0).map(({ path }) => path);
+  return paths.length > 0 ? paths.slice(0, 8) : [title];
 }
 
 /** Returns the output of a git command, or undefined if it fails. */
