@@ -8,12 +8,12 @@ import type { ErrorAction, ErrorName } from './error-table.ts';
 const BY_ACTION: Readonly<Record<ErrorAction, string>> = {
   none: 'No action is needed: the requested state already holds.',
   'refresh-metadata':
-    'The client refreshes its metadata and retries. If the error persists, check whether brokers are down or unreachable.',
+    'The client refreshes its metadata and retries. If the error persists, check that the broker is up and reachable.',
   rejoin:
     'The consumer rejoins the group automatically. Records after the last committed offset are delivered again.',
   retry:
     "Try again later. The client retries automatically until its timeout. If the error persists, check the broker's log.",
-  'give-up': "Correct the request as the error message describes. The broker's log may have details.",
+  'give-up': "Correct the request as the error message says. The broker's log may have details.",
 };
 
 const AUTHORIZE =
@@ -25,8 +25,7 @@ const ONE_MEMBER =
   'Give each running member a unique groupInstanceId, or wait until the other member has left the group.';
 
 const SPECIFIC: { readonly [name in ErrorName]?: string } = {
-  UNKNOWN_SERVER_ERROR:
-    "Check the broker's log. This error indicates a server bug or a problem in the server's environment.",
+  UNKNOWN_SERVER_ERROR: "Check the broker's log for a bug or a problem in its environment.",
   SECURITY_DISABLED: 'Enable security.acls on the nodes.',
   INVALID_TRANSACTION_TIMEOUT: 'Lower the transaction timeout, or raise limits.transactionMaxTimeoutMs.',
   INVALID_SESSION_TIMEOUT:
@@ -38,7 +37,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   WRONG_PARTITION:
     'Let the default partitioner choose the partition. An ACL with a key pattern allows no other.',
   CORRUPT_MESSAGE:
-    'Retry, since the data may have been corrupted in transit. If the same offset keeps failing, seek past it, or see `odradek topics accept-loss`.',
+    'Retry, because the data may have been corrupted in transit. If the error persists, seek past the offset, or see `odradek topics accept-loss`.',
   UNKNOWN_TOPIC_OR_PARTITION: 'Check the topic name and the partition number, or create the topic.',
   MESSAGE_TOO_LARGE: 'Send smaller records, or raise max.message.bytes of the topic.',
   OFFSET_METADATA_TOO_LARGE: 'Commit with a shorter metadata string, or raise limits.offsetMetadataBytesMax.',
@@ -60,8 +59,8 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED: AUTHORIZE,
   SASL_AUTHENTICATION_FAILED: 'Check the username and the password or token.',
   INVALID_TIMESTAMP:
-    "Use milliseconds since the Unix epoch, and check the producer's and broker's clocks. To allow a larger difference, raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms.",
-  UNSUPPORTED_VERSION: 'Upgrade the client or the cluster, whichever is older.',
+    "Use milliseconds since the Unix epoch, and check the producer's and broker's clocks. Otherwise raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms.",
+  UNSUPPORTED_VERSION: 'Upgrade the older of the client and the cluster.',
   TOPIC_ALREADY_EXISTS: 'Use the existing topic, choose another name, or delete it first.',
   INVALID_PARTITIONS:
     'Request at least one partition. The partition count of an existing topic can only be increased.',
@@ -75,7 +74,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   INVALID_TXN_STATE: TRANSACTION,
   INVALID_PRODUCER_ID_MAPPING: `${TRANSACTION} Outside a transaction, create a new producer.`,
   TRANSACTION_ABORTABLE: TRANSACTION,
-  KAFKA_STORAGE_ERROR: "Check the broker's disk; its partitions move to other replicas meanwhile.",
+  KAFKA_STORAGE_ERROR: "Check the broker's disk. Its partitions move to other replicas.",
   NON_EMPTY_GROUP: 'Stop the members of the group first.',
   GROUP_ID_NOT_FOUND:
     'Check the group id. A group with no members and no committed offsets is deleted automatically.',

@@ -57,7 +57,11 @@ export class LookupBatches {
 async function send(find: Find, wanted: Wanted[], rank: Rank | undefined): Promise<void> {
   try {
     const found = await find(wanted.map(({ key }) => key));
-    for (const [i, { resolve }] of wanted.entries()) resolve(found[i]);
+    for (const [i, { resolve }] of wanted.entries()) {
+      const record = found[i];
+      // A caller may change its bytes, for example by decrypting them in place.
+      resolve(record && found.indexOf(record) < i ? copyOf(record) : record);
+    }
   } catch (error) {
     if (rank) wanted.sort((a, b) => rank(a.key) - rank(b.key));
     const middle = wanted.length >> 1;
@@ -67,3 +71,14 @@ async function send(find: Find, wanted: Wanted[], rank: Rank | undefined): Promi
     else for (const { reject } of wanted) reject(error);
   }
 }
+
+const copyOf = (record: FoundRecord): FoundRecord => ({
+  ...withOwnValue(record),
+  headers: record.headers.map(withOwnValue),
+});
+
+/** The `slice` of a `Buffer` would not copy. */
+const withOwnValue = <T extends { readonly value: Uint8Array | null }>(item: T): T => ({
+  ...item,
+  value: item.value && Uint8Array.prototype.slice.call(item.value),
+});
