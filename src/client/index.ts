@@ -180,6 +180,8 @@ export class OdradekClient {
   readonly #tokens: TokenSource | undefined;
   #live: LiveConnection | undefined;
   #keyLookups: Lookups | undefined;
+  /** The lost connections of `#live` when a lookup last requested its metadata. */
+  #lossesAtMetadata = -1;
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
@@ -463,6 +465,9 @@ export class OdradekClient {
     this.#live ??= new LiveConnection(this.#liveRuntime);
     // The calls of a closed client reject instead of throwing, as other asynchronous calls do.
     if (this.#cluster.closed) this.#live.close();
+    // The metadata lists the other nodes, which can take over if the only bootstrap node fails.
+    if (this.#lossesAtMetadata !== this.#live.losses) this.#live.connect().catch(() => {});
+    this.#lossesAtMetadata = this.#live.losses;
     this.#keyLookups ??= new Lookups(this.#live);
     return this.#keyLookups;
   }

@@ -76,6 +76,31 @@ test('calls that are made together share requests, but a later call does not joi
   expect(second?.value).toBe('new');
 });
 
+test('concurrent calls for one key each get their own bytes', async () => {
+  const { page, backend, run } = await simulatedLive(1);
+  await run(backend.producer().send({ topic: 't', key: 'k', value: 'v', headers: { h: 'h' } }));
+  const { live } = page();
+  const [first, ...others] = await run(
+    Promise.all([0, 1, 2].map(() => live.get('t', 'k', { value: bytes }))),
+  );
+  const textOf = (record: typeof first) => `${record?.value} ${record?.headers[0]?.value}`;
+  const original = textOf(first);
+  for (const record of [first, ...others]) {
+    expect([textOf(record), record?.value.constructor]).toEqual([original, first?.value.constructor]);
+    record?.value.fill(0);
+    record?.headers[0]?.value?.fill(0);
+  }
+});
+
+test('the full client continues its lookups elsewhere if its only bootstrap node freezes', async () => {
+  const { program, cluster, write, run } = await simulatedLive(3);
+  await write('a', 'v');
+  const { client } = program('reader', cluster.bootstrap.slice(0, 1));
+  await run(client.get('t', 'a'));
+  cluster.nodes[0]?.machine.pause();
+  expect((await run(client.get('t', 'a', { timeoutMs: 60_000 })))?.value).toBe('v');
+});
+
 test('get sees each acknowledged write while nodes fail', async () => {
   const { page, write, run, wait, cluster } = await simulatedLive(3, 3, {}, INDEXED);
   const { live } = page();
