@@ -487,6 +487,7 @@ export class LogDirectory {
     const indexing = this.#context.keyIndexer.stop();
     // Wait for running creations, removals and background jobs. Their errors go to their own callers.
     await Promise.allSettled(this.#changes.values());
+    this.#cleaner.endThread();
     await indexing;
     await this.#groupCommit.idle();
     const logs = [...this.#logs.values()];

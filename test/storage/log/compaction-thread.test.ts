@@ -115,6 +115,35 @@ function threadThatFails(on: Disk, atStep: number): BackgroundThread {
   };
 }
 
+test('one thread serves all runs, and ends when the directory closes', async () => {
+  const node = new TestNode(1, CONFIG, LIMITS);
+  const { platform } = node.node;
+  const events: string[] = [];
+  const startCompactionThread = () => {
+    events.push('start');
+    return {
+      ...threadThatFails(platform.disk, Number.POSITIVE_INFINITY),
+      end: () => void events.push('end'),
+    };
+  };
+  const options = { ...platform, dir: '/data/log', limits: LIMITS, startCompactionThread };
+  const directory = await node.settle(
+    LogDirectory.open({ ...options, config: node.config, policy: node.policy }),
+  );
+  for (const partition of [0, 1]) {
+    const log = await node.settle(directory.create(TOPIC, partition, node.config));
+    fill(log);
+    await node.sync(log);
+    log.setHighWatermark(RECORDS);
+    await node.world.run(node.world.nowMs + 100);
+    await node.settle(directory.compact(1000));
+    expectCompacted(await node.readAll(log));
+  }
+  expect(events).toEqual(['start']);
+  await node.settle(directory.close());
+  expect(events).toEqual(['start', 'end']);
+});
+
 test('if the worker thread fails at any step, compaction logs it and runs on the main thread', async () => {
   let failures = 0;
   for (let atStep = 0; failures === atStep; atStep++) {

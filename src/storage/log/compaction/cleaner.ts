@@ -61,7 +61,10 @@ export class Cleaner implements CleanerHost {
   readonly #failed = new Map<PartitionLog, number>();
   #dirtyRatioMax = 0;
   #isPaused = false;
-  /** The worker thread. It exists only while there are logs to compact. */
+  /**
+   * The worker thread, from the first compaction on. Each new thread can get another of glibc's arenas, which
+   * keeps about 20 MB after the thread has exited.
+   */
   #thread: BackgroundThread | undefined;
   #hasThreadFailed = false;
 
@@ -84,7 +87,6 @@ export class Cleaner implements CleanerHost {
     try {
       await this.#run(nowWallMs);
     } finally {
-      this.#endThread();
       this.#hasThreadFailed = false;
     }
   }
@@ -131,7 +133,8 @@ export class Cleaner implements CleanerHost {
     return beginOn(this.#thread, run);
   }
 
-  #endThread(): void {
+  /** Ends the worker thread. The next compaction starts another. */
+  endThread(): void {
     this.#thread?.end();
     this.#thread = undefined;
   }
@@ -197,7 +200,7 @@ export class Cleaner implements CleanerHost {
       logger.info({ name, ...report }, 'Compacted a log');
     } catch (error) {
       if (error instanceof ThreadFailed) {
-        this.#endThread();
+        this.endThread();
         this.#hasThreadFailed = true;
         logger.warn({ name, reason: error.message }, 'Compacting on the main thread instead');
         return false;
