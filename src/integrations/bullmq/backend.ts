@@ -56,6 +56,7 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
   /** A worker calls this when it pauses or closes, and `reconnectBlocking` once its jobs have finished. */
   async disconnectBlocking(): Promise<void> {
     this.link.interrupt(true);
+    this.link.rejoin();
     this.#bridge?.pause();
   }
 
@@ -82,16 +83,7 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     // A worker also calls this after the wait that its pause or close has ended.
     if (this.link.signal.aborted) return [];
     const request = this.#claim(token, name);
-    const plain = await this.#bridge?.take(request);
-    if (plain) return plain;
-    const claiming = this.session.change('claim', request);
-    const claimed = await this.link.unlessStranded(claiming);
-    if (claimed) return this.#next(claimed);
-    // The claim of a paused worker may still succeed, but nothing would run the job.
-    claiming
-      .then(({ job }) => job && this.moveJobFromActiveToWait(job.id, token))
-      .catch((error) => this.link.report(error));
-    return [];
+    return (await this.#bridge?.take(request)) ?? this.#next(await this.session.change('claim', request));
   }
 
   async moveToCompleted(

@@ -25,6 +25,12 @@ export interface SharedClient {
 
 type Listener = (...args: unknown[]) => void;
 
+interface Attendance {
+  readonly queue: string;
+  readonly name: string;
+  timer?: Timer;
+}
+
 export class Connection {
   readonly client: OdradekClient;
   readonly cluster: Cluster;
@@ -39,12 +45,12 @@ export class Connection {
   readonly #sessions = new Map<string, ClaimSession>();
   readonly #unfinished = new Set<Promise<unknown>>();
   #waits = new AbortController();
-  #attending: { readonly queue: string; timer?: Timer } | undefined;
+  #attending: Attendance | undefined;
   #closedError: Error | undefined;
   readonly #stopListening: () => void;
   #reportedAtMs = Number.NEGATIVE_INFINITY;
-  /** Ends the waits of `unlessStranded`. */
-  readonly #stranded = new Set<() => void>();
+  /** Set while `close` waits for calls. */
+  #giveUp: (() => void) | undefined;
 
   constructor(
     shared: SharedClient,
@@ -66,7 +72,7 @@ export class Connection {
       const isOwn = this.#sessions.has(topic.slice(0, -statusTopicOf('').length));
       if (attempts < OUTAGE.attempts || !isOwn) return;
       const nowMs = this.cluster.runtime.clock.monotonicMs();
-      if (this.signal.aborted) for (const giveUp of this.#stranded) giveUp();
+      this.#giveUp?.();
       if (nowMs < this.#reportedAtMs + OUTAGE.reportMs) return;
       this.#reportedAtMs = nowMs;
       this.report(error);
@@ -104,21 +110,12 @@ export class Connection {
     return operation;
   }
 
-  /** Resolves with `undefined` instead, if this object pauses or closes while the call waits through an outage. */
-  unlessStranded<T>(call: Promise<T>): Promise<T | undefined> {
-    return new Promise((resolve, reject) => {
-      const giveUp = (): void => resolve(undefined);
-      this.#stranded.add(giveUp);
-      call.then(resolve, reject).then(() => this.#stranded.delete(giveUp));
-    });
-  }
-
   /** Lists this object among a queue's clients until it is closed. A worker also delivers what others have left. */
   async attend(queue: string, name: string): Promise<void> {
     const { timers } = this.cluster.runtime;
     const isWorker = this.role === 'worker';
     const session = this.session(queue);
-    const attending: { readonly queue: string; timer?: Timer } = { queue };
+    const attending: Attendance = { queue, name };
     if (this.#attending?.timer) timers.clear(this.#attending.timer);
     this.#attending = attending;
     try {
@@ -129,6 +126,14 @@ export class Connection {
       if (this.#attending === attending && !this.closing && !this.cluster.closed)
         attending.timer = timers.set(ATTEND_MS, again);
     }
+  }
+
+  /** Leaves the queue's clients and joins them again. That ends this object's waits at the owner, which wakes one worker per job. */
+  rejoin(): void {
+    if (!this.#attending || this.closing) return;
+    const { queue, name } = this.#attending;
+    const leaving = this.session(queue).query('attend', { client: this.id });
+    Promise.all([leaving, this.attend(queue, name)]).catch((error) => this.report(error));
   }
 
   report(error: unknown): void {
@@ -154,10 +159,11 @@ export class Connection {
     if (timer) timers.clear(timer);
     this.interrupt(true);
     await before?.();
+    const outage = new Promise<void>((resolve) => (this.#giveUp = resolve));
     const settled = Promise.allSettled(this.#unfinished).then(() =>
       Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())),
     );
-    if (!force) await atMost(timers, timeoutMs, this.unlessStranded(settled));
+    if (!force) await atMost(timers, timeoutMs, Promise.race([settled, outage]));
     const leaving =
       queue === undefined ? undefined : this.session(queue).query('attend', { client: this.id });
     if (leaving) await atMost(timers, force ? LEAVE_MS / 10 : LEAVE_MS, leaving).catch(() => {});

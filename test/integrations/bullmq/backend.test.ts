@@ -1,7 +1,8 @@
 /** One pass through each area of BullMQ's API. */
 import { join } from 'node:path';
 import { type Job, UnrecoverableError } from 'bullmq';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { ClaimService } from '../../../src/queues/jobs/claims/claim-service.ts';
 import { gate, HOUR_MS, useCluster } from './support.ts';
 
 const bull = useCluster();
@@ -202,4 +203,20 @@ test('a worker that is resumed before its pause has completed runs further jobs'
   await queue.add('quick', {});
   await expect.poll(() => queue.getCompletedCount()).toBe(1);
   finishing.open();
+});
+
+test('a paused worker no longer waits at the owner, where it would use up the wake-up of another', async () => {
+  const waits = vi.spyOn(ClaimService.prototype, 'query');
+  const unanswered = () =>
+    waits.mock.calls.filter(
+      ([[call], waitMs], at) =>
+        waitMs > 0 && call?.name === 'work' && waits.mock.settledResults[at]?.type === 'incomplete',
+    ).length;
+  const worker = bull.worker('resting', async () => {}, { drainDelay: 3_600 });
+  await expect.poll(unanswered).toBe(1);
+  await worker.pause();
+  // The worker's calls run in order, so the earlier ones have ended by then.
+  await worker.getBackend().getState('none');
+  expect(unanswered()).toBe(0);
+  expect(await bull.queue('resting').getWorkersCount()).toBe(1);
 });

@@ -137,15 +137,15 @@ describe('during an outage', () => {
     await ending(worker.close());
   });
 
-  test('a worker that is claiming a job pauses, and returns the job if it gets one later', async () => {
+  test('a worker that is claiming a job waits for it, so that the job does not stall', async () => {
     const { node, queue, worker } = await idleWorker();
     const { id = '' } = await queue.add('job', {});
     await node.stop();
     void worker.run();
     await once(worker, 'error');
-    await ending(worker.pause());
+    const closing = worker.close();
     await node.start();
-    await expect.poll(async () => (await queue.getJob(id))?.attemptsStarted).toBe(1);
-    await expect.poll(() => queue.getJobState(id)).toBe('waiting');
+    await closing;
+    expect(await queue.getJobState(id)).toBe('completed');
   });
 });
