@@ -2,7 +2,7 @@
 
 import { KafkaError } from '../../protocol/errors.ts';
 import { continuedEnd } from '../../protocol/lineage.ts';
-import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/restore.ts';
+import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import type { Cluster } from './cluster.ts';
 
 /** Returns the origins of a topic, which has none unless it was restored or promoted. */

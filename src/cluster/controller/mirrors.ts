@@ -14,7 +14,7 @@ import {
   NO_LEASE,
   type PromoteMirror,
 } from '../../protocol/messages/mirror.ts';
-import type { TopicLineage } from '../../protocol/messages/restore.ts';
+import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import { gapsOf, pastGaps } from '../../protocol/offset-gaps.ts';
 import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';

@@ -12,7 +12,6 @@ import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import { continuedEnd } from '../../protocol/lineage.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
 import { MIRROR_STATE, type MirroredTopic, type MirrorsDescription } from '../../protocol/messages/mirror.ts';
-import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/restore.ts';
 import {
   DIVERGED_PREFIX,
   REVERSING,
@@ -21,6 +20,7 @@ import {
   type RewindableLog,
 } from '../../protocol/messages/rewind.ts';
 import { DescribeStandbys } from '../../protocol/messages/standby.ts';
+import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { inRequests } from '../backup/restore/target.ts';
 import { Diverged } from './batches.ts';

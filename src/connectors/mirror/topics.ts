@@ -20,7 +20,7 @@ import {
   type MirroredTopic,
   MirrorTopics,
 } from '../../protocol/messages/mirror.ts';
-import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/restore.ts';
+import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { inRequests } from '../backup/restore/target.ts';
 import type { Link } from './partition-copy.ts';

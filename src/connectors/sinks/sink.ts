@@ -21,7 +21,7 @@ import type { Logger, Meter } from '../../platform/ports.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
-import type { TopicLineage } from '../../protocol/messages/restore.ts';
+import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import { shortened } from '../runtime/records.ts';
 import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';

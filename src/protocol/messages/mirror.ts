@@ -3,7 +3,7 @@
 import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, int8, int16, int32, int64, records, string, struct, uuid } from '../schema.ts';
-import { topicOrigins } from './restore.ts';
+import { topicOrigins } from './topic-origins.ts';
 
 /** A standby takes over once the active process has sent no heartbeat for this long. */
 const MIRROR_LEASE_MS = 10_000;

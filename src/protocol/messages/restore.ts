@@ -6,6 +6,7 @@
 import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, bytes, int8, int16, int32, int64, records, string, struct, uuid } from '../schema.ts';
+import { topicOrigins } from './topic-origins.ts';
 import { shareRange } from './write-share-state.ts';
 
 /** The most offsets that one RestoreRecords request may span, because every 2^31 offsets require a segment. */
@@ -72,20 +73,6 @@ export const RestoreRecords = api({
   response: struct({ endOffset: int64() }),
 });
 
-/** The topics that a restored topic continues, oldest first. */
-export const topicOrigins = () =>
-  array(
-    struct({
-      topicId: uuid(),
-      /** The time at which that topic was itself restored, or 0. */
-      restoredMs: int64(),
-      /** For each partition, the offset below which the records are the same in both topics. */
-      endOffsets: array(int64()),
-      /** If set, each partition has skipped the offsets from its end offset up to this one (`offset-gaps.ts`). */
-      resumeOffsets: array(int64()).sinceProtocol(FEATURE_LEVEL.standbys, { ignorable: true }).optional(),
-    }),
-  );
-
 const groupTopic = { groupId: string(), owner: string().nullable(), topicId: uuid() };
 
 /** Restores the metadata that no other API can write. It never changes a credential or a published topic. */
@@ -149,19 +136,6 @@ export const DescribeRestores = api({
   response: stagedTopics,
 });
 
-/** Returns the time at which a topic was restored, and the topics that it continues. Any broker responds. */
-export const DescribeTopicOrigins = api({
-  key: 10075,
-  name: 'DescribeTopicOrigins',
-  since: FEATURE_LEVEL.topicOrigins,
-  minVersion: 0,
-  maxVersion: 0,
-  access: [{ operation: 'describe', on: 'topic', named: 'topic', isWhole: true }],
-  request: struct({ topic: string(), topicId: uuid() }),
-  response: struct({ restoredMs: int64(), origins: topicOrigins() }),
-});
-
-export type TopicLineage = ResponseOf<typeof DescribeTopicOrigins>;
 export type BeginRestoreRequest = RequestOf<typeof BeginRestore>;
 export type RestoreStateRequest = RequestOf<typeof RestoreState>;
 export type EndRestoreRequest = RequestOf<typeof EndRestore>;

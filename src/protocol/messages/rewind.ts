@@ -3,7 +3,7 @@
 import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int32, int64, string, struct, uuid } from '../schema.ts';
-import { topicOrigins } from './restore.ts';
+import { topicOrigins } from './topic-origins.ts';
 
 /** The `problem` of a topic between ReverseMirror and RewindMirror. Its state is `stopped`. */
 export const REVERSING = 'its reversal is unfinished; run "odradek mirror reverse" again';

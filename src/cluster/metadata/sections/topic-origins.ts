@@ -5,7 +5,7 @@
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
-import { topicOrigins as originList } from '../../../protocol/messages/restore.ts';
+import { topicOrigins as originList } from '../../../protocol/messages/topic-origins.ts';
 import { gapsOf, type OffsetGap } from '../../../protocol/offset-gaps.ts';
 import { int64, struct, uuid } from '../../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';

@@ -5,7 +5,7 @@ import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { findApps } from '../../../cluster/metadata/streams-apps.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { DescribeTopicOrigins } from '../../../protocol/messages/restore.ts';
+import { DescribeTopicOrigins } from '../../../protocol/messages/topic-origins.ts';
 import type { Contents } from './contents.ts';
 import { type GroupPlan, isSinkIn, type Position } from './group-plan.ts';
 import type { Backup } from './history.ts';

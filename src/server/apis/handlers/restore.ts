@@ -5,11 +5,11 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
 import {
   BeginRestore,
   DescribeRestores,
-  DescribeTopicOrigins,
   EndRestore,
   RestoreRecords,
   RestoreState,
 } from '../../../protocol/messages/restore.ts';
+import { DescribeTopicOrigins } from '../../../protocol/messages/topic-origins.ts';
 import { forwardedToController } from '../forward.ts';
 import { serves } from '../serves.ts';
 
