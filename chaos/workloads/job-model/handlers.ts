@@ -5,6 +5,7 @@ import type { Choose, Operation } from '../../checker/job-model/possibilities.ts
 import { jobOfRun, type ModelJob, type Reference, type Run } from '../../checker/job-model/reference.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { ClientMachine } from '../client-machine.ts';
+import { withFixedStack } from '../handler-error.ts';
 import { tolerate } from '../queues/queue-run.ts';
 import { add } from './calls.ts';
 import { DELAY_MS, type ModelRun, openQueue } from './model-run.ts';
@@ -145,7 +146,7 @@ export class Handlers {
         open((reference, own) => fail(reference, own, outcome === 'throw' ? attempt : Infinity, text)),
       );
       handler.end(() => {
-        throw outcome === 'throw' ? new Error(text) : new UnrecoverableError(text);
+        throw withFixedStack(outcome === 'throw' ? new Error(text) : new UnrecoverableError(text));
       });
     }
     await run.machine.sleep(30);
@@ -176,7 +177,7 @@ export class Handlers {
         },
         (cause) =>
           handler.end(() => {
-            throw new Error(text, { cause });
+            throw withFixedStack(new Error(text, { cause }));
           }),
       );
   }

@@ -1,6 +1,7 @@
 import { type Job, type JobContext, UnrecoverableError } from '../../../src/client/index.ts';
 import type { Add } from '../../checker/queues/history.ts';
 import type { ClientMachine } from '../client-machine.ts';
+import { withFixedStack } from '../handler-error.ts';
 import { jobName, type QueueRun, type TextQueue, tolerate } from './queue-run.ts';
 
 const CONCURRENCY_MAX = 8;
@@ -143,8 +144,8 @@ export class WorkerMachine {
     const isFailed = this.#happens(job.attempt > 1 ? FAIL_AGAIN_CHANCE : FAIL_CHANCE);
     const isTransactional = this.#happens(TRANSACTION_CHANCE);
     if (isRejected || isFailed || isTransactional) this.#noteHandler('stop', name);
-    if (isRejected) throw new UnrecoverableError('rejected on purpose');
-    if (isFailed) throw new Error('failed on purpose');
+    if (isRejected) throw withFixedStack(new UnrecoverableError('rejected on purpose'));
+    if (isFailed) throw withFixedStack(new Error('failed on purpose'));
     if (isTransactional) await this.#addFollowUp(queue, name, transaction);
     else this.#run.record({ type: 'succeed', job: name });
     return name;
@@ -162,7 +163,7 @@ export class WorkerMachine {
     await transact(async (transaction) => {
       await queue.add(add.job, { transaction });
       await this.#client.sleep(context.random.exponential(JOB_MS));
-      if (this.#happens(ABORT_CHANCE)) throw new Error('aborted on purpose');
+      if (this.#happens(ABORT_CHANCE)) throw withFixedStack(new Error('aborted on purpose'));
       add.outcome = 'unknown';
     });
     add.outcome = 'ok';
