@@ -27,9 +27,11 @@ interface State {
   readonly results: Readonly<Record<number, ReturnType<Operation['apply']> | undefined>>;
 }
 
+export const isReady = ({ state, hasId }: ModelJob): boolean => state === 'waiting' && hasId;
+
 export class Possibilities {
   /** The values with which a job may have been ready to run at some time. */
-  readonly runnable = new Set<string>();
+  readonly #runnable = new Set<string>();
   readonly #open = new Set<Operation>();
   #states: State[] = [{ jobs: [], results: {} }];
 
@@ -73,13 +75,20 @@ export class Possibilities {
     return this.#reachable().some(({ jobs }) => holds(jobs));
   }
 
+  /** An operation that is not confirmed yet can have made a job ready, as the result of its last child does. */
+  mayHaveRun(value: string): boolean {
+    return (
+      this.#runnable.has(value) ||
+      this.allows((jobs) => jobs.some((job) => job.value === value && isReady(job)))
+    );
+  }
+
   #narrow(what: string, match: (state: State) => State | undefined): void {
     const reachable = this.#reachable();
     const states = reachable.flatMap((state) => match(state) ?? []);
     if (states.length === 0) throw new InvariantViolation('job model', `${what}; ${describe(reachable)}`);
     this.#states = states;
-    for (const { state, hasId, value } of states.flatMap(({ jobs }) => jobs))
-      if (state === 'waiting' && hasId) this.runnable.add(value);
+    for (const job of states.flatMap(({ jobs }) => jobs)) if (isReady(job)) this.#runnable.add(job.value);
   }
 
   #forget(operation: Operation): void {

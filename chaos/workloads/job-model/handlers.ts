@@ -230,7 +230,7 @@ export class Handlers {
     this.#checks.push(() => {
       const hasNoneLeft = ({ value: own, seen, options }: ModelJob) =>
         own === value && seen.attempts >= (options.attempts ?? Infinity) && attempt > seen.attempts;
-      if (!run.states.runnable.has(value) || !run.states.some((jobs) => !jobs.some(hasNoneLeft)))
+      if (!run.states.mayHaveRun(value) || !run.states.some((jobs) => !jobs.some(hasNoneLeft)))
         throw new InvariantViolation(
           'job model',
           `a handler received ${value}#${attempt}, which must not run`,

@@ -13,7 +13,7 @@ import {
   matchesList,
   matchJob,
 } from '../../checker/job-model/observations.ts';
-import type { Operation } from '../../checker/job-model/possibilities.ts';
+import { isReady, type Operation } from '../../checker/job-model/possibilities.ts';
 import { jobOfRun, type ModelJob, WORKER_LOST } from '../../checker/job-model/reference.ts';
 import { persist, tolerate } from '../queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
@@ -103,7 +103,6 @@ class Driver implements Workload {
       await this.#lookUp();
     }
     // Every job that may run must get a handler, and every other handler must get its signal.
-    const isReady = ({ state, hasId }: ModelJob) => state === 'waiting' && hasId;
     while (this.#handlers.idle.size > 0 || states.some((jobs) => jobs.some(isReady))) {
       this.#doing = `its jobs to finish: ${JSON.stringify([...this.#run.records.values()])}`;
       await machine.sleep(200);
