@@ -95,7 +95,7 @@ export class ClientCommands {
     const { type, id, token, request } = command;
     if (machine.store.requests.has(request)) return this.#repeated(request);
     const job = machine.store.byToken(token);
-    if (job?.id !== id || !allows(job, type)) return IGNORED;
+    if (job?.id !== id || !allows(job, type, machine.nowMs)) return IGNORED;
     const problem = checkPlace(job, command);
     if (problem) return problem;
     if (!job.hasContent && command.jobs.length === 0) return withoutContent(job);
@@ -213,10 +213,10 @@ export class ClientCommands {
   }
 }
 
-function allows({ state, isFinished, dueAt }: TrackedJob, type: number): boolean {
+function allows({ state, isFinished, dueAt = 0 }: TrackedJob, type: number, nowMs: number): boolean {
   if (type === JOB_COMMAND.rerun || isFinished) return type === JOB_COMMAND.rerun && isFinished;
   if (type !== JOB_COMMAND.promote) return type === JOB_COMMAND.update || state !== 'running';
-  return state === 'delayed' || state === 'retrying' || (state === 'waiting-children' && dueAt !== undefined);
+  return state === 'delayed' || state === 'retrying' || (state === 'waiting-children' && dueAt > nowMs);
 }
 
 function checkPlace({ queue }: TrackedJob, command: JobCommand): JobResult | undefined {

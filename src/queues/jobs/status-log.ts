@@ -239,6 +239,16 @@ export class StatusLog implements RelaySource {
     });
   }
 
+  /**
+   * Resolves once the jobs' present state is durable. Until then, lookups return the one before.
+   * @throws KafkaError if it could not be replicated
+   */
+  async untilDurable(): Promise<void> {
+    if (!this.#lastAppend || this.#lastAppend.endOffset <= this.#log.highWatermark) return;
+    const { errorCode, errorMessage } = await this.#lastAppend.pending;
+    if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
+  }
+
   /** Deletes the oldest finished jobs before their time, and returns their number. */
   evict(countMax: number): number {
     if (!this.#isWritable) return 0;

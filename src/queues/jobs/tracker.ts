@@ -81,13 +81,20 @@ export class JobTracker {
   }
 
   /**
-   * Returns the jobs of a status topic, once they and its log reflect every command that was acknowledged so far.
+   * Resolves once the jobs of a status topic and its log reflect every command that was acknowledged so far.
    * @throws KafkaError if this node does not lead the topic, or cannot catch up in time
    */
-  async settled(topicId: string): Promise<{ readonly table: JobTable; readonly claims: ClaimService }> {
+  async settled(topicId: string): Promise<void> {
+    await (await this.#led(topicId)).settle();
+  }
+
+  /** Reads the settled jobs, and returns the result once what it shows is durable. @throws KafkaError like `settled` */
+  async read<T>(topicId: string, read: (table: JobTable, claims: ClaimService) => T): Promise<T> {
     const log = await this.#led(topicId);
     await log.settle();
-    return { table: log.table, claims: log.claims as ClaimService };
+    const result = read(log.table, log.claims as ClaimService);
+    await log.untilDurable();
+    return result;
   }
 
   /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */

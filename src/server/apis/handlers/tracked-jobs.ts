@@ -5,8 +5,9 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
 import { UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
+import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
 import { countOf, pageOf } from '../../../queues/jobs/claims/tracked-commands.ts';
-import type { JobTracker } from '../../../queues/jobs/tracker.ts';
+import type { JobTable } from '../../../queues/jobs/job-table.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 
@@ -33,14 +34,15 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
         ', but counting jobs requires a permission without a key pattern',
       ),
     );
-  const { table, claims } = await tableOf(context, topic);
-  const claimable = JOB_STATES.map((state) => countOf(claims.table.store, state));
-  return {
-    counts: JOB_STATES.map((state, at) => table.store.lists[state].size + (claimable[at] ?? 0)),
-    held: table.heldCount + countOf(claims.table.store, 'waiting'),
-    claimable,
-    workers: claims.workerCount,
-  };
+  return await readJobs(context, topic, (table, claims) => {
+    const claimable = JOB_STATES.map((state) => countOf(claims.table.store, state));
+    return {
+      counts: JOB_STATES.map((state, at) => table.store.lists[state].size + (claimable[at] ?? 0)),
+      held: table.heldCount + countOf(claims.table.store, 'waiting'),
+      claimable,
+      workers: claims.workerCount,
+    };
+  });
 });
 
 export const listJobs = serves(
@@ -52,19 +54,21 @@ export const listJobs = serves(
       throw new KafkaError('INVALID_REQUEST', `limit must be from 1 to ${JOBS_LISTED_MAX}`);
     if (from !== null && !/^-?\d{1,16} \S+$/.test(from))
       throw new KafkaError('INVALID_REQUEST', 'from must be the next of a previous page');
-    const { table, claims } = await tableOf(context, topic);
-    return pageOf(table, claims.table.store, state, { isNewestFirst, from, limit });
+    return await readJobs(context, topic, (table, claims) =>
+      pageOf(table, claims.table.store, state, { isNewestFirst, from, limit }),
+    );
   },
 );
 
-async function tableOf(
+async function readJobs<T>(
   { image, catchUp, jobs }: BrokerContext,
   name: string,
-): ReturnType<JobTracker['settled']> {
+  read: (table: JobTable, claims: ClaimService) => T,
+): Promise<T> {
   // A deposed leader would miss acknowledged commands.
   await catchUp.confirm();
   requireLevel(image(), FEATURE_LEVEL.jobRecords, 'this use of jobs requires');
-  return await jobs.settled(statusTopicOf(image(), name).id);
+  return await jobs.read(statusTopicOf(image(), name).id, read);
 }
 
 export function statusTopicOf(image: MetadataImage, name: string): TopicImage {

@@ -190,6 +190,7 @@ export function resetWorld(): void {
     }),
     jobs: {
       update: () => Promise.reject(new Error('the fake broker tracks no jobs')),
+      read: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       settled: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       claims: () => Promise.reject(new Error('the fake broker tracks no jobs')),
     },
