@@ -1,5 +1,5 @@
 import { createServer } from 'node:net';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 
 test('the ports above the base port are free', async () => {
@@ -11,4 +11,10 @@ test('the ports above the base port are free', async () => {
     });
   }
   expect(base).toBeGreaterThan(1024);
+});
+
+test('the lowest base port is past 10080, the last port that fetch and browsers block', async () => {
+  const random = vi.spyOn(Math, 'random').mockReturnValueOnce(0);
+  expect(await freeBasePort(3)).toBeGreaterThanOrEqual(10_080);
+  random.mockRestore();
 });

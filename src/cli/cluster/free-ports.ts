@@ -1,8 +1,9 @@
 import { createServer } from 'node:net';
 import { KAFKA_PORT_OFFSET } from './ports.ts';
 
+/** The last port that `fetch` and browsers block (the Fetch standard's "bad ports"). */
+const LOWEST = 10_080;
 /** Base ports are chosen below the ephemeral range that operating systems use for outgoing connections. */
-const LOWEST = 10_000;
 const HIGHEST = 30_000;
 const ATTEMPTS_MAX = 100;
 
