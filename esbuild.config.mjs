@@ -83,12 +83,12 @@ const plainStringWidth = {
   },
 };
 
-const ACCESS_RULES = /^ {2}access: (?:\[\n[\s\S]*?\n {2}\]|.*),$/gm;
+const RULES_FOR_NODES = /^ {2}(?:access|distinct): (?:\[\n[\s\S]*?\n {2}\]|.*),$/gm;
 
 /**
  * Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. It also replaces
  * `FEATURE_LEVEL.name` with its number, because esbuild would keep the whole table for the few that a page needs. The
- * access rules of the APIs are omitted, because only nodes read them.
+ * `access` and `distinct` rules of the APIs are omitted, because only nodes read them.
  */
 const browserFiles = {
   name: 'browser-files',
@@ -100,7 +100,7 @@ const browserFiles = {
       const source = readFileSync(existsSync(own) ? own : path, 'utf8');
       const contents = source.replace(/\bFEATURE_LEVEL\.(\w+)/g, (text, name) => levels.get(name) ?? text);
       const isMessage = /[\\/]protocol[\\/]messages[\\/]/.test(path);
-      return { contents: isMessage ? contents.replace(ACCESS_RULES, '') : contents, loader: 'ts' };
+      return { contents: isMessage ? contents.replace(RULES_FOR_NODES, '') : contents, loader: 'ts' };
     });
   },
 };

@@ -18,7 +18,7 @@ export interface Decompressed {
 
 /** The highest compression ratio expected of ordinary data, as opposed to a decompression bomb. */
 export const ORDINARY_RATIO_MAX = 64;
-const SMALL_OUTPUT_BYTES = 4 * 2 ** 20;
+const SMALL_OUTPUT_BYTES = 4_194_304;
 
 /** Decompresses a batch up to the maximum decompressed size. */
 export const decompress: Decompressor = (compression, body) =>

@@ -13,7 +13,8 @@ export interface MessageLimits {
   readonly responseBytesMax: number;
 }
 
-export const MESSAGE_LIMITS: MessageLimits = { requestEntriesMax: 200_000, responseBytesMax: 100 * 2 ** 20 };
+/** With `**` in it, a page's bundle would keep this unused constant. */
+export const MESSAGE_LIMITS: MessageLimits = { requestEntriesMax: 200_000, responseBytesMax: 104_857_600 };
 
 /**
  * The number of string bytes that count as one entry against `requestEntriesMax`. Unlike records, decoded

@@ -31,7 +31,7 @@ export interface ScramCredential {
 }
 
 const utf8 = new TextEncoder();
-const text = new TextDecoder();
+const text = /* @__PURE__ */ new TextDecoder();
 
 /** Derives StoredKey and ServerKey from a salted password. */
 export function scramKeys(
