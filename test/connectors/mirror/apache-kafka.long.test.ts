@@ -148,6 +148,21 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
     ).toBe(true);
   }
 
+  /** Returns the share group's start offsets, and the finished records after them, according to Kafka's tools. */
+  async function workersInKafka() {
+    const described = await kafka.tools.run(
+      'org.apache.kafka.tools.consumer.group.ShareGroupCommand',
+      '--describe',
+      '--group=workers',
+    );
+    const ends = await kafka.tools.run('org.apache.kafka.tools.GetOffsetShell', '--topic=orders');
+    return [...described.matchAll(/^workers +orders +(\d) +(\d+) +(\d+)/gm)].map((row) => {
+      const [partition, offset, lag] = row.slice(1).map(Number);
+      const end = Number(ends.match(`orders:${partition}:(\\d+)`)?.[1]);
+      return { partition, offset, finished: end - offset - lag };
+    });
+  }
+
   test('explains a wrong password and an unknown certificate', async () => {
     expect((await run('env', command('run', 'SCRAM-SHA-512', 'wrong'))).stderr).toMatch(
       /invalid credentials.*ODRADEK_SOURCE_PASSWORD/,
@@ -197,12 +212,24 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
     load.stdin.end();
     expect(await loadEnded, loadErrors).toEqual([0, null]);
 
-    expect(await run('env', command('promote', 'SCRAM-SHA-256'))).toMatchObject({
-      status: 0,
-      stdout: expect.not.stringContaining('Not copied'),
-    });
+    const promoted = await run('env', command('promote', 'SCRAM-SHA-256'));
+    expect(promoted.status, promoted.stderr).toBe(0);
     expect(await standbyEnded).toEqual([0, null]);
-    expect((await admin.fetchShareOffsets('workers')).some(({ offset }) => offset > 0)).toBe(true);
+    const workers = await workersInKafka();
+    expect(workers.every(({ finished }) => finished >= 0)).toBe(true);
+    expect(workers.some(({ offset }) => offset > 0)).toBe(true);
+    expect(await admin.fetchShareOffsets('workers')).toMatchObject(
+      workers.map(({ partition, offset }) => ({ partition, offset })),
+    );
+    // In about one run of ten, Kafka has not moved a start offset past the last finished records.
+    expect(promoted.stdout.match(/^Not copied.*/gm) ?? []).toEqual(
+      workers
+        .filter(({ finished }) => finished > 0)
+        .map(
+          ({ partition, finished }) =>
+            `Not copied: group workers: it runs up to ${finished} finished records of orders-${partition} again, because it was not drained`,
+        ),
+    );
     const verified = await run('env', command('verify', 'PLAIN'));
     expect(verified.stdout.match(/ equal$/gm), verified.stdout).toHaveLength(12);
     const both = (topic: string, isolation?: string) =>
