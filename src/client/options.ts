@@ -54,7 +54,7 @@ export interface ClientOptions extends Partial<ClusterLimits> {
    * Opens all connections to the single bootstrap address, where the receiving node proxies them to the
    * target node. Use it when the nodes are not directly reachable, for example behind a reverse proxy or load
    * balancer. If the address belongs to a node, the client tries the other nodes directly while that node is
-   * down. Default false.
+   * down, except for subscriptions, tables and lookups. Default false.
    */
   readonly oneAddress?: boolean;
   /** The name that identifies this client in broker logs (Kafka: `client.id`). Default `odradek-client`. */
