@@ -18,6 +18,7 @@ import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-c
 import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from './admin/types.ts';
 import type { ClientEvents } from './client-events.ts';
+import { type Closable, OpenParts } from './closing.ts';
 import { CLUSTER_DEFAULTS, Cluster } from './cluster/cluster.ts';
 import { RpcLink } from './cluster/node-links.ts';
 import { silentLogger } from './cluster/rpc.ts';
@@ -46,7 +47,6 @@ import { ShareConsumer } from './share/share-consumer.ts';
 import type { ShareConsumerOptions } from './share/types.ts';
 import { TokenSource } from './token-source.ts';
 import { unknownOptions, warnOfUnknown } from './unknown-options.ts';
-import { atMostUntil } from './waiting.ts';
 
 export { type ErrorName, KafkaError } from '../protocol/errors.ts';
 export type { RecordHeader } from '../protocol/record-batch-builder.ts';
@@ -160,13 +160,7 @@ export interface ClientPorts {
   readonly captureContext?: () => Isolate;
 }
 
-interface Closable {
-  readonly closed: boolean;
-  close(options?: { readonly timeoutMs?: number }): Promise<void> | void;
-}
-
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
-const WORKER_CLOSE_SHARE = 0.8;
 /** Every queue object has its own producers, so opening one per job is a leak. */
 const QUEUE_OBJECTS_WARNING = 100;
 const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 };
@@ -175,7 +169,7 @@ const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 }
 export class OdradekClient {
   readonly #cluster: Cluster;
   readonly #runningTime: RunningTime | undefined;
-  readonly #open = new Set<Closable>();
+  readonly #open = new OpenParts();
   readonly #liveRuntime: LiveRuntime;
   readonly #tokens: TokenSource | undefined;
   #live: LiveConnection | undefined;
@@ -271,7 +265,7 @@ export class OdradekClient {
   producer(options: ProducerOptions = {}): Producer {
     const cluster = this.#ready('producer', options);
     const Kind = options.transactionalId === undefined ? Producer : TransactionalProducer;
-    return this.#track(new Kind(cluster, options));
+    return this.#open.add(new Kind(cluster, options));
   }
 
   /**
@@ -285,7 +279,9 @@ export class OdradekClient {
   consumer(options?: ConsumerOptions): Consumer;
   consumer(options: ConsumerOptions = {}): Consumer {
     const cluster = this.#ready('consumer', options);
-    return this.#track(new Consumer(cluster, options, cluster.runtime.tracer?.consumer(options.group)));
+    return this.#open.addReader(
+      new Consumer(cluster, options, cluster.runtime.tracer?.consumer(options.group)),
+    );
   }
 
   /**
@@ -295,7 +291,7 @@ export class OdradekClient {
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
   subscribe<K = string, V = string>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
-    return this.#track(new Subscription(this.#liveConnection(), topic, options));
+    return this.#open.add(new Subscription(this.#liveConnection(), topic, options));
   }
 
   /**
@@ -304,7 +300,7 @@ export class OdradekClient {
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
   table<V = string>(topic: string, options: TableOptions<V> = {}): Table<V> {
-    return this.#track(new Table(this.#liveConnection(), topic, options));
+    return this.#open.add(new Table(this.#liveConnection(), topic, options));
   }
 
   /**
@@ -357,12 +353,14 @@ export class OdradekClient {
    */
   queue<V = unknown, R = unknown>(name: string, options: QueueOptions<V, R> = {}): Queue<V, R> {
     if (this.#cluster.closed) throw closedError('client');
-    const namesakes = [...this.#open].filter((each) => each instanceof Queue && each.name === name);
+    const namesakes = this.#open.queues.filter((each) => each.name === name);
     if (namesakes.length === QUEUE_OBJECTS_WARNING)
       this.#cluster.warnOnce(
         `queue: ${name} was opened ${namesakes.length} times; reuse one object, or close them`,
       );
-    return this.#track(new Queue(this.#cluster, name, options, (topic, read) => this.subscribe(topic, read)));
+    return this.#open.add(
+      new Queue(this.#cluster, name, options, (topic, read) => this.subscribe(topic, read)),
+    );
   }
 
   /**
@@ -371,7 +369,7 @@ export class OdradekClient {
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
   shareConsumer<K = Uint8Array, V = Uint8Array>(options: ShareConsumerOptions<K, V>): ShareConsumer<K, V> {
-    return this.#track(new ShareConsumer(this.#ready('shareConsumer', options), options));
+    return this.#open.add(new ShareConsumer(this.#ready('shareConsumer', options), options));
   }
 
   /** @internal Returns the connections and metadata, for code of this package that sends its own requests. */
@@ -381,7 +379,7 @@ export class OdradekClient {
 
   /** @internal Like `internalCluster`, but closing the client also closes `user`. */
   attach(user: Closable): Cluster {
-    this.#track(user);
+    this.#open.addReader(user);
     return this.internalCluster();
   }
 
@@ -407,8 +405,9 @@ export class OdradekClient {
   }
 
   /**
-   * Closes this client's queues, producers and consumers, and then its connections. Workers finish their
-   * running jobs, producers flush their records, and consumers with auto-commit commit their offsets.
+   * Shuts down gracefully. Workers finish their running jobs. Consumers then finish their running handlers, or the
+   * record of a `for await` loop, and commit. Until then, producers and queues accept writes; they flush last.
+   * A handler or loop body must not await this call, because the call waits for it.
    */
   async close(
     options: {
@@ -419,14 +418,9 @@ export class OdradekClient {
       readonly timeoutMs?: number;
     } = {},
   ): Promise<void> {
-    const { runtime } = this.#cluster;
-    const { timeoutMs } = options;
-    const closing = this.#closeAll(options);
     try {
-      if (timeoutMs === undefined) await closing;
-      else await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, closing);
+      await this.#open.close(this.#cluster.runtime, options);
     } finally {
-      this.#open.clear();
       this.#cluster.close();
       this.#live?.close();
       this.#tokens?.close();
@@ -437,16 +431,6 @@ export class OdradekClient {
   /** Calls `close()` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  async #closeAll(options: { readonly timeoutMs?: number }): Promise<void> {
-    // Workers close first, because their handlers may use the producers and other queues. They leave part of
-    // the time limit for releasing unfinished jobs.
-    const queues = [...this.#open].filter((each) => each instanceof Queue);
-    const limit =
-      options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs * WORKER_CLOSE_SHARE };
-    if (queues.length > 0) await Promise.all(queues.map((queue) => queue.closeWorkers(limit)));
-    await Promise.all([...this.#open].map((each) => each.close(options)));
   }
 
   #ready(what: 'producer' | 'consumer' | 'shareConsumer' | 'admin', options: object): Cluster {
@@ -470,12 +454,6 @@ export class OdradekClient {
     this.#lossesAtMetadata = this.#live.losses;
     this.#keyLookups ??= new Lookups(this.#live);
     return this.#keyLookups;
-  }
-
-  #track<T extends Closable>(made: T): T {
-    for (const each of this.#open) if (each.closed) this.#open.delete(each);
-    this.#open.add(made);
-    return made;
   }
 }
 

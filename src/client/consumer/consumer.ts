@@ -14,7 +14,7 @@ import { ClientError, closedError, type LogTruncationError } from '../errors.ts'
 import type { ConsumerMetrics } from '../metrics.ts';
 import { toTopicPartition } from '../topic-partition.ts';
 import type { ConsumerTracer } from '../tracing.ts';
-import { type Abortable, Alarm, abortable, abortedError, ChangeSignal } from '../waiting.ts';
+import { type Abortable, Alarm, abortable, abortedError, atMostUntil, ChangeSignal } from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
 import { FetchPositions } from './fetch-positions.ts';
 import { Fetcher } from './fetcher.ts';
@@ -36,9 +36,11 @@ import {
   type TopicPartition,
 } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
-import { RecordLoop, readUntilEnd } from './record-loop.ts';
+import { RecordLoop, RUNNING_SHARE, readUntilEnd } from './record-loop.ts';
 import { ConsumerStats, type ConsumerTelemetry } from './stats.ts';
 import { SubscriptionState } from './subscription-state.ts';
+
+const CLOSE_TIMEOUT_MS = 10_000;
 
 /** The options of `poll`, besides its timeout. */
 export type PollOptions = Abortable;
@@ -73,6 +75,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #tracer: ConsumerTracer | undefined;
   #closing: Promise<void> | undefined;
   #isRunning = false;
+  #hasClosed = false;
 
   /** @internal Use `client.consumer()`. */
   constructor(cluster: Cluster, options: ConsumerOptions<K, V>, tracer?: ConsumerTracer) {
@@ -217,7 +220,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * marks the previous one as processed. Throws the same errors as `poll`.
    */
   [Symbol.asyncIterator](): AsyncIterator<ConsumerRecord<K, V>> {
-    const records = { next: () => this.#loop.next() };
+    const records = { next: () => this.#loop.next(), return: async () => this.#loop.exit() };
     return this.#tracer?.iterate(records) ?? records;
   }
 
@@ -460,13 +463,35 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * not committed. Repeated calls return the same promise. Rejects if `onRevoked` throws.
    */
   close({
-    timeoutMs = 10_000,
+    timeoutMs = CLOSE_TIMEOUT_MS,
   }: {
     /** The maximum time to wait, in milliseconds. Default 10,000. */
     readonly timeoutMs?: number;
   } = {}): Promise<void> {
     this.#closing ??= this.#close(timeoutMs);
     return this.#closing;
+  }
+
+  /**
+   * @internal Like `close`, but first lets a `for await` loop finish its record. `close` itself cannot do that, because
+   * loops often await it.
+   */
+  async closeAfterRecord({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number }): Promise<void> {
+    if (!this.#loop.isInBody) return this.close({ timeoutMs });
+    const { runtime } = this.#cluster;
+    const sinceMs = this.#nowMs();
+    await atMostUntil(runtime, sinceMs + timeoutMs * RUNNING_SHARE, this.#loop.endAfterRecord());
+    if (this.#loop.isInBody)
+      runtime.warnings.warn(
+        { group: this.#settings.group },
+        'A for await loop did not finish in time; its record will be processed again. Leave the loop before you await client.close()',
+      );
+    await this.close({ timeoutMs: Math.max(0, sinceMs + timeoutMs - this.#nowMs()) });
+  }
+
+  /** @internal True once `close` has completed and no loop is processing a record. */
+  get isFinished(): boolean {
+    return this.#hasClosed && !this.#loop.isInBody;
   }
 
   async #close(timeoutMs: number): Promise<void> {
@@ -477,6 +502,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       this.#fetcher.push.pump();
       for (const stop of this.#stopListening) stop();
       this.#workAlarm.clear();
+      this.#hasClosed = true;
     }
   }
 

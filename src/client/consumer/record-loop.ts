@@ -32,6 +32,8 @@ interface LoopHost {
 
 /** The maximum time spent returning buffered records before yielding to the event loop. */
 export const YIELD_INTERVAL_MS = 50;
+/** The part of the time limit of a shutdown or rebalance in which handlers may run. The rest is left for the commit. */
+export const RUNNING_SHARE = 0.8;
 /**
  * The longest time, in milliseconds, for which the application should block the event loop with the records
  * of one `poll`. The consumer measures the time per record and returns fewer records to stay within it.
@@ -57,6 +59,10 @@ export class RecordLoop<K, V> {
    * marked as processed.
    */
   isProcessing = false;
+  #hasExited = false;
+  /** Set once the loop must end at its next request for a record. */
+  #onExit: (() => void) | undefined;
+  #exited: Promise<void> | undefined;
   /** Called for each record before the position passes it, so that `run` holds back commits from the start. */
   onRecord: ((state: PartitionState, record: ConsumerRecord<K, V>, data: RecordData) => void) | undefined;
 
@@ -123,7 +129,12 @@ export class RecordLoop<K, V> {
    * it neither reconciles nor looks for requests to send, which would be most of the cost of a single record.
    */
   async next(isUntilEnd = false): Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> {
-    if (this.#host.mode() === 'closed') return END;
+    if (this.#host.mode() === 'closed') return this.exit();
+    if (this.#onExit) {
+      this.#markProcessed();
+      return this.exit();
+    }
+    this.#hasExited = false;
     const changes = this.#changes;
     let value = this.#polling ? undefined : this.#takeBuffered();
     if (value !== undefined) return { done: false, value };
@@ -153,6 +164,26 @@ export class RecordLoop<K, V> {
     } finally {
       this.#end();
     }
+  }
+
+  /** Notes that the `for await` loop has ended. */
+  exit(): IteratorReturnResult<undefined> {
+    this.#hasExited = true;
+    this.#onExit?.();
+    return END;
+  }
+
+  /** True while the body of a `for await` loop is running. */
+  get isInBody(): boolean {
+    return this.isProcessing && !this.#hasExited;
+  }
+
+  /** Ends the `for await` loop after its current record, and resolves then. Call it only while `isInBody`. */
+  endAfterRecord(): Promise<void> {
+    this.#exited ??= new Promise((resolve) => {
+      this.#onExit = resolve;
+    });
+    return this.#exited;
   }
 
   /** Returns a buffered record, unless a rebalance, an error or another wait is pending. That ends the calm. */
@@ -388,6 +419,7 @@ export async function* readUntilEnd<K, V>(
       yield value;
     }
   } finally {
+    loop.exit();
     for (const state of states) state.untilOffset = Number.POSITIVE_INFINITY;
   }
 }

@@ -15,12 +15,12 @@ import type { FetchPositions } from './fetch-positions.ts';
 import type { ConsumerLimits, ConsumerRecord, RecordHandler, RunOptions } from './options.ts';
 import { type OrderedTask, OrderedTasks } from './ordered-tasks.ts';
 import type { OffsetAndEpoch, PartitionState, RecordsInProgress } from './partition-state.ts';
-import { type ConsumerMode, type RecordLoop, YIELD_INTERVAL_MS } from './record-loop.ts';
+import { type ConsumerMode, type RecordLoop, RUNNING_SHARE, YIELD_INTERVAL_MS } from './record-loop.ts';
 
 /** The interval at which an idle runner checks for handlers that hang. */
 const POLL_MS = 1_000;
-/** The parts of a drain's timeout in which handlers may start and run. The rest is left for the commit. */
-const DRAIN_SHARE = { starting: 0.5, running: 0.8 };
+/** The part of a drain's timeout in which handlers may start. */
+const STARTING_SHARE = 0.5;
 
 /** The parts of the consumer that the runner uses. */
 interface RunnerHost<K, V> {
@@ -116,9 +116,9 @@ class PartitionTasks<K, V> implements RecordsInProgress {
   /** Waits for all waiting and running tasks, and abandons those that do not finish in time. */
   async settle(timeoutMs: number): Promise<void> {
     const sinceMs = this.#runtime.clock.monotonicMs();
-    if (!this.#isIdle) await this.#idle.next(sinceMs + timeoutMs * DRAIN_SHARE.starting);
+    if (!this.#isIdle) await this.#idle.next(sinceMs + timeoutMs * STARTING_SHARE);
     this.cancelWaiting();
-    if (!this.#isIdle) await this.#idle.next(sinceMs + timeoutMs * DRAIN_SHARE.running);
+    if (!this.#isIdle) await this.#idle.next(sinceMs + timeoutMs * RUNNING_SHARE);
     const [late] = this.#running;
     if (late === undefined || this.signal.aborted) return;
     const { topic, partition, offset } = late.record;

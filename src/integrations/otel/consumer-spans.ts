@@ -74,7 +74,7 @@ export class ConsumerSpans implements ConsumerTracer {
       },
       return: async () => {
         this.#takeCurrent()?.end();
-        return { done: true, value: undefined };
+        return records.return?.() ?? { done: true, value: undefined };
       },
     };
   }

@@ -1,0 +1,74 @@
+/** Closes the parts of a client in an order that lets every running handler finish with a client that still works. */
+
+import type { Time } from './cluster/rpc.ts';
+import { Consumer } from './consumer/consumer.ts';
+import { Queue } from './queue/queue.ts';
+import { atMostUntil } from './waiting.ts';
+
+interface CloseOptions {
+  readonly timeoutMs?: number;
+}
+
+export interface Closable {
+  readonly closed: boolean;
+  close(options?: CloseOptions): Promise<void> | void;
+}
+
+/** The part of the time limit that workers get. The rest is left for releasing their unfinished jobs. */
+const WORKER_SHARE = 0.8;
+/**
+ * The part of the remaining time after which writers close in any case. A consumer gives up on its handlers earlier,
+ * so it cannot commit the record of a handler that has caught the error of a closed writer.
+ */
+const READER_SHARE = 0.9;
+
+/** The producers, consumers, queues and other parts that a client has created. */
+export class OpenParts {
+  readonly #parts = new Set<Closable>();
+  readonly #readers = new WeakSet<Closable>();
+
+  /** Adds a part that runs the application's code or uses other parts, so that it must close before them. */
+  addReader<T extends Closable>(part: T): T {
+    this.#readers.add(part);
+    return this.add(part);
+  }
+
+  add<T extends Closable>(part: T): T {
+    for (const each of this.#parts)
+      if (each instanceof Consumer ? each.isFinished : each.closed) this.#parts.delete(each);
+    this.#parts.add(part);
+    return part;
+  }
+
+  get queues(): Queue[] {
+    return [...this.#parts].filter((each) => each instanceof Queue);
+  }
+
+  /** Closes workers, then readers, then everything else. Handlers may open further parts meanwhile. */
+  async close(time: Time, options: CloseOptions): Promise<void> {
+    const { timeoutMs } = options;
+    const endMs = time.clock.monotonicMs() + (timeoutMs ?? 0);
+    const left = (share = 1): CloseOptions =>
+      timeoutMs === undefined
+        ? {}
+        : { timeoutMs: Math.max(0, Math.floor((endMs - time.clock.monotonicMs()) * share)) };
+    const wait = (closing: Promise<unknown>, { timeoutMs: ms } = left()): Promise<unknown> =>
+      ms === undefined ? closing : atMostUntil(time, time.clock.monotonicMs() + ms, closing);
+
+    try {
+      // The handler of a job may depend on a consumer, for example for a reply.
+      const { queues } = this;
+      if (queues.length > 0)
+        await wait(Promise.all(queues.map((queue) => queue.closeWorkers(left(WORKER_SHARE)))));
+      const readers = [...this.#parts]
+        .filter((each) => this.#readers.has(each))
+        .map((each) => (each instanceof Consumer ? each.closeAfterRecord(left()) : each.close(left())));
+      if (readers.length > 0) await wait(Promise.allSettled(readers), left(READER_SHARE));
+      const all = [...readers, ...Array.from(this.#parts, (each) => each.close(options))];
+      // A failure, such as that of a rebalance listener, must not end the flush of a producer.
+      await wait(Promise.allSettled(all).then(() => Promise.all(all)));
+    } finally {
+      this.#parts.clear();
+    }
+  }
+}
