@@ -40,7 +40,7 @@ import type {
 } from './queues/types.ts';
 import { clusterDescription } from './responses.ts';
 import { check } from './retry.ts';
-import { createPartitions, createTopic, deleteTopic } from './topic-changes.ts';
+import { createPartitions, createTopic, deleteTopics } from './topic-changes.ts';
 import { describeTopics, listTopics } from './topics.ts';
 import type {
   AclEntry,
@@ -141,11 +141,12 @@ export class Admin {
   }
 
   /**
-   * Deletes topics and their records in order, stopping at the first failure.
+   * Deletes topics and their records in order, stopping at the first failure. A topic that is recreated during the call
+   * is not deleted.
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if a topic does not exist
    */
   async deleteTopics(names: readonly string[]): Promise<void> {
-    for (const name of listOf(names, 'name')) await deleteTopic(this.#calls, name);
+    if (listOf(names, 'name').length > 0) await deleteTopics(this.#calls, names);
   }
 
   /** Lists all non-internal topics, sorted by name. */

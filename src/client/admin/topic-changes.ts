@@ -10,7 +10,7 @@ import { unknownOptions } from '../unknown-options.ts';
 import type { AdminCalls } from './calls.ts';
 import { configText } from './configs.ts';
 import { check, isUnknownTopic, only } from './retry.ts';
-import { describeTopics, successorOf } from './topics.ts';
+import { describeTopics, lookUpTopicIds, successorOf } from './topics.ts';
 import type { NewTopic } from './types.ts';
 
 /**
@@ -61,31 +61,35 @@ function create(
   });
 }
 
-/**
- * Deletes a topic by id, so that a delayed request cannot delete a new topic with the same name. The id
- * lookup can fail for a topic so new that only the controller knows it. The topic is then deleted by name,
- * and that request is not retried if it may have taken effect.
- */
-export async function deleteTopic(calls: AdminCalls, name: string): Promise<void> {
-  const attempted = async (topic: { readonly name?: string; readonly topicId?: string }, attempt: number) => {
-    const topics = [{ name: null, topicId: ZERO_UUID, ...topic }];
-    const request = { topics, timeoutMs: calls.timeoutMs };
+/** Deletes topics in order. All are looked up first, so that none can belong to a cluster that has taken over since. */
+export async function deleteTopics(calls: AdminCalls, names: readonly string[]): Promise<void> {
+  const idOf = await lookUpTopicIds(calls, names);
+  for (const name of names) await deleteTopic(calls, { name, topicId: idOf(name) });
+}
+
+/** Deletes a topic only by id, because its name may by now belong to a new topic, or to one of another cluster. */
+export async function deleteTopic(
+  calls: AdminCalls,
+  { name, topicId }: { readonly name: string; readonly topicId: string },
+): Promise<void> {
+  const attempted = async (id: string, attempt: number) => {
+    const request = { topics: [{ name: null, topicId: id }], timeoutMs: calls.timeoutMs };
     check(only((await calls.cluster.sendAny(DeleteTopics, request, attempt)).responses));
   };
   try {
-    const topicId = await topicIdOf(calls, name);
-    await calls.change('UNKNOWN_TOPIC_ID', (attempt, maybeDone) =>
-      attempted({ topicId }, attempt).catch(async (error) => {
-        if (!maybeDone || !isUnknownTopic(error)) throw error;
-        // The connection may have been closed by a planned switch, after which the topic has another id.
+    await calls.change('UNKNOWN_TOPIC_ID', (attempt) =>
+      attempted(topicId, attempt).catch(async (error) => {
+        if (!isUnknownTopic(error)) throw error;
+        // After a planned switch, the same topic has another id.
         const successor = await successorOf(calls, name, topicId);
         if (successor === undefined) throw error;
-        await attempted({ topicId: successor }, attempt);
+        await attempted(successor, attempt);
       }),
     );
-  } catch (error) {
-    if (!isUnknownTopic(error)) throw error;
-    await calls.changeOnce((attempt) => attempted({ name }, attempt));
+  } catch (cause) {
+    if (!isUnknownTopic(cause)) throw cause;
+    const message = `the topic ${name} with the id ${topicId} no longer exists; a new topic with that name is not deleted`;
+    throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', message, { cause });
   }
 }
 

@@ -1,6 +1,7 @@
 /** Lists and describes topics. */
 
-import type { Explained } from '../../protocol/denials.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import type { Explained, Purpose } from '../../protocol/denials.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -8,6 +9,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { continues } from '../cluster/lineage.ts';
 import type { AdminCalls } from './calls.ts';
 import { topicDescription, topicListing } from './responses.ts';
+import { check } from './retry.ts';
 import type { DescribeOptions, TopicDescription, TopicListing } from './types.ts';
 
 export async function listTopics(cluster: Cluster): Promise<TopicListing[]> {
@@ -18,21 +20,40 @@ export async function listTopics(cluster: Cluster): Promise<TopicListing[]> {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-type TopicResults = MetadataResponse['topics'];
+type TopicResult = MetadataResponse['topics'][number];
+
+/** The time after which a node that cannot confirm its metadata has usually applied a committed change. */
+const LAG_MS = 100;
 
 /** Requests metadata for the named topics, or for all. An unknown topic has an error code in the response. */
-async function requestTopics(
+function requestTopics(
   cluster: Cluster,
   names: readonly string[] | null,
-  { includeAuthorizedOperations = false, isForUse = false },
-): Promise<TopicResults> {
+  { includeAuthorizedOperations = false, isForUse = false, isLinearizable = false },
+): Promise<MetadataResponse> {
   const request = {
     topics: names === null ? null : names.map((name) => ({ topicId: ZERO_UUID, name })),
     allowAutoTopicCreation: false,
     ...(isForUse && names && { topicsToUse: [...names] }),
     ...(includeAuthorizedOperations && { includeTopicAuthorizedOperations: true }),
+    ...(isLinearizable && { isLinearizable }),
   };
-  return (await cluster.sendHedged(Metadata, request)).topics;
+  return cluster.sendHedged(Metadata, request);
+}
+
+/** Returns a function that finds a topic in a response. It throws a KafkaError if the topic has an error. */
+function finderOf({ topics }: MetadataResponse, purpose?: Purpose): (name: string) => TopicResult {
+  const byName = new Map(topics.map((topic) => [topic.name, topic]));
+  return (name) => {
+    const topic: (TopicResult & Explained) | undefined = byName.get(name);
+    if (topic === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${name}`);
+    if (topic.errorCode !== ERROR_CODE.NONE)
+      throw errorFor(
+        topic.errorCode,
+        topic[purpose ?? 'errorMessage'] ?? `topic ${name}: ${errorFor(topic.errorCode).message}`,
+      );
+    return topic;
+  };
 }
 
 /** Describes the named topics, or all topics. @throws KafkaError if a topic does not exist */
@@ -41,23 +62,41 @@ export async function describeTopics(
   names: readonly string[] | null,
   options: DescribeOptions = {},
 ): Promise<TopicDescription[]> {
-  const topics = await calls.retry(() => requestTopics(calls.cluster, names, options));
+  const response = await calls.retry(() => requestTopics(calls.cluster, names, options));
   if (names === null) {
-    const known = topics.filter(({ errorCode }) => errorCode === ERROR_CODE.NONE);
+    const known = response.topics.filter(({ errorCode }) => errorCode === ERROR_CODE.NONE);
     return known.map((topic) => topicDescription(topic.name ?? '', topic));
   }
-  const byName = new Map(topics.map((topic) => [topic.name, topic]));
   // Check for errors outside the retry loop, so that an unknown topic fails immediately.
-  return names.map((name) => {
-    const topic: (TopicResults[number] & Explained) | undefined = byName.get(name);
-    if (topic === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${name}`);
-    if (topic.errorCode !== ERROR_CODE.NONE)
-      throw errorFor(
-        topic.errorCode,
-        topic[options.purpose ?? 'errorMessage'] ?? `topic ${name}: ${errorFor(topic.errorCode).message}`,
-      );
-    return topicDescription(name, topic);
-  });
+  const find = finderOf(response, options.purpose);
+  return names.map((name) => topicDescription(name, find(name)));
+}
+
+/**
+ * Looks up the ids that topics have after all changes that were acknowledged before the call. The returned function
+ * throws a KafkaError for a topic that does not exist.
+ */
+export async function lookUpTopicIds(
+  calls: AdminCalls,
+  names: readonly string[],
+): Promise<(name: string) => string> {
+  const lookUp = () =>
+    calls.retry(async () => {
+      const response = await requestTopics(calls.cluster, [...new Set(names)], { isLinearizable: true });
+      if (response.errorCode === ERROR_CODE.BROKER_NOT_AVAILABLE) check(response);
+      return response;
+    });
+  let response = await lookUp();
+  const isMissing = response.topics.some(
+    ({ errorCode }) => errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION,
+  );
+  // A node of an earlier release ignores `isLinearizable`, and may not know a new topic yet.
+  if (isMissing && response.brokers.length > 1) {
+    await sleep(calls.cluster.runtime.timers, LAG_MS);
+    response = await lookUp();
+  }
+  const find = finderOf(response);
+  return (name) => find(name).topicId;
 }
 
 /** Returns the id of the restored or promoted copy that has taken the place of a topic, if there is one. */
@@ -67,7 +106,7 @@ export async function successorOf(
   formerId: string,
 ): Promise<string | undefined> {
   return calls.retry(async () => {
-    const [topic] = await requestTopics(calls.cluster, [name], {});
+    const [topic] = (await requestTopics(calls.cluster, [name], {})).topics;
     if (topic?.errorCode !== ERROR_CODE.NONE || topic.topicId === formerId) return undefined;
     const { topicId } = topic;
     return (await continues(calls.cluster, { name, topicId }, formerId)) ? topicId : undefined;

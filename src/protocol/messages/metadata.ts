@@ -25,6 +25,8 @@ export const Metadata = api({
     includeTopicAuthorizedOperations: bool().since(8).optional(),
     /** The requested topics that the client is about to write or read. See the config key `createTopicsOnUse`. */
     topicsToUse: array(string()).notInKafka().sinceProtocol(13, { ignorable: true }).optional(),
+    /** The node first applies all committed metadata. Some nodes of protocol version 21 skip this field. */
+    isLinearizable: bool().notInKafka().sinceProtocol(21, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32().since(3),

@@ -19,7 +19,7 @@ import { deleteGroup } from '../groups.ts';
 import { isUnknownTopic } from '../retry.ts';
 import { findShareGroup } from '../share-groups.ts';
 import { deleteTopic } from '../topic-changes.ts';
-import { listTopics } from '../topics.ts';
+import { listTopics, lookUpTopicIds } from '../topics.ts';
 import { countDeadLetters } from './dead-letters.ts';
 import { atLeader, findTopic, type PartitionRef, partitionsOf } from './partition-reads.ts';
 import { removalTopicOf } from './removal-log.ts';
@@ -203,7 +203,9 @@ async function describePartition(calls: AdminCalls, groupId: string, of: Partiti
 export async function deleteQueue(calls: AdminCalls, name: string): Promise<string[]> {
   checkQueueName(name);
   const { cluster } = calls;
+  const idOf = await lookUpTopicIds(calls, [...Object.values(queueTopicNames(name)), removalTopicOf(name)]);
   const topics = await topicsToDelete(calls, name);
+  const found = topics.map((topic) => ({ name: topic, topicId: idOf(topic) }));
   // An unmarked main topic stays, because it may hold more than jobs.
   if (!topics.includes(name) && !(await listQueues(calls)).includes(name)) throw unknownQueue(name);
   // A status topic that is unavailable must not prevent the deletion.
@@ -231,7 +233,7 @@ export async function deleteQueue(calls: AdminCalls, name: string): Promise<stri
     await calls.change(undefined, (attempt) =>
       alterConfigs(cluster, { group: name }, Object.fromEntries(resets), attempt),
     );
-  for (const topic of topics) await deleteTopic(calls, topic);
+  for (const topic of found) await deleteTopic(calls, topic);
   return topics;
 }
 

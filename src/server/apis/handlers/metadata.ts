@@ -36,6 +36,7 @@ const APPLIED_RETRY_MS = 5;
  * none; each is named by id or by name.
  */
 export const metadata = serves(Metadata, async (context, request, from) => {
+  if (request.isLinearizable) await context.catchUp.confirm();
   const isCreating = request.allowAutoTopicCreation && context.config.autoCreateTopics;
   const toUse = new Set(context.config.createTopicsOnUse ? request.topicsToUse : []);
   const creatable = request.topics?.filter(({ name }) => isCreating || toUse.has(name ?? ''));
