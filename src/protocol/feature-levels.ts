@@ -106,7 +106,7 @@ export const FEATURE_LEVEL = {
   standbys: 19,
   /** Cluster-wide defaults for groups and for more topic configs. */
   clusterDefaults: 20, // An older node would ignore them.
-  /** The topic config `compression.type` takes effect, also on topics that already have it. */
+  /** The topic config `compression.type` takes effect, unless it was set below this level. */
   topicCompression: 20, // An older leader would ignore it.
   /** The topic config `key.partitioner`. */
   keyPartitioner: 20, // An older leader would accept misplaced keys.

@@ -5,8 +5,12 @@
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { COMPRESSION_IGNORED, COMPRESSION_TYPE } from '../metadata/ignored-compression.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { Draft } from './draft.ts';
+
+const TOPICS_LOGGED_MAX = 20;
 
 export class FeatureLevels {
   readonly #voterIds: () => readonly number[];
@@ -42,6 +46,8 @@ export class FeatureLevels {
     if (level <= before) return;
     draft.push({ type: 'CatalogueLevel', level });
     draft.note({ featureLevel: level, before }, 'Raised the feature level: every node supports it');
+    if (before < FEATURE_LEVEL.topicCompression && level >= FEATURE_LEVEL.topicCompression)
+      keepCompressionIgnored(draft);
   }
 
   /**
@@ -62,4 +68,18 @@ export class FeatureLevels {
   #nodes(image: MetadataImage): number[] {
     return [...new Set([...image.brokers.keys(), ...this.#voterIds()])].sort((a, b) => a - b);
   }
+}
+
+/** The marks are in the entry that raises the level, so no leader converts a batch in between. */
+function keepCompressionIgnored(draft: Draft): void {
+  const topics = draft.image.sortedTopics().filter(({ config }) => config.compression !== undefined);
+  if (topics.length === 0) return;
+  draft.pushAll(
+    topics.map(({ id }) => ({ type: 'Config', topicId: id, name: COMPRESSION_IGNORED, value: 'true' })),
+  );
+  draft.note(
+    { count: topics.length, topics: topics.slice(0, TOPICS_LOGGED_MAX).map(({ name }) => name) },
+    `The ${COMPRESSION_TYPE} of these topics has no effect until it is set again; first check that their consumers have the codec`,
+    'warn',
+  );
 }

@@ -7,6 +7,7 @@ import type {
   IncrementalAlterConfigsRequest,
   IncrementalAlterConfigsResponse,
 } from '../../protocol/messages/incremental-alter-configs.ts';
+import { COMPRESSION_IGNORED, COMPRESSION_TYPE } from '../metadata/ignored-compression.ts';
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
@@ -243,6 +244,8 @@ function alterOne(
   const changed = { id, name, configs: configsAfter(records, topic.configs), initialMinIsr };
   const protective = protectiveConfigs(draft.image, changed, topic);
   const all = [...records, ...markInitialMinIsr(draft.image, id, initialMinIsr), ...protective];
+  if (topic.configs.has(COMPRESSION_IGNORED) && records.some((each) => each.name === COMPRESSION_TYPE))
+    all.push({ type: 'Config', topicId: id, name: COMPRESSION_IGNORED, value: null });
   checkFlush(draft.image, topic, records);
   checkKeyPartitioner(topic, records);
   checkDelayConfigs(records, topic);

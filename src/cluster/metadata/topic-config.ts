@@ -7,6 +7,7 @@ import { COMPRESSION, type CompressionId } from '../../protocol/compression.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 
 import { canonicalValue, parseDouble } from './config-text.ts';
+import { COMPRESSION_IGNORED } from './ignored-compression.ts';
 import { NO_EFFECT_CONFIGS } from './no-effect-configs.ts';
 import {
   BOOLEANS,
@@ -99,7 +100,7 @@ const TABLE = {
     type: 'enum',
     default: 'producer',
     values: ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'],
-    doc: `The codec with which new batches are stored. With producer, they are stored as they were sent. The other values take effect at feature level ${FEATURE_LEVEL.topicCompression}.`,
+    doc: `The codec with which new batches are stored. With producer, they are stored as they were sent. A value that was set below feature level ${FEATURE_LEVEL.topicCompression} has no effect until it is set again.`,
     brokerConfig: 'compression.type',
   },
   'compression.gzip.level': {
@@ -531,7 +532,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
       ? (STRATEGIES.get(text(`confluent.${part}.subject.name.strategy`)) ?? 'topic')
       : undefined,
   );
-  const compression = topicCompressionOf(text);
+  const compression = configs.get(COMPRESSION_IGNORED) ? undefined : topicCompressionOf(text);
   const total = (unit: 'ms' | 'bytes') => (expires ? number(`retention.${unit}`) : -1);
   const local = (unit: 'ms' | 'bytes') =>
     number(`local.retention.${unit}`) === -2 ? total(unit) : number(`local.retention.${unit}`);

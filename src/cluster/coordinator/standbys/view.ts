@@ -2,6 +2,7 @@
 
 import { KafkaError } from '../../../protocol/errors.ts';
 import type { TakenCut } from '../../../protocol/messages/standby.ts';
+import { withoutIgnoredCompression } from '../../metadata/ignored-compression.ts';
 import { MetadataImage, type TopicImage } from '../../metadata/image.ts';
 import { lineageOf } from '../../metadata/sections/topic-origins.ts';
 import { isNamed } from '../../metadata/sections/topics.ts';
@@ -93,9 +94,10 @@ export function differenceOf(
     topicId: id,
     isSelected: topics.has(id),
     partitions: partitions.length,
-    configs: (topics.has(id) ? effectiveTopicConfigs(configs, image.topicDefaults) : []).map(
-      ({ definition, value, source }) => ({ name: definition.name, value, configSource: source }),
-    ),
+    configs: (topics.has(id)
+      ? effectiveTopicConfigs(withoutIgnoredCompression(configs, image.featureLevel), image.topicDefaults)
+      : []
+    ).map(({ definition, value, source }) => ({ name: definition.name, value, configSource: source })),
     lineage: lineageOf(image, id) as TakenCut['topics'][number]['lineage'],
   });
   const isListed = (topic: TopicImage | undefined) => topic !== undefined && isNamed(topic);

@@ -1,5 +1,9 @@
 /** Decides the names and configs with which the topics of a backup are restored. Pure: no I/O. */
 
+import {
+  COMPRESSION_TYPE,
+  withoutIgnoredCompression,
+} from '../../../cluster/metadata/ignored-compression.ts';
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { queueOf } from '../../../cluster/metadata/queue-topics.ts';
@@ -69,11 +73,11 @@ export function planSettings(
     const replicationFactor = options.replicationFactor ?? Math.min(oldFactor, target.brokerCount);
     if (replicationFactor < oldFactor)
       warnOfTopic(`The replication factor is reduced from ${oldFactor} to ${replicationFactor}`);
+    const own = withoutIgnoredCompression(source.configs, image.featureLevel);
+    if (source.configs.has(COMPRESSION_TYPE) && !own.has(COMPRESSION_TYPE))
+      warnOfTopic(`${COMPRESSION_TYPE} had no effect on the original topic, so it is not restored`);
     // A restore of single topics leaves the cluster's defaults alone, so they become configs of the topic.
-    const configs = new Map([
-      ...(options.topics ? inOrder(image.topicDefaults) : []),
-      ...inOrder(source.configs),
-    ]);
+    const configs = new Map([...(options.topics ? inOrder(image.topicDefaults) : []), ...inOrder(own)]);
     // Under any other policy, compaction or retention would delete records that the original kept.
     if (
       !source.configs.has(CLEANUP) &&
