@@ -1,7 +1,9 @@
 /** Loads a node's configuration from `--config`, the environment and `--set`. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
+import type { DirectoryKind } from '../server/config-placeholders.ts';
 import type { ResolvedConfig } from '../server/config-sources.ts';
 import { expandHome } from './options.ts';
 import { UsageError } from './run.ts';
@@ -41,7 +43,7 @@ export async function loadConfig({ config, set, defaults }: ConfigArguments): Pr
   const name = config ?? process.env[CONFIG_FILE_ENV];
   try {
     const file = name ? { name, text: read(name) } : undefined;
-    return resolveConfig({ defaults, file, env: process.env, set });
+    return resolveConfig({ defaults, file, env: process.env, set, kindOf });
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     const errors = error.message.split('\n');
@@ -53,6 +55,24 @@ export async function loadConfig({ config, set, defaults }: ConfigArguments): Pr
         : 'docs/reference/configuration.md lists every key. `odradek dev` runs a node without a configuration.',
     );
   }
+}
+
+/** Inspects the directory of one node, or that of `start --nodes`, which has a subdirectory for each. */
+function kindOf(dataDir: string): DirectoryKind {
+  // The node itself reports a directory or an identity that cannot be read.
+  const orNone = <T>(read: () => T[]): T[] => {
+    try {
+      return read();
+    } catch {
+      return [];
+    }
+  };
+  const nodes = orNone(() => readdirSync(dataDir)).filter((name) => /^node-\d+$/.test(name));
+  const marks = ['.', ...nodes].flatMap((name) =>
+    orNone(() => [JSON.parse(readFileSync(join(dataDir, name, 'node.json'), 'utf8')).expandsVariables]),
+  );
+  if (marks.length === 0) return 'empty';
+  return marks.every(Boolean) ? 'expanded' : 'literal';
 }
 
 function read(file: string): string {

@@ -58,10 +58,13 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
   const config = {
     ...written.config,
     dataDir: resolve(written.config.dataDir),
+    placeholders: written.placeholders,
     ...(args.isDevelopment && { isDevelopment: true }),
   };
   try {
     node = await createNode(config);
+    for (const warning of written.warnings)
+      node.platform.logger.warn({ warning }, 'The config has a placeholder');
     const { joined } = await node.start();
     const ports = { main: node.port, kafka: node.kafkaPort, registry: await serveRegistry(node) };
     await Promise.race([joined.then(() => onReady(ports)), stopped]);

@@ -11,7 +11,7 @@ import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { ActiveController } from './active-controller.ts';
 import type { AccessControl } from './apis/auth/access-control.ts';
-import { Authenticator } from './apis/auth/authenticator.ts';
+import { Authenticator, type AuthenticatorOptions } from './apis/auth/authenticator.ts';
 import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
 import { BatchCompressor } from './apis/compression/batch-compressor.ts';
 import type { BrokerContext } from './apis/context.ts';
@@ -67,6 +67,7 @@ interface Parts {
   readonly prober: PeerProber;
   readonly catchUp: MetadataCatchUp;
   readonly storedAddresses: StoredAddresses;
+  readonly formerSecret: AuthenticatorOptions['formerSecret'];
 }
 
 /** Creates the context, and the services that only request handlers use. */
@@ -93,6 +94,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
   const authenticator = new Authenticator({
     ...ports,
     ...authenticationOptions(node.config, node.platform),
+    formerSecret: parts.formerSecret,
     image: () => node.store.image,
   });
   return {

@@ -3,11 +3,20 @@
  * `--set`. A later source overrides the earlier ones. Every problem is reported together with the place where
  * the value was written.
  */
-import { isMap, isScalar, LineCounter, parseDocument, type YAMLMap } from 'yaml';
+import { isMap, isScalar, type YAMLMap } from 'yaml';
+import {
+  ConfigTextError,
+  type ConfigYaml,
+  type Environment,
+  hasVariables,
+  parseYaml,
+  withVariables,
+} from '../platform/text/config-yaml.ts';
 import { didYouMean } from '../platform/text/nearest.ts';
-import type { NodeConfig } from './config.ts';
+import type { NodeConfig, Placeholders } from './config.ts';
 import { ConfigError, checkConfig, unknownKey } from './config-check.ts';
 import { configKey, configKeys, ENV_PREFIX, keyOfVariable, keysIn, nearestKey } from './config-keys.ts';
+import { type DirectoryKind, placeholdersOf, placeholderWarnings } from './config-placeholders.ts';
 import { expandHome, valueOfText } from './config-values.ts';
 import { HIDDEN } from './written-config.ts';
 
@@ -26,10 +35,12 @@ export interface ConfigSources {
   readonly defaults?: readonly string[] | undefined;
   /** The config file: its name for messages, and its text. */
   readonly file?: { readonly name: string; readonly text: string } | undefined;
-  /** The environment of the process. Variables that do not begin with `ODRADEK_` are ignored. */
-  readonly env?: Readonly<Record<string, string | undefined>>;
+  /** The environment of the process. The file can refer to any variable, and those with `ODRADEK_` set keys. */
+  readonly env?: Environment;
   /** The values of `--set`, each as `key=value`. */
   readonly set?: readonly string[];
+  /** Inspects a data directory. By default, every directory is empty. */
+  kindOf?(dataDir: string): DirectoryKind;
 }
 
 export interface ResolvedConfig {
@@ -39,6 +50,8 @@ export interface ResolvedConfig {
    * sets are left out.
    */
   readonly origins: ReadonlyMap<string, string>;
+  readonly placeholders: Placeholders;
+  readonly warnings: readonly string[];
 }
 
 /** One key's value from one source. An undefined value unsets the value from an earlier source. */
@@ -46,17 +59,22 @@ interface Setting {
   readonly name: string;
   readonly value: unknown;
   readonly origin: string;
+  /** The value with its placeholders, if it is from the file and refers to variables. */
+  readonly literal?: unknown;
+  /** Set if one of those variables is not set. */
+  readonly problem?: string;
 }
 
 /**
  * Reads, merges and validates all sources. @throws ConfigError with one line per problem, including its
  * location
  */
-export function resolveConfig({ defaults = [], file, env = {}, set = [] }: ConfigSources): ResolvedConfig {
+export function resolveConfig(sources: ConfigSources): ResolvedConfig {
+  const { defaults = [], file, env = {}, set = [], kindOf = () => 'empty' } = sources;
   const problems: string[] = [];
   const settings = [
     ...defaults.map((written) => ({ ...setSetting(written), origin: `the default ${written}` })),
-    ...(file ? fileSettings(file) : []),
+    ...(file ? fileSettings(file, env) : []),
     ...envSettings(env, problems),
     ...set.map(setSetting),
   ];
@@ -64,24 +82,50 @@ export function resolveConfig({ defaults = [], file, env = {}, set = [] }: Confi
   for (const setting of settings) {
     const { name, origin } = setting;
     if (!configKey(name)) problems.push(`${origin}: ${unknownKey(name)}`);
-    else if (setting.value === undefined) chosen.delete(name);
+    else if ((setting.value ?? setting.literal) === undefined) chosen.delete(name);
     else chosen.set(name, setting);
   }
+  const inHome = (path: unknown): unknown => (typeof path === 'string' ? expandHome(path, env.HOME) : path);
   for (const name of ['dataDir', 'tieredStorage.url']) {
     const path = chosen.get(name);
-    if (typeof path?.value === 'string')
-      chosen.set(name, { ...path, value: expandHome(path.value, env.HOME) });
+    if (path) chosen.set(name, { ...path, value: inHome(path.value), literal: inHome(path.literal) });
   }
-  const result = checkConfig(treeOf(chosen.values()));
+  const valuesWith = (literalKeys: readonly string[]): Map<string, unknown> =>
+    new Map(
+      Array.from(chosen, ([name, each]) => [name, literalKeys.includes(name) ? each.literal : each.value]),
+    );
+  const placeholders = placeholdersOf({
+    settings: [...chosen.values()].flatMap(({ name, value, literal }) =>
+      literal === undefined ? [] : [{ name, value, literal }],
+    ),
+    dataDir: chosen.get('dataDir')?.value,
+    kindOf,
+    invalidKeys(literalKeys) {
+      const trial = checkConfig(treeOf(valuesWith(literalKeys)));
+      return 'problems' in trial ? trial.problems.map(({ name }) => name) : [];
+    },
+  });
+  const unset = [...chosen.values()].filter(
+    ({ name, problem }) => problem && !placeholders.literalKeys.includes(name),
+  );
+  for (const { origin, problem } of unset) problems.push(`${origin}: ${problem}`);
+  const values = valuesWith(placeholders.literalKeys);
+  const result = checkConfig(treeOf(values));
   if ('problems' in result) {
     for (const { name, message } of result.problems) {
+      if (unset.some((each) => each.name === name)) continue;
       const origin = originOf(name, chosen.values());
       problems.push(origin === undefined ? message : `${origin}: ${message}`);
     }
   }
   if (problems.length > 0 || !('config' in result)) throw new ConfigError([...new Set(problems)].join('\n'));
   const origins = new Map(Array.from(chosen, ([name, { origin }]) => [name, origin]));
-  return { config: result.config, origins };
+  return {
+    config: result.config,
+    origins,
+    placeholders,
+    warnings: placeholderWarnings(placeholders, values),
+  };
 }
 
 /** Returns where a key was set. For a section, returns where its first key was set. */
@@ -89,14 +133,20 @@ function originOf(name: string, settings: Iterable<Setting>): string | undefined
   return [...settings].find((each) => each.name === name || each.name.startsWith(`${name}.`))?.origin;
 }
 
-function fileSettings({ name, text }: { name: string; text: string }): Setting[] {
-  const lines = new LineCounter();
-  // A lone CR is a line break (YAML 1.2, section 5.4), but the parser would continue a comment past it.
-  const document = parseDocument(text.replace(/\r\n?/g, '\n'), { lineCounter: lines, prettyErrors: false });
+function yamlOf({ name, text }: { name: string; text: string }): ConfigYaml {
+  try {
+    return parseYaml(text);
+  } catch (error) {
+    if (!(error instanceof ConfigTextError)) throw error;
+    throw new ConfigError(`${name}:${error.line}: ${error.message}`);
+  }
+}
+
+function fileSettings(file: { name: string; text: string }, env: Environment): Setting[] {
+  const { name } = file;
+  const { document, lineAt } = yamlOf(file);
   const locationOf = (position: number | undefined) =>
-    position === undefined ? name : `${name}:${lines.linePos(position).line}`;
-  const [error] = document.errors;
-  if (error) throw new ConfigError(`${locationOf(error.pos[0])}: invalid YAML: ${error.message}`);
+    position === undefined ? name : `${name}:${lineAt(position)}`;
   const { contents } = document;
   if (contents === null || (isScalar(contents) && contents.value === null)) return [];
   if (!isMap(contents))
@@ -112,13 +162,24 @@ function fileSettings({ name, text }: { name: string; text: string }): Setting[]
       }
       const plain = isScalar(value) ? value.value : jsOf(value);
       if (plain === null && keysIn(path).length > 0) return [];
-      return [{ name: path, value: fromFile(path, plain), origin }];
+      return [{ name: path, origin, ...expanded(path, plain, env) }];
     });
   const jsOf = (value: unknown): unknown =>
     typeof value === 'object' && value !== null && 'toJS' in value && typeof value.toJS === 'function'
       ? value.toJS(document)
       : value;
   return settingsOf(contents, '');
+}
+
+function expanded(name: string, written: unknown, env: Environment): Omit<Setting, 'name' | 'origin'> {
+  const literal = fromFile(name, written);
+  if (!hasVariables(written)) return { value: literal };
+  try {
+    return { value: fromFile(name, withVariables(written, env)), literal };
+  } catch (error) {
+    if (!(error instanceof ConfigTextError)) throw error;
+    return { value: undefined, literal, problem: error.message };
+  }
 }
 
 /**
@@ -131,7 +192,7 @@ function fromFile(name: string, value: unknown): unknown {
   return value ?? undefined;
 }
 
-function envSettings(env: Readonly<Record<string, string | undefined>>, problems: string[]): Setting[] {
+function envSettings(env: Environment, problems: string[]): Setting[] {
   return Object.entries(env).flatMap(([variable, text]): Setting[] => {
     // An empty variable usually comes from an unfilled template, so it is treated as unset.
     if (!variable.startsWith(ENV_PREFIX) || FOREIGN_ENV.has(variable) || !text) return [];
@@ -173,11 +234,11 @@ function setSetting(written: string): Setting {
 }
 
 /** Converts settings with known dotted names to the nested object that the schema expects. */
-function treeOf(settings: Iterable<Setting>): Record<string, unknown> {
+function treeOf(values: ReadonlyMap<string, unknown>): Record<string, unknown> {
   // The objects have no prototype, so that a listener can even be named "constructor".
   const empty = (): Record<string, unknown> => Object.create(null);
   const tree = empty();
-  for (const { name, value } of settings) {
+  for (const [name, value] of values) {
     const path = name.split('.');
     const leaf = path.pop() ?? '';
     let node = tree;

@@ -384,6 +384,19 @@ export const configSchema = z
 export type NodeConfig = z.output<typeof configSchema> & {
   /** True in `odradek dev` and in a test cluster with `acceptAnyToken`. It is not a config key, so that no file or variable can set it on another node. */
   readonly isDevelopment?: boolean;
+  /** Present if the config was read from its sources. It is not a config key either. */
+  readonly placeholders?: Placeholders;
 };
+
+/** The uses that a node still has for placeholders in its file, which earlier releases took literally. */
+export interface Placeholders {
+  /** The keys whose value is the text of a placeholder. */
+  readonly literalKeys: readonly string[];
+  /** The placeholder that other nodes may still have as their cluster secret. */
+  readonly clusterSecret?: string;
+  /** True if later starts may require every variable, once `clusterSecret` is no longer needed. */
+  readonly isSettled: boolean;
+}
+
 /** The configuration as a caller writes it: keys with a default may be left out. */
 export type NodeConfigInput = z.input<typeof configSchema>;

@@ -20,6 +20,8 @@ export interface Identity {
    * `clusterId`, but older releases did not write them.
    */
   readonly location?: ClusterLocation;
+  /** Set once the node no longer depends on the literal text of placeholders in its config file. */
+  readonly expandsVariables?: true;
 }
 
 /** The data directory belongs to another node or its identity file is corrupt, so starting on it is unsafe. */
@@ -114,5 +116,6 @@ function checked(value: unknown, path: string, nodeId: number | undefined): Iden
     directoryId,
     ...(typeof clusterId === 'string' && { clusterId }),
     ...(location && { location }),
+    ...(identity.expandsVariables && { expandsVariables: true }),
   };
 }

@@ -36,6 +36,12 @@ export const SERVER_METRICS = {
     help: '1 if the node is ready to serve requests, otherwise 0; /readyz reports what it is waiting for',
     worry: 'it stays 0',
   },
+  placeholders: {
+    name: 'odradek_config_placeholders',
+    type: 'gauge',
+    help: 'Keys of the config file for which the node uses or accepts the text of a placeholder instead of its variable, as earlier releases did',
+    worry: 'it stays above 0 after an upgrade; the log names the keys',
+  },
   controllerId: {
     name: 'odradek_controller_id',
     type: 'gauge',

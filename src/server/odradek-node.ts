@@ -58,6 +58,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import { NodeSender } from './node-sender.ts';
 import type { NodeService } from './node-service.ts';
 import { Peers } from './peers.ts';
+import { PlaceholderSecret } from './placeholder-secret.ts';
 import { createQueues } from './queues.ts';
 import { quorumLimits } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
@@ -106,6 +107,7 @@ export class OdradekNode {
   /** True when the data directory belonged to a cluster before this start. */
   readonly #wasMember: boolean;
   readonly #storedAddresses: StoredAddresses;
+  readonly #placeholderSecret: PlaceholderSecret | undefined;
   readonly #peers: Peers;
   readonly #prober: PeerProber;
   readonly #diskHealth: DiskHealth;
@@ -168,6 +170,7 @@ export class OdradekNode {
       logger: platform.logger,
       image: () => this.store.image,
     });
+    this.#placeholderSecret = this.#createPlaceholderSecret();
     this.#peers = this.#createPeers();
     this.raft = this.#createRaft();
     const image = () => this.store.image;
@@ -246,6 +249,7 @@ export class OdradekNode {
       prober: this.#prober,
       catchUp: this.#catchUp,
       storedAddresses: this.#storedAddresses,
+      formerSecret: this.#placeholderSecret,
     });
     this.subscribers = context.subscribers;
     this.#server = apiServer(context, {
@@ -284,6 +288,7 @@ export class OdradekNode {
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },
       { onApplied: (before, after) => this.#reconfigure(before, after) },
       this.#prober,
+      this.#placeholderSecret ?? {},
       // The broker registers only when all services run, and its heartbeats end first.
       this.#lifecycle,
     ];
@@ -339,6 +344,7 @@ export class OdradekNode {
    * @throws Error if a port cannot be bound
    */
   async start(): Promise<{ readonly joined: Promise<void> }> {
+    if (!this.#placeholderSecret) await this.#requireVariables();
     await this.#listeners.open({
       onHttp: this.#onHttp,
       clusterAddresses: () => addressesIn(this.store.image),
@@ -431,6 +437,31 @@ export class OdradekNode {
     return saveIdentity(this.#platform.disk, this.config.dataDir, identity);
   }
 
+  /** Records that placeholders in the config file may no longer be taken literally, unless one still is. */
+  async #requireVariables(): Promise<void> {
+    if (!this.config.placeholders?.isSettled || this.#identity.expandsVariables) return;
+    // A full disk must not keep the node from starting, and the next start tries again.
+    await this.#saveIdentity({ ...this.#identity, expandsVariables: true }).catch((error: unknown) =>
+      this.#logger.warn({ error }, 'Could not update node.json'),
+    );
+  }
+
+  #createPlaceholderSecret(): PlaceholderSecret | undefined {
+    const { config } = this;
+    const text = config.placeholders?.clusterSecret;
+    if (text === undefined) return undefined;
+    return new PlaceholderSecret({
+      ...this.#ports('network'),
+      config,
+      text,
+      incarnationId: this.#incarnationId,
+      image: () => this.store.image,
+      voterIds: () => this.raft.voters.map(({ id }) => id),
+      connect: (id, login) => this.#peers.connectWith(id, login),
+      onRetired: () => this.#requireVariables(),
+    });
+  }
+
   #ports(component: LoggerName = 'root') {
     const { clock, timers, random, crash, meter, logLevels } = this.#platform;
     return { clock, timers, random, crash, meter, logger: logLevels.logger(component) };
@@ -444,7 +475,7 @@ export class OdradekNode {
     return new Peers({
       clientId: `node-${this.config.nodeId}`,
       scheme: tls.certFile === undefined || tls.mode === 'allowed' ? 'ws' : 'wss',
-      login: () => login,
+      login: (id) => this.#placeholderSecret?.loginFor(id) ?? login,
       catalogueVersion: this.config.catalogueVersion,
       configured: this.config.voters,
       voters: () => this.raft.voters,
@@ -657,6 +688,10 @@ export class OdradekNode {
     sample(SERVER_METRICS.ready, this.waitingFor === undefined ? 1 : 0);
     sample(SERVER_METRICS.controllerId, this.raft.leaderId ?? -1);
     sample(SERVER_METRICS.fenced, this.#lifecycle.fenced ? 1 : 0);
+    sample(
+      SERVER_METRICS.placeholders,
+      (this.config.placeholders?.literalKeys.length ?? 0) + (this.#placeholderSecret?.isAccepted() ? 1 : 0),
+    );
     this.#prober.sample(sample);
     sampleGroupLag(this.store.image, this.replicas, sample);
   }

@@ -13,6 +13,7 @@ import type {
 import { addressText } from '../platform/text/address.ts';
 import type { Api, RequestOf, ResponseOf } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { Metadata } from '../protocol/messages/metadata.ts';
 import { ProbeNode } from '../protocol/messages/probe-node.ts';
 import { type OriginalCaller, ProxyConnection } from '../protocol/messages/proxy-connection.ts';
 import { RpcClient } from '../transport/rpc-client.ts';
@@ -42,8 +43,8 @@ export interface PeersOptions {
   readonly catalogueVersion: number;
   /** `wss` if connections to other nodes use TLS. */
   readonly scheme: 'ws' | 'wss';
-  /** Returns this node's SASL client, or undefined if no cluster secret is configured. */
-  login(): ClientAuthenticator | undefined;
+  /** Returns this node's SASL client for a peer, or undefined if no cluster secret is configured. */
+  login(id: number): ClientAuthenticator | undefined;
   /** The voters that the configuration names. */
   readonly configured: readonly { readonly id: number; readonly host: string; readonly port: number }[];
   /** The current voters of the quorum. */
@@ -205,6 +206,20 @@ export class Peers {
     return connection;
   }
 
+  /** Opens a connection with another SASL client, and closes it again. @throws KafkaError, RpcError */
+  async connectWith(id: number, login: ClientAuthenticator): Promise<void> {
+    const url = this.#addresses.urlOf(id);
+    if (this.#closed || url === undefined)
+      throw new KafkaError('BROKER_NOT_AVAILABLE', `node ${id} has no known address`);
+    const timeoutMs = this.#onDemandTimeoutMs;
+    const client = this.#open(id, url, timeoutMs, this.#options.platform.network, login);
+    try {
+      await client.call(Metadata, { topics: [], allowAutoTopicCreation: false }, { timeoutMs });
+    } finally {
+      client.close();
+    }
+  }
+
   /** Records the address that a peer announced for itself. */
   announced(id: number, at: Endpoint): void {
     this.#addresses.announced(id, this.#urlOf(at));
@@ -252,7 +267,13 @@ export class Peers {
       if (key.endsWith(` ${id}`) && !connected && pendingRequests === 0) this.#discard(key);
   }
 
-  #open(id: number, url: string, connectTimeoutMs: number, dialer: Dialer): RpcClient {
+  #open(
+    id: number,
+    url: string,
+    connectTimeoutMs: number,
+    dialer: Dialer,
+    login = this.#options.login(id),
+  ): RpcClient {
     const { platform, clientId, catalogueVersion } = this.#options;
     const client: RpcClient = new RpcClient({
       dialer,
@@ -264,7 +285,7 @@ export class Peers {
       connectTimeoutMs,
       responseBytesMax: this.#responseBytesMax,
       serverId: id,
-      login: this.#options.login(),
+      login,
       onOpen: () => this.#found(id, url),
       onClose: (reason, wasOpen) => {
         const isAccepted = client.step !== 'lookup' && client.step !== 'connect';

@@ -19,12 +19,18 @@ import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-
  * secret itself. With `acceptUnprovenNodes`, nodes that do not have the secret yet are contacted without
  * authentication.
  */
-export function nodeAuthentication(
+export function nodeAuthentication(config: NodeConfig, random: Random): ClientAuthenticator | undefined {
+  const { clusterSecret } = config.security;
+  return clusterSecret === undefined ? undefined : secretAuthentication(config, random, clusterSecret);
+}
+
+/** Like `nodeAuthentication`, with the given cluster secret. */
+export function secretAuthentication(
   { nodeId, security }: NodeConfig,
   random: Random,
-): ClientAuthenticator | undefined {
-  const { clusterSecret: password, acceptUnprovenNodes: isOptional } = security;
-  if (password === undefined) return undefined;
+  password: string,
+): ClientAuthenticator {
+  const { acceptUnprovenNodes: isOptional } = security;
   const scram = new ScramClient({ username: `node-${nodeId}`, password }, nodeDigests, random);
   return saslAuthenticator({ mechanism: CLUSTER_SECRET, messages: () => scram.messages(), isOptional });
 }

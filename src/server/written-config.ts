@@ -8,7 +8,7 @@ export const HIDDEN = '(hidden)';
 /** Lists every key that has a value, formatted as `--set` accepts it. Secrets are masked. */
 export function writtenConfig(config: NodeConfig): [name: string, value: string][] {
   const voters = config.voters.map(({ id, host, port }) => `${id}@${addressText(host, port)}`);
-  return flatten({ ...config, voters }).map(([name, value]) => [
+  return flatten({ ...config, voters, placeholders: undefined }).map(([name, value]) => [
     name,
     configKey(name)?.isSecret && value !== '' ? HIDDEN : value,
   ]);

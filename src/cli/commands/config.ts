@@ -52,13 +52,14 @@ async function show(args: ConfigArguments & CommonOptions): Promise<void> {
 }
 
 async function check(args: ConfigArguments & CommonOptions): Promise<void> {
-  const [{ config }, { plaintextCredentialListeners }] = await Promise.all([
+  const [{ config, warnings: placeholders }, { plaintextCredentialListeners }] = await Promise.all([
     loadConfig(args),
     import('../../server/security-settings.ts'),
   ]);
-  const warnings = plaintextCredentialListeners(config).map(
+  const plaintext = plaintextCredentialListeners(config).map(
     (name) => `the listener ${name} accepts passwords and tokens without TLS (allowPlaintextCredentials)`,
   );
+  const warnings = [...placeholders, ...plaintext];
   if (args.json)
     return sayJson({ valid: true, nodeId: config.nodeId, ...(warnings.length > 0 && { warnings }) });
   say(`The configuration of node ${config.nodeId} is valid.`);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { parseConfig, withVariables } from '../../../src/connectors/runtime/config-file.ts';
+import { parseConfig } from '../../../src/connectors/runtime/config-file.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
+import { withVariables } from '../../../src/platform/text/config-yaml.ts';
 
 test('substitutes environment variables in every string, and reports a missing variable', () => {
   const config = {

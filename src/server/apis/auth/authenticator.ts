@@ -48,6 +48,8 @@ export interface PlaintextRule {
 export interface AuthenticatorOptions {
   /** The accepted cluster secrets. A caller that authenticates with one of them has full access. */
   readonly clusterSecrets: readonly string[];
+  /** A further cluster secret, which is accepted only during an upgrade. */
+  readonly formerSecret?: { readonly text: string; isAccepted(): boolean } | undefined;
   /** Users must re-authenticate after this time. 0 disables re-authentication. */
   readonly connectionsMaxReauthMs: number;
   /** Token validation settings; undefined if OAUTHBEARER is disabled. */
@@ -114,6 +116,7 @@ export class Authenticator {
   /** Connections on which authentication failed. They get no second attempt. */
   readonly #rejected = new WeakSet<Caller>();
   readonly #nodeCredentials: readonly ScramCredential[];
+  readonly #formerCredential: ScramCredential | undefined;
   /** Connections whose latest SASL message is still being verified. */
   readonly #checking = new WeakSet<Caller>();
   readonly #fakes: FakeCredentials;
@@ -122,13 +125,14 @@ export class Authenticator {
   #hasIgnoredToken = false;
 
   constructor(options: AuthenticatorOptions) {
-    const { clusterSecrets, random, clock, limits = DEFAULT_LIMITS } = options;
+    const { clusterSecrets, formerSecret, random, clock, limits = DEFAULT_LIMITS } = options;
     this.#options = options;
     this.#crypto = { digests: nodeDigests, random };
     const salt = random.bytes(SALT_BYTES);
     this.#nodeCredentials = clusterSecrets.map((secret) =>
       scramCredential(nodeDigests, 'sha256', secret, salt),
     );
+    this.#formerCredential = formerSecret && scramCredential(nodeDigests, 'sha256', formerSecret.text, salt);
     this.#fakes = new FakeCredentials(nodeDigests, random.bytes(SALT_BYTES));
     this.#limiter = new FailureLimiter(clock, limits.loginFailureRatePerAddressMax);
     this.#logger = boundedLogger(options.logger, clock);
@@ -267,8 +271,9 @@ export class Authenticator {
 
   #exchangeFor(caller: Caller, mechanism: string): Exchange | AsyncExchange | undefined {
     if (!this.offeredTo(caller).includes(mechanism)) return undefined;
-    const { tokens } = this.#options;
+    const { tokens, formerSecret } = this.#options;
     const [first, ...others] = this.#nodeCredentials;
+    if (this.#formerCredential && formerSecret?.isAccepted()) others.push(this.#formerCredential);
     if (mechanism === CLUSTER_SECRET && first)
       return scramExchange('sha256', () => [first, ...others], this.#crypto);
     if (mechanism === BEARER) return tokens ? bearerExchange(tokens) : this.#ignoreToken();
