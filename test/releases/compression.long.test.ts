@@ -62,12 +62,12 @@ test.runIf(hasCommit(RELEASE))(
     });
     await withNode(ROOT, async (client) => {
       const admin = client.admin();
-      const own = (await admin.describeConfigs('old')).filter(({ source }) => source === 'topic');
+      const own = (await admin.describeConfigs({ topic: 'old' })).filter(({ source }) => source === 'topic');
       expect(own).toMatchObject([{ name: TYPE, value: 'lz4' }]);
-      await admin.alterConfigs('old', { 'retention.ms': 100_000_000 });
+      await admin.alterConfigs({ topic: 'old' }, { 'retention.ms': 100_000_000 });
       expect(await writeAndRead(client, 'old')).toBe('read');
 
-      await admin.alterConfigs('old', { [TYPE]: 'lz4' });
+      await admin.alterConfigs({ topic: 'old' }, { [TYPE]: 'lz4' });
       expect(await writeAndRead(client, 'old')).toContain('LZ4 compression not implemented');
     });
   },
