@@ -155,8 +155,8 @@ export class ClientFactory {
 
   async #checkPrimary(client: Client): Promise<void> {
     const state = await client
-      .query(`SELECT CASE WHEN pg_is_in_recovery() THEN 'a standby'
-        WHEN current_setting('transaction_read_only')::boolean THEN 'read-only' END AS state`)
+      .query(`SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN 'a standby'
+        WHEN pg_catalog.current_setting('transaction_read_only')::boolean THEN 'read-only' END AS state`)
       .then(
         ({ rows }): string | null => rows[0].state,
         (error: unknown) => (stateOf(error) === FEATURE_NOT_SUPPORTED ? 'a standby' : Promise.reject(error)),

@@ -1,9 +1,14 @@
-/** The connection pool of a sink. No session state outlives a transaction behind a connection pooler. */
+/**
+ * The connection pool of a sink. No session state outlives a transaction behind a connection pooler. Statements run
+ * with the role's own search path, on which unqualified tables and their triggers rely, so they must qualify all
+ * other names (see `names.ts`).
+ */
 
 import type { Client } from 'pg';
 import type { Logger } from '../../platform/ports.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { announcedPidOf, type ClientFactory, disconnect } from './client-factory.ts';
+import { EQUALS, operator, WITH_CATALOG_PATH } from './names.ts';
 import { faultOf, stateOf } from './sql-states.ts';
 
 /** Hosted databases allow few connections, and each partition uses only one at a time. */
@@ -12,6 +17,13 @@ const IDLE_TIMEOUT_MS = 10_000;
 /** Without a timeout, a query on a silently dropped connection would hang. */
 const QUERY_TIMEOUT_MS = 60_000;
 const READ_ONLY = '25006';
+/**
+ * Behind a pooler, another client may have left a temporary table or type, which would hide any other of its name.
+ * A path without a schema stays as it is, because new tables would then be temporary.
+ */
+const WITH_TEMPORARY_LAST = `SELECT pg_catalog.set_config('search_path',
+    pg_catalog.concat(pg_catalog.current_setting('search_path'), ', pg_temp'), true)
+  WHERE pg_catalog.pg_my_temp_schema() ${operator('<>')} 0 AND pg_catalog.current_schema() IS NOT NULL;`;
 
 export class Database {
   readonly #factory: ClientFactory;
@@ -29,20 +41,28 @@ export class Database {
     this.#name = factory.applicationName('odradek sink');
   }
 
-  query<Row>(text: string, values: unknown[] = []): Promise<Row[]> {
-    return this.#using(async (client) => (await client.query(text, values)).rows);
+  /** Runs statements in one message, which is one transaction, and returns the rows of the last. */
+  query<Row>(text: string): Promise<Row[]> {
+    return this.#using(
+      async (client) => [await client.query(`${WITH_TEMPORARY_LAST} ${text}`)].flat().at(-1)?.rows ?? [],
+    );
+  }
+
+  /** Runs a query in which unqualified names resolve only to built-in objects. */
+  queryCatalog<Row>(text: string): Promise<Row[]> {
+    return this.query(`${WITH_CATALOG_PATH} ${text}`);
   }
 
   /** Runs a `DO` block in a transaction, passing `value` to it through a transaction-local setting. Returns the value that the block leaves in the setting `result`. */
   runBlock(block: string, setting: string, value: string, result?: string): Promise<string | undefined> {
     return this.#using(async (client) => {
       const naming = this.#name ? `; SET LOCAL application_name = '${this.#name}'` : '';
-      await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED${naming}`);
+      await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED${naming}; ${WITH_TEMPORARY_LAST}`);
       try {
-        await client.query('SELECT set_config($1, $2, true) IS NULL', [setting, value]);
+        await client.query('SELECT pg_catalog.set_config($1, $2, true) IS NULL', [setting, value]);
         // Send the `DO` block and COMMIT in one message. If they were separate and the sink process froze
         // between them, the open transaction would keep its locks and block other writers.
-        const reading = result ? `; SELECT current_setting('${result}') AS result` : '';
+        const reading = result ? `; SELECT pg_catalog.current_setting('${result}') AS result` : '';
         const responses = await client.query(`${block}${reading}; COMMIT`);
         return [responses].flat()[1]?.rows[0]?.result;
       } catch (error) {
@@ -90,7 +110,7 @@ export class Database {
   }
 
   async #nameIfDirect(client: Client): Promise<void> {
-    const naming = "SELECT set_config('application_name', $1, false) WHERE pg_backend_pid() = $2";
+    const naming = `SELECT pg_catalog.set_config('application_name', $1, false) WHERE pg_catalog.pg_backend_pid() ${EQUALS} $2`;
     if (this.#name) await client.query(naming, [this.#name, announcedPidOf(client)]);
   }
 

@@ -8,11 +8,12 @@ import { createHash } from 'node:crypto';
 import { printTypes, type SourceType } from '../../../values/column-headers.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { type Database, quoted } from '../../postgres/database.ts';
+import { EQUALS, operator, qualifiedType, stringOf } from '../../postgres/names.ts';
 import { SinkError } from '../errors.ts';
 import { isSourceDelete } from '../source-keys.ts';
 import type { SinkRecord } from '../store.ts';
+import { oidOf } from './create-table.ts';
 import { descriptionOf, hasSourceType, sourceLiteralOf, sourceRowOf } from './source-rows.ts';
-import { stringOf } from './statement.ts';
 import type { Column, CopyState, Row, Table, TableSettings } from './table.ts';
 
 export const KEY_COLUMN = 'odradek_key';
@@ -84,9 +85,12 @@ export function newerLayoutOf(
   return { version: description.version, types, key: key.every((name) => types.has(name)) ? key : [] };
 }
 
+const primaryKeyOf = (oid: string): string =>
+  `FROM pg_catalog.pg_constraint WHERE conrelid ${EQUALS} ${oid} AND contype ${EQUALS} 'p'`;
+
 /** The state is the comment of the primary key. Unlike a comment on the table, changing it does not cancel autovacuum. */
-export const stateCommentOf = (table: string): string =>
-  `(SELECT obj_description(oid, 'pg_constraint') FROM pg_constraint WHERE conrelid = to_regclass(${table}) AND contype = 'p')`;
+export const stateCommentOf = (oid: string): string =>
+  `(SELECT pg_catalog.obj_description(oid, 'pg_constraint') ${primaryKeyOf(oid)})`;
 
 export function copyStateOf(comment: string | null): CopyState {
   const [, version = 0, index] = /^version (\d+)(?:, index (\w+))?$/.exec(comment ?? '') ?? [];
@@ -96,6 +100,7 @@ export function copyStateOf(comment: string | null): CopyState {
 /** Gives a table the columns of a layout. It does nothing if another process has changed the table meanwhile. */
 export async function follow(database: Database, table: Table, layout: Layout): Promise<void> {
   const name = stringOf(table.name);
+  const oid = `${table.oid}::pg_catalog.oid`;
   const alter = `ALTER TABLE ${table.name}`;
   const statements = table.columns
     .filter((column) => column.name !== KEY_COLUMN && !layout.types.has(column.name))
@@ -118,28 +123,29 @@ export async function follow(database: Database, table: Table, layout: Layout): 
   const old = table.copy?.index;
   if (old && old !== index)
     statements.unshift(
-      `EXECUTE (SELECT format('DROP INDEX IF EXISTS %s.${old}', relnamespace::regnamespace) FROM pg_class WHERE oid = ${table.oid});`,
+      `EXECUTE (SELECT pg_catalog.format('DROP INDEX IF EXISTS %s.${old}', relnamespace::pg_catalog.regnamespace)
+        FROM pg_catalog.pg_class WHERE oid ${EQUALS} ${oid});`,
     );
   if (index && old !== index)
     statements.push(`CREATE INDEX ${index} ON ${table.name} (${layout.key.map(quoted)});`);
   const body = `BEGIN
-    PERFORM pg_advisory_xact_lock('pg_class'::regclass::int, ${table.oid}::oid::int);
-    IF COALESCE(${stateCommentOf(name)}, '') <> current_setting('${COMMENT_SETTING}') THEN RETURN; END IF;
+    PERFORM pg_catalog.pg_advisory_xact_lock('pg_catalog.pg_class'::pg_catalog.regclass::int, ${oid}::int);
+    IF COALESCE(${stateCommentOf(oidOf(table.name))}, '') ${operator('<>')} pg_catalog.current_setting('${COMMENT_SETTING}') THEN RETURN; END IF;
     ${statements.join('\n')}
-    EXECUTE (SELECT format('COMMENT ON CONSTRAINT %I ON %s IS %L', conname, ${name},
+    EXECUTE (SELECT pg_catalog.format('COMMENT ON CONSTRAINT %I ON %s IS %L', conname, ${name},
         'version ${layout.version}${index ? `, index ${index}` : ''}')
-      FROM pg_constraint WHERE conrelid = ${table.oid} AND contype = 'p');
+      ${primaryKeyOf(oid)});
   END`;
   await database.runBlock(`DO ${stringOf(body)}`, COMMENT_SETTING, table.copy?.comment ?? '');
 }
 
 async function declaredOf(database: Database, { name, modifier, isArray }: SourceType): Promise<string> {
-  if (name === 'record') return 'jsonb';
-  const [type] = await database.query<{ readonly declared: string }>(
-    `SELECT format_type(oid, $2) AS declared FROM pg_type WHERE typname = $1 AND typnamespace = 'pg_catalog'::regnamespace`,
-    [name, modifier],
+  if (name === 'record') return 'pg_catalog.jsonb';
+  const [type] = await database.queryCatalog<{ readonly declared: string }>(
+    `SELECT format_type(oid, ${modifier}) AS declared FROM pg_type
+    WHERE typname = ${stringOf(name)} AND typnamespace = 'pg_catalog'::regnamespace`,
   );
   if (!type)
     throw new SinkError('STORE_REFUSES', `this version of PostgreSQL lacks the source's type ${name}`);
-  return type.declared + (isArray ? '[]' : '');
+  return qualifiedType(type.declared) + (isArray ? '[]' : '');
 }

@@ -1,5 +1,9 @@
 import type { Database } from '../../postgres/database.ts';
+import { stringOf } from '../../postgres/names.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
+
+/** An SQL expression for the OID of a table, which is null if the table does not exist. */
+export const oidOf = (table: string): string => `pg_catalog.to_regclass(${stringOf(table)})::pg_catalog.oid`;
 
 /** True for the errors of creating a table that exists: a duplicate catalog row, table or row type. */
 export const isDuplicate = (error: unknown): boolean =>
@@ -22,6 +26,6 @@ export async function createTable(database: Database, table: string, columns: st
 
 /** Looks for the table first, because `IF NOT EXISTS` requires the CREATE privilege even if the table exists. */
 export async function createMissingTable(database: Database, table: string, columns: string): Promise<void> {
-  const found = await database.query('SELECT WHERE to_regclass($1) IS NOT NULL', [table]);
+  const found = await database.query(`SELECT WHERE ${oidOf(table)} IS NOT NULL`);
   if (found.length === 0) await createTable(database, table, columns);
 }

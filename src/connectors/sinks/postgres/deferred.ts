@@ -9,14 +9,16 @@ import type { TopicPartition } from '../../../client/node.ts';
 import type { Logger, Meter } from '../../../platform/ports.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import type { Database } from '../../postgres/database.ts';
+import { EQUALS, operator, stringOf } from '../../postgres/names.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
 import { SINK_METRICS } from '../metrics.ts';
 import type { SinkRecord } from '../store.ts';
-import { createMissingTable } from './create-table.ts';
+import { createMissingTable, oidOf } from './create-table.ts';
 
-const COLUMNS = `id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, sink text NOT NULL, topic text NOT NULL,
-  partition integer NOT NULL, key_hash uuid NOT NULL, record_offset bigint NOT NULL, key bytea NOT NULL, value bytea,
-  headers json NOT NULL, reason text NOT NULL, UNIQUE (sink, topic, partition, key_hash, id)`;
+const COLUMNS = `id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, sink pg_catalog.text NOT NULL,
+  topic pg_catalog.text NOT NULL, partition integer NOT NULL, key_hash pg_catalog.uuid NOT NULL,
+  record_offset bigint NOT NULL, key pg_catalog.bytea NOT NULL, value pg_catalog.bytea, headers pg_catalog.json NOT NULL,
+  reason pg_catalog.text NOT NULL, UNIQUE (sink, topic, partition, key_hash, id)`;
 const PAGE_RECORDS = 1_000;
 const PAGE_BYTES = 4_194_304;
 /** How long retries may delay the new records of a partition at a time. */
@@ -79,8 +81,7 @@ export class DeferredRecords {
   /** Must follow each read of the partition's position, because another process may have deferred records. */
   async load(partition: TopicPartition): Promise<void> {
     const isReadable = await this.#database.query(
-      "SELECT WHERE has_table_privilege(to_regclass($1), 'select')",
-      [this.table],
+      `SELECT WHERE pg_catalog.has_table_privilege(${oidOf(this.table)}, 'select')`,
     );
     if (isReadable.length > 0) await this.#count(this.#backlogOf(partition));
   }
@@ -94,7 +95,7 @@ export class DeferredRecords {
     try {
       if (!this.#isReady) {
         await createMissingTable(this.#database, this.table, COLUMNS);
-        await this.#database.query(`DELETE FROM ${this.table} WHERE id < 0`);
+        await this.#database.query(`DELETE FROM ${this.table} WHERE id ${operator('<')} 0`);
       }
     } catch (error) {
       if (!isOptional || stateOf(error) !== '42501') throw error;
@@ -140,10 +141,9 @@ export class DeferredRecords {
   async #page({ topic, partition, cursor }: Backlog): Promise<DeferredRecord[]> {
     const rows = await this.#database.query<StoredRecord>(
       `SELECT id, record_offset, key, value, headers FROM (
-        SELECT *, sum(length(value)) OVER (ORDER BY id ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes
-        FROM ${this.table} WHERE (sink, topic, partition) = ($1, $2, $3) AND id > $4 ORDER BY id LIMIT ${PAGE_RECORDS}) page
-      WHERE COALESCE(bytes, 0) < ${PAGE_BYTES} ORDER BY id`,
-      [this.#sink, topic, partition, cursor],
+        SELECT *, pg_catalog.sum(pg_catalog.length(value)) OVER (ORDER BY id ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes
+        ${this.#recordsOf({ topic, partition })} AND id ${operator('>')} ${cursor} ORDER BY id LIMIT ${PAGE_RECORDS}) page
+      WHERE COALESCE(bytes, 0) ${operator('<')} ${PAGE_BYTES} ORDER BY id`,
     );
     return rows.map(({ id, record_offset, key, value, headers }) => ({
       id,
@@ -167,11 +167,14 @@ export class DeferredRecords {
   async #count(backlog: Backlog): Promise<string | undefined> {
     const [found] = await this.#database.query<{ readonly count: string; readonly reason: string }>(
       `SELECT count, reason FROM ${this.table}
-        JOIN (SELECT count(*), max(id) AS id FROM ${this.table} WHERE (sink, topic, partition) = ($1, $2, $3)) newest USING (id)`,
-      [this.#sink, backlog.topic, backlog.partition],
+        JOIN (SELECT pg_catalog.count(*), pg_catalog.max(id) AS newest ${this.#recordsOf(backlog)}) q ON id ${EQUALS} newest`,
     );
     backlog.count = Number(found?.count ?? 0);
     return found?.reason;
+  }
+
+  #recordsOf({ topic, partition }: TopicPartition): string {
+    return `FROM ${this.table} WHERE (sink, topic, partition) ${EQUALS} (${stringOf(this.#sink)}, ${stringOf(topic)}, ${partition})`;
   }
 
   #backlogOf({ topic, partition }: TopicPartition): Backlog {

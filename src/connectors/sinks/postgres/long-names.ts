@@ -6,19 +6,21 @@
 import type { Logger } from '../../../platform/ports.ts';
 import type { Database } from '../../postgres/database.ts';
 import { quoted } from '../../postgres/database.ts';
+import { EQUALS, stringOf } from '../../postgres/names.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import { SinkError } from '../errors.ts';
-import { createMissingTable } from './create-table.ts';
+import { createMissingTable, oidOf } from './create-table.ts';
 import { NAME_BYTES_MAX } from './literals.ts';
 
 /** PostgreSQL truncates between characters, and a character has up to four bytes. */
 const TRUNCATED_BYTES_MIN = NAME_BYTES_MAX - 3;
 
 /** The query for the schema and name that a table has, or will have when the sink creates it. */
-const STORED_NAME = `
-  SELECT $3::text::name AS "table", COALESCE($2::text::name,
-    (SELECT nspname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)),
-    current_schema()) AS schema`;
+const storedNameQuery = (qualified: string, schema: string | undefined, table: string): string => `
+  SELECT ${stringOf(table)}::pg_catalog.name AS "table", COALESCE(${schema === undefined ? 'NULL' : stringOf(schema)}::pg_catalog.name,
+    (SELECT nspname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid ${EQUALS} relnamespace
+      WHERE c.oid ${EQUALS} ${oidOf(qualified)}),
+    pg_catalog.current_schema()) AS schema`;
 
 interface StoredName {
   readonly schema: string | null;
@@ -62,7 +64,7 @@ export class LongNames {
   }
 
   async #check(qualified: string, schema: string | undefined, table: string): Promise<void> {
-    const [stored] = await this.#database.query<StoredName>(STORED_NAME, [qualified, schema, table]);
+    const [stored] = await this.#database.query<StoredName>(storedNameQuery(qualified, schema, table));
     // Without a schema in the search path the table cannot be created, and that error is the clearer one.
     if (!stored?.schema) return;
     this.#warnIfTruncated(schema ?? stored.schema, stored.schema);
@@ -87,25 +89,24 @@ export class LongNames {
     if (claim.sink === this.#group && fullName === storedName) return;
     throw new SinkError(
       'STORE_REFUSES',
-      `${fullName} would share the table ${storedName} with ${claim.fullName} of the sink ${claim.sink}, because PostgreSQL truncates names to ${NAME_BYTES_MAX} bytes; set table to a name that differs within that length, or give both sinks the same name to share the table. If the other name is no longer in use, run: DELETE FROM ${claims} WHERE table_name = '${stored.table.replaceAll("'", "''")}'`,
+      `${fullName} would share the table ${storedName} with ${claim.fullName} of the sink ${claim.sink}, because PostgreSQL truncates names to ${NAME_BYTES_MAX} bytes; set table to a name that differs within that length, or give both sinks the same name to share the table. If the other name is no longer in use, run: DELETE FROM ${claims} WHERE table_name ${EQUALS} '${stored.table.replaceAll("'", "''")}'`,
     );
   }
 
   /** Returns the claim on a table, after inserting this sink's if there is none. */
   async #claim(claims: string, table: string, fullName: string): Promise<Claim> {
-    const columns = 'table_name text PRIMARY KEY, full_name text NOT NULL, sink text NOT NULL';
+    const columns =
+      'table_name pg_catalog.text PRIMARY KEY, full_name pg_catalog.text NOT NULL, sink pg_catalog.text NOT NULL';
     await createMissingTable(this.#database, claims, columns);
     for (;;) {
       // Read first, so that a role without the INSERT privilege still detects a collision.
       const [claim] = await this.#database.query<Claim>(
-        `SELECT sink, full_name AS "fullName" FROM ${claims} WHERE table_name = $1`,
-        [table],
+        `SELECT sink, full_name AS "fullName" FROM ${claims} WHERE table_name ${EQUALS} ${stringOf(table)}`,
       );
       if (claim) return claim;
       const inserted = await this.#database.query(
-        `INSERT INTO ${claims} (table_name, full_name, sink) VALUES ($1, $2, $3)
+        `INSERT INTO ${claims} (table_name, full_name, sink) VALUES (${[table, fullName, this.#group].map(stringOf)})
           ON CONFLICT (table_name) DO NOTHING RETURNING sink`,
-        [table, fullName, this.#group],
       );
       if (inserted.length > 0) return { sink: this.#group, fullName };
     }

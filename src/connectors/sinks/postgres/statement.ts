@@ -1,10 +1,13 @@
 /**
  * Builds the SQL for a batch: one PL/pgSQL block that advances the stored offset and applies the rows in
- * order. Upserts run individually, so that constraints, defaults and triggers apply to every record.
+ * order. Upserts run individually, so that constraints, defaults and triggers apply to every record. The block
+ * runs with the role's own search path, so it qualifies every function, type and operator.
  */
 
 import { quoted } from '../../postgres/database.ts';
+import { EQUALS, operator, qualifiedType, stringOf } from '../../postgres/names.ts';
 import { UNAVAILABLE } from '../debezium.ts';
+import { oidOf } from './create-table.ts';
 import { checksModifier } from './literals.ts';
 import type { Column, Row, Table } from './table.ts';
 
@@ -33,8 +36,9 @@ export interface Deferral {
   readonly ids?: readonly string[];
 }
 
-const DEFERRAL_FIELDS =
-  'd_hash uuid, d_partial bool, d_id bigint, d_reason text, d_offset bigint, d_key text, d_value text, d_headers json';
+const TEXT = 'pg_catalog.text';
+const DEFERRAL_FIELDS = `d_hash pg_catalog.uuid, d_partial boolean, d_id bigint, d_reason ${TEXT}, d_offset bigint,
+  d_key ${TEXT}, d_value ${TEXT}, d_headers pg_catalog.json`;
 
 export interface PositionUpdate {
   /** The quoted name of the `odradek_positions` table, which stores the next offset of each partition. */
@@ -72,19 +76,18 @@ export const CONFLICTS = ['23505', '23P01'];
 export const ROW_FAULTS = [OUT_OF_ORDER, '22000', '23000', '54000', 'P0000'];
 
 const ROW = 'odradek_row';
-const NOTE_UNMATCHED =
-  ' IF NOT FOUND THEN odradek_unmatched := odradek_unmatched || (odradek_at - 1); END IF;';
-
-export const stringOf = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`;
+const DIFFERS = operator('<>');
+const NOTE_UNMATCHED = ` IF NOT FOUND THEN
+  odradek_unmatched := pg_catalog.array_append(odradek_unmatched, odradek_at ${operator('-')} 1); END IF;`;
 
 /**
  * Returns an SQL expression that hashes a table's column definitions, to detect changes to the table.
- * @param table an SQL expression for the table's name
+ * @param oid an SQL expression for the table's OID
  */
-export const fingerprintOf = (table: string): string => `
-  (SELECT md5(string_agg(
-      ROW(attrelid, attname, atttypid, atttypmod, atthasdef, attnotnull, attidentity, attgenerated)::text, '' ORDER BY attnum))
-    FROM pg_attribute WHERE attrelid = to_regclass(${table}))`;
+export const fingerprintOf = (oid: string): string => `
+  (SELECT pg_catalog.md5(pg_catalog.string_agg(
+      ROW(attrelid, attname, atttypid, atttypmod, atthasdef, attnotnull, attidentity, attgenerated)::${TEXT}, '' ORDER BY attnum))
+    FROM pg_catalog.pg_attribute WHERE attrelid ${EQUALS} ${oid})`;
 
 /** A retry of deferred records has no `move`. */
 export function blockFor(
@@ -97,12 +100,12 @@ export function blockFor(
     move &&
     `${positionUpdateSql(move)}; ${rejectIf('NOT FOUND', 'another process has moved the position', OVERTAKEN)}`;
   const body = `#variable_conflict use_column
-    DECLARE ${ROW} record; odradek_at integer := 0; odradek_unmatched integer[] := '{}';
+    DECLARE ${ROW} pg_catalog.record; odradek_at integer := 0; odradek_unmatched integer[] := '{}';
     BEGIN
       SET CONSTRAINTS ALL IMMEDIATE;
       ${fence ?? ''}
       ${shapes.length > 0 ? rowWritesSql(table, shapes, deferral) : ''}
-      PERFORM set_config('${UNMATCHED_SETTING}', array_to_string(odradek_unmatched, ','), true);
+      PERFORM pg_catalog.set_config('${UNMATCHED_SETTING}', pg_catalog.array_to_string(odradek_unmatched, ','), true);
     END`;
   return `DO ${stringOf(body)}`;
 }
@@ -111,7 +114,7 @@ function positionUpdateSql({ table, sink, topicId, partition, from, to }: Positi
   const key = [stringOf(sink), stringOf(topicId), partition].join(', ');
   return from === undefined
     ? `INSERT INTO ${table} VALUES (${key}, ${to}) ON CONFLICT DO NOTHING`
-    : `UPDATE ${table} SET next_offset = ${to} WHERE (sink, topic_id, partition, next_offset) = (${key}, ${from})`;
+    : `UPDATE ${table} SET next_offset = ${to} WHERE (sink, topic_id, partition, next_offset) ${EQUALS} (${key}, ${from})`;
 }
 
 /**
@@ -122,28 +125,28 @@ function rowWritesSql(table: Table, shapes: readonly Shape[], deferral: Deferral
   const used = table.columns.filter((column) => shapes.some(({ columns }) => columns.includes(column)));
   const fields = [
     `${SHAPE} integer`,
-    ...used.map(({ index }) => `c${index} text`),
+    ...used.map(({ index }) => `c${index} ${TEXT}`),
     ...(deferral ? [DEFERRAL_FIELDS] : []),
   ].join(', ');
-  const rows = `json_to_recordset(current_setting('${ROWS_SETTING}')::json) AS`;
+  const rows = `pg_catalog.json_to_recordset(pg_catalog.current_setting('${ROWS_SETTING}')::pg_catalog.json) AS`;
   const guards = used.filter(({ type }) => type.modifier >= 0 && !checksModifier(type)).map(guardOf);
   const [only] = shapes;
   const isBulk =
     shapes.length === 1 && table.primaryKey.length === 0 && !table.hasTriggers && guards.length === 0;
   const branches = shapes.map(
     (shape, number) =>
-      `WHEN ${number} THEN ${statementOf(table, shape)}${shape.action === 'delete' ? NOTE_UNMATCHED : ''}`,
+      `WHEN ${ROW}.${SHAPE} ${EQUALS} ${number} THEN ${statementOf(table, shape)}${shape.action === 'delete' ? NOTE_UNMATCHED : ''}`,
   );
-  const write = `${guards.join('\n')} CASE ${ROW}.${SHAPE} ${branches.join('\n')} END CASE;`;
+  const write = `${guards.join('\n')} CASE ${branches.join('\n')} END CASE;`;
   const writes =
     isBulk && only
       ? `${insertOf(table, only.columns, 'r')} FROM ${rows} r (${fields});`
       : `FOR ${ROW} IN SELECT * FROM ${rows} r (${fields}) LOOP
-          odradek_at := odradek_at + 1;
+          odradek_at := odradek_at ${operator('+')} 1;
           ${deferral ? withDeferral(write, table, deferral) : write}
         END LOOP;`;
   return `${writes}
-    IF ${fingerprintOf(stringOf(table.name))} IS DISTINCT FROM '${table.fingerprint}' THEN
+    IF (${fingerprintOf(oidOf(table.name))} ${EQUALS} '${table.fingerprint}') IS NOT TRUE THEN
       RAISE 'the table has changed' USING ERRCODE = '${TABLE_CHANGED}';
     END IF;`;
 }
@@ -151,8 +154,8 @@ function rowWritesSql(table: Table, shapes: readonly Shape[], deferral: Deferral
 function withDeferral(write: string, table: Table, deferral: Deferral): string {
   const { stage, table: deferred, sink, topic, partition, states } = deferral;
   const key = `${stringOf(sink)}, ${stringOf(topic)}, ${partition}, ${ROW}.d_hash`;
-  const own = `id = ${ROW}.d_id`;
-  const earlier = `FROM ${deferred} WHERE (sink, topic, partition, key_hash) = (${key})${stage === 'retry' ? ` AND id < ${ROW}.d_id` : ''}`;
+  const own = `id ${EQUALS} ${ROW}.d_id`;
+  const earlier = `FROM ${deferred} WHERE (sink, topic, partition, key_hash) ${EQUALS} (${key})${stage === 'retry' ? ` AND id ${operator('<')} ${ROW}.d_id` : ''}`;
   const replace = `IF NOT ${ROW}.d_partial THEN DELETE ${earlier}; END IF;`;
   const behind = rejectIf(
     `EXISTS (SELECT ${earlier})`,
@@ -167,13 +170,13 @@ function withDeferral(write: string, table: Table, deferral: Deferral): string {
     return `${replace} BEGIN ${apply} ${onFault}
       IF ${ROW}.d_key IS NULL THEN RAISE; END IF;
       INSERT INTO ${deferred} (sink, topic, partition, key_hash, record_offset, key, value, headers, reason)
-        VALUES (${key}, ${ROW}.d_offset, decode(${ROW}.d_key, 'base64'), decode(${ROW}.d_value, 'base64'), ${ROW}.d_headers, SQLERRM);
+        VALUES (${key}, ${ROW}.d_offset, pg_catalog.decode(${ROW}.d_key, 'base64'), pg_catalog.decode(${ROW}.d_value, 'base64'), ${ROW}.d_headers, SQLERRM);
     END;`;
   // Rows that exchange a unique value would wait for each other forever, so the outdated row makes room. With a
   // trigger or a foreign key, that delete could have effects that the later insert does not undo.
   // With a key column, the same goes for record keys that exchange their primary keys.
   const blocking = table.keyColumn === undefined ? CONFLICTS : [...CONFLICTS, OUT_OF_ORDER];
-  const eviction = `IF SQLSTATE IN (${blocking.map(stringOf)}) AND NOT ${ROW}.d_partial THEN
+  const eviction = `IF SQLSTATE ${EQUALS} ANY ('{${blocking}}') AND NOT ${ROW}.d_partial THEN
     ${statementOf(table, { action: 'delete', isExact: true, columns: [] })} END IF;`;
   const defersConflicts = states.some((state) => state.startsWith('23'));
   const mayEvict =
@@ -182,7 +185,7 @@ function withDeferral(write: string, table: Table, deferral: Deferral): string {
   return `PERFORM FROM ${deferred} WHERE ${own} FOR UPDATE;
     CONTINUE WHEN NOT FOUND;
     BEGIN ${apply} DELETE FROM ${deferred} WHERE ${own}; ${onFault}
-      UPDATE ${deferred} SET reason = SQLERRM WHERE ${own} AND reason <> SQLERRM;
+      UPDATE ${deferred} SET reason = SQLERRM WHERE ${own} AND reason ${DIFFERS} SQLERRM;
       ${mayEvict ? eviction : ''}
     END;`;
 }
@@ -192,7 +195,6 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
   if (action === 'defer') return `RAISE USING MESSAGE = ${ROW}.d_reason, ERRCODE = '${OUT_OF_ORDER}';`;
   if (primaryKey.length === 0) return `${insertOf(table, columns, ROW)};`;
   const isKey = (column: Column): boolean => primaryKey.includes(column.name);
-  const equation = (column: Column): string => `${quoted(column.name)} = ${fieldOf(column, ROW)}`;
   // No index serves IS NOT DISTINCT FROM.
   const match = (column: Column): string =>
     column.takesNullKey
@@ -203,10 +205,10 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
   const keyColumn = table.keyColumn === undefined ? undefined : table.byName.get(table.keyColumn);
   const sameText = table.columns
     .filter((column) => isExact && !keyColumn && column.isLoose && isKey(column))
-    .map(
-      (column) =>
-        `${quoted(column.name)}::text COLLATE "C" IS NOT DISTINCT FROM ${fieldOf(column, ROW)}::${column.declared}::text`,
-    )
+    .map((column) => {
+      const [stored, given] = [`${quoted(column.name)}::${TEXT}`, declaredTextOf(column)];
+      return `COALESCE(${stored} COLLATE pg_catalog."C" ${EQUALS} ${given}, ${stored} IS NULL AND ${given} IS NULL)`;
+    })
     .join(' AND ');
   const where = sameText ? `${equal} AND ${sameText}` : equal;
   // No UPDATE can set such a column, so a row in which it has changed is deleted and inserted again.
@@ -226,7 +228,7 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
       return `${deletion} ${rejectIf('NOT FOUND', reason)}`;
     }
     case 'update': {
-      const sets = others.map(equation).join(', ');
+      const sets = others.map((column) => `${quoted(column.name)} = ${fieldOf(column, ROW)}`).join(', ');
       const update = sets ? `UPDATE ${name} t SET ${sets}` : `PERFORM FROM ${name} t`;
       const lacking = table.columns
         .filter((column) => !columns.includes(column))
@@ -279,14 +281,23 @@ function insertOf({ name }: Table, columns: readonly Column[], row: string): str
  * matter.
  */
 export const castTo = ({ type }: Column): string =>
-  `${type.kind === 'money' ? '::numeric' : ''}::${type.sql}`;
+  `${type.kind === 'money' ? '::numeric' : ''}::${qualifiedType(type.sql)}`;
 
 const fieldOf = (column: Column, row: string): string => `${row}.c${column.index}${castTo(column)}`;
 
+/** The text of a field once the column's length, precision or domain has been applied. */
+const declaredTextOf = (column: Column): string =>
+  `${fieldOf(column, ROW)}::${qualifiedType(column.declared)}::${TEXT}`;
+
+function equation(column: Column): string {
+  const { name, operators } = column;
+  const cast = operators ? `::${operators.type}` : '';
+  return `${quoted(name)}${cast} ${operators?.equal ?? EQUALS} ${fieldOf(column, ROW)}${cast}`;
+}
+
 function guardOf(column: Column): string {
-  const value = fieldOf(column, ROW);
   const reason = `${column.name}: the value would be changed to fit ${column.declared}`;
-  return rejectIf(`${value}::text <> ${value}::${column.declared}::text`, reason);
+  return rejectIf(`${fieldOf(column, ROW)}::${TEXT} ${DIFFERS} ${declaredTextOf(column)}`, reason);
 }
 
 const rejectIf = (condition: string, reason: string, state = 'P0001'): string =>

@@ -1,5 +1,6 @@
 import type { Logger, Meter } from '../../../platform/ports.ts';
 import type { Database } from '../../postgres/database.ts';
+import { EQUALS, qualifiedType, stringOf } from '../../postgres/names.ts';
 import { faultOf, mayBeCausedByRecord, namesItsCause, reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import { ConnectorError } from '../../runtime/errors.ts';
 import { Decoder } from '../decoding.ts';
@@ -75,7 +76,7 @@ export class PostgresStore implements Store {
 
   /** Creates the `odradek_positions` table if it does not exist. */
   async open(): Promise<void> {
-    const columns = `sink text, topic_id text, partition integer, next_offset bigint NOT NULL,
+    const columns = `sink pg_catalog.text, topic_id pg_catalog.text, partition integer, next_offset bigint NOT NULL,
       PRIMARY KEY (sink, topic_id, partition)`;
     await createMissingTable(this.#database, this.#positionsTable, columns);
   }
@@ -89,8 +90,8 @@ export class PostgresStore implements Store {
     this.#topicIds.set(topic, (this.#topicIds.get(topic) ?? new Set<string>()).add(topicId));
     const [row] = await this.#database
       .query<{ readonly next_offset: string }>(
-        `SELECT next_offset FROM ${this.#positionsTable} WHERE sink = $1 AND topic_id = $2 AND partition = $3`,
-        [this.#settings.group, topicId, partition.partition],
+        `SELECT next_offset FROM ${this.#positionsTable}
+        WHERE (sink, topic_id, partition) ${EQUALS} (${stringOf(this.#settings.group)}, ${stringOf(topicId)}, ${partition.partition})`,
       )
       .catch((error: unknown) => (stateOf(error) === '42501' ? this.#rethrow(error) : Promise.reject(error)));
     // A copy that was dropped is reported now, and not only with the next record.
@@ -195,9 +196,10 @@ export class PostgresStore implements Store {
   }
 
   async #hasWritten(topic: string): Promise<boolean> {
+    const ids = [...(this.#topicIds.get(topic) ?? [])].map(stringOf);
     const found = await this.#database.query(
-      `SELECT FROM ${this.#positionsTable} WHERE sink = $1 AND topic_id = ANY ($2) LIMIT 1`,
-      [this.#settings.group, [...(this.#topicIds.get(topic) ?? [])]],
+      `SELECT FROM ${this.#positionsTable} WHERE sink ${EQUALS} ${stringOf(this.#settings.group)}
+        AND topic_id ${EQUALS} ANY (ARRAY[${ids}]::pg_catalog.text[]) LIMIT 1`,
     );
     return found.length > 0;
   }
@@ -206,7 +208,7 @@ export class PostgresStore implements Store {
   async #rethrow(error: unknown): Promise<never> {
     const [shared] = /\bodradek_(positions|deferred)\b/.exec(reasonOf(error)) ?? [];
     if (stateOf(error) !== '42501' || !shared) rethrowClassified(error);
-    const [user] = await this.#database.query<{ readonly role: string }>(
+    const [user] = await this.#database.queryCatalog<{ readonly role: string }>(
       'SELECT quote_ident(current_user) AS role',
     );
     const grant = `GRANT SELECT, INSERT, UPDATE, DELETE ON ${this.#tables.qualified(shared)} TO ${user?.role};`;
@@ -318,7 +320,9 @@ export class PostgresStore implements Store {
       const literal = row?.literals[column.index];
       if (typeof literal !== 'string') continue;
       try {
-        await this.#database.query(`SELECT $1::text${castTo(column)}::${column.declared} IS NULL`, [literal]);
+        await this.#database.query(
+          `SELECT ${stringOf(literal)}::pg_catalog.text${castTo(column)}::${qualifiedType(column.declared)} IS NULL`,
+        );
       } catch (ofColumn) {
         if (!mayBeCausedByRecord(ofColumn)) throw ofColumn;
         if (stateOf(ofColumn) === stateOf(error)) return `${column.name}: ${reasonOf(ofColumn)}`;

@@ -1,5 +1,6 @@
 /** The sink's model of a table and its rows, and validation of column names. */
 
+import type { TypeOperators } from '../../postgres/names.ts';
 import type { ColumnType } from './column-types.ts';
 import { isStorable, NAME_BYTES_MAX } from './literals.ts';
 
@@ -20,6 +21,8 @@ export interface Column {
   readonly type: ColumnType;
   /** The type in SQL, with its modifier or domain: `character varying(20)`. */
   readonly declared: string;
+  /** Present if the built-in operators do not compare its values. */
+  readonly operators?: TypeOperators | null;
   /**
    * True if the column has a default or is an identity column, so that PostgreSQL supplies a value if a
    * record has none.

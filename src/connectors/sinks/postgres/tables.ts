@@ -2,10 +2,11 @@
 
 import type { Database } from '../../postgres/database.ts';
 import { COPY_COMMENT, quoted, SINK_TABLE_COMMENT } from '../../postgres/database.ts';
+import { qualifiedType, typeOperatorsOf } from '../../postgres/names.ts';
 import { SinkError } from '../errors.ts';
 import { type CatalogType, columnTypeOf } from './column-types.ts';
 import { copyStateOf, KEY_COLUMN, stateCommentOf } from './copies.ts';
-import { isDuplicate } from './create-table.ts';
+import { isDuplicate, oidOf } from './create-table.ts';
 import { isJson, NAME_BYTES_MAX } from './literals.ts';
 import type { LongNames } from './long-names.ts';
 import { fingerprintOf } from './statement.ts';
@@ -21,9 +22,9 @@ const LOOSE_KINDS = /^(other|numeric|float|interval|jsonb|array|composite)|range
  * The query for a table's columns and the hash of their definitions. One query reads both, so that they are
  * consistent. It reads `indnullsnotdistinct` through JSON, because that column does not exist before PostgreSQL 15.
  */
-const TABLE = `
-  SELECT c.oid, ${stateCommentOf('$1')} AS state, c.relhastriggers AS "hasTriggers", obj_description(c.oid, 'pg_class') AS comment,
-    ${fingerprintOf('$1')} AS fingerprint,
+const tableQuery = (oid: number): string => `
+  SELECT c.oid, ${stateCommentOf('c.oid')} AS state, c.relhastriggers AS "hasTriggers", obj_description(c.oid, 'pg_class') AS comment,
+    ${fingerprintOf('c.oid')} AS fingerprint,
     EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND NOT tgisinternal)
       OR EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid) AS "hasDependents",
     (SELECT COALESCE(json_agg(ARRAY(SELECT attname FROM pg_attribute
@@ -34,18 +35,18 @@ const TABLE = `
       SELECT attnum, attname AS name, atttypid::text AS oid, atttypmod AS modifier,
         col_description(attrelid, attnum) AS comment,
         format_type(atttypid, atttypmod) AS declared, atthasdef OR attidentity <> '' AS "hasDefault",
-        attnotnull AS "isRequired",
+        attnotnull AS "isRequired", ${typeOperatorsOf('atttypid')} AS operators,
         EXISTS (SELECT FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic) AS "hasLooseCollation",
         CASE WHEN attgenerated <> '' THEN 'expression' WHEN attidentity = 'a' THEN 'identity' END AS generated,
         EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND attnum = ANY (conkey)) AS "isKey"
       FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) a) AS columns
-  FROM pg_class c WHERE c.oid = to_regclass($1)`;
+  FROM pg_class c WHERE c.oid = ${oid}::oid`;
 
 /**
  * The query for type definitions by OID. It reads `rngmultitypid` through JSON, because that column does not
  * exist before PostgreSQL 14.
  */
-const TYPES = `
+const typesQuery = (oids: readonly string[]): string => `
   SELECT t.oid::text, format_type(t.oid, -1) AS sql, t.typtypmod AS modifier,
     CASE WHEN t.typnamespace = 'pg_catalog'::regnamespace THEN t.typname ELSE 'other' END AS name,
     CASE WHEN t.typinput = 'array_in'::regproc THEN 'a' ELSE t.typtype::text END AS class,
@@ -56,9 +57,10 @@ const TYPES = `
     END::text AS inner,
     (SELECT json_agg(json_build_array(attname, atttypid::text, atttypmod) ORDER BY attnum)
       FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped) AS attributes
-  FROM pg_type t WHERE t.oid = ANY ($1::oid[])`;
+  FROM pg_type t WHERE t.oid = ANY ('{${oids}}'::oid[])`;
 
 interface CatalogColumn extends Pick<Column, 'name' | 'declared' | 'hasDefault'> {
+  readonly operators: NonNullable<Column['operators']> | null;
   readonly oid: string;
   readonly modifier: number;
   readonly generated: NonNullable<Column['generated']> | null;
@@ -111,7 +113,7 @@ export class Tables {
     const bareName = this.#settings.table ?? topic;
     const name = this.qualified(bareName);
     await this.#longNames.check(name, this.#settings.schema, bareName);
-    let [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
+    let found = await this.#read(name);
     if (!found && this.#settings.mode === 'copy') found = await this.#createCopy(topic, name);
     const table = found ? await this.#existing(name, found) : plannedTable(name, this.#settings);
     this.#known.set(bareName, table);
@@ -126,7 +128,7 @@ export class Tables {
     const { name, origin, primaryKey } = table;
     const definitions = columns.map(
       (column) =>
-        `${quoted(column.name)} ${column.declared}${column.name === table.keyColumn && primaryKey.join() !== column.name ? ' UNIQUE' : ''}`,
+        `${quoted(column.name)} ${qualifiedType(column.declared)}${column.name === table.keyColumn && primaryKey.join() !== column.name ? ' UNIQUE' : ''}`,
     );
     const comments = columns
       .filter(({ type }) => isJson(type) && this.#settings.valueTypes !== 'legacy')
@@ -150,12 +152,25 @@ export class Tables {
     await this.reload(topic);
   }
 
+  /** Only the name is resolved with the role's own search path. */
+  async #read(name: string): Promise<CatalogTable | undefined> {
+    for (;;) {
+      const [named] = await this.#database.query<{ readonly oid: number | null }>(
+        `SELECT ${oidOf(name)} AS oid`,
+      );
+      if (!named?.oid) return undefined;
+      // Another table may have replaced this one between the two queries.
+      const [found] = await this.#database.queryCatalog<CatalogTable>(tableQuery(named.oid));
+      if (found) return found;
+    }
+  }
+
   /** @throws SinkError if the copy would lack the records that the sink has already read */
   async #createCopy(topic: string, name: string): Promise<CatalogTable> {
     if (!(await this.#hasWritten(topic)))
-      return this.#create(name, `${KEY_COLUMN} uuid PRIMARY KEY`, COPY_COMMENT);
+      return this.#create(name, `${KEY_COLUMN} pg_catalog.uuid PRIMARY KEY`, COPY_COMMENT);
     // Another process may have created the table and written to it just now.
-    const [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
+    const found = await this.#read(name);
     if (found) return found;
     throw fatalError(
       `the table ${name} does not exist, but this group has already copied records of ${topic}. Restore the table, or give the sink a new group to copy the whole topic again`,
@@ -171,7 +186,7 @@ export class Tables {
       if (!isDuplicate(error)) throw error;
       duplicate = error;
     });
-    const [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
+    const found = await this.#read(name);
     if (found) return found;
     throw fatalError(`the table ${name} cannot be created: ${duplicate ?? 'it is not in the search path'}`);
   }
@@ -238,6 +253,7 @@ export class Tables {
         index,
         type,
         declared,
+        operators: column.operators,
         hasDefault,
         isLegacy,
         isLoose,
@@ -269,7 +285,9 @@ export class Tables {
   async #types(oids: readonly string[]): Promise<Map<string, CatalogType>> {
     const catalog = new Map<string, CatalogType>();
     for (let wanted = oids; wanted.length > 0; ) {
-      const types = await this.#database.query<CatalogType & { readonly oid: string }>(TYPES, [wanted]);
+      const types = await this.#database.queryCatalog<CatalogType & { readonly oid: string }>(
+        typesQuery(wanted),
+      );
       for (const type of types) catalog.set(type.oid, type);
       wanted = types
         .flatMap(({ inner, attributes }) => inner ?? attributes?.map(([, oid]) => oid) ?? [])

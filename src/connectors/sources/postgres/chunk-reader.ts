@@ -2,9 +2,11 @@
 
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { quoted } from '../../postgres/database.ts';
+import { stringOf } from '../../postgres/names.ts';
 import type { SnapshotProgress } from '../state.ts';
 import { idOf } from './captured-table.ts';
 import type { Connection } from './connection.ts';
+import { KeyConditions } from './key-conditions.ts';
 import type { Tuple } from './pgoutput.ts';
 import { isUnindexed, type Table } from './row-key.ts';
 import { NULL_KEY, type TableEncoder } from './table-encoder.ts';
@@ -39,19 +41,21 @@ export interface Chunk extends Rows {
 /** The stream includes partitions, but not tables that inherit. */
 export const relationOf = ({ name, isPartitioned }: Table): string => (isPartitioned ? name : `ONLY ${name}`);
 
-/** A key of an extension type such as citext would otherwise compare as text, and a snapshot would skip rows. */
+/**
+ * The path under which values are printed. Those of `regclass` and similar types omit the schemas in it, so topics
+ * depend on it. Other roles may own objects in these schemas, so no statement may be parsed under it.
+ */
 export const searchPathOf = (tables: readonly Table[]): string =>
   ['pg_catalog', ...new Set(tables.flatMap(({ operatorSchemas }) => operatorSchemas))].join();
 
-/** Returns the placeholders for the nth key among the values of a query. */
-export const parameters = (key: readonly string[], nth: number): string =>
-  key.map((_, at) => `$${nth * key.length + at + 1}`).join();
-
 export class ChunkReader {
   readonly #database: Connection;
+  readonly #searchPath: () => string;
   #chars = FIRST_CHARS;
 
-  constructor(database: Connection) {
+  /** A read leaves `searchPath` in effect for the rest of its transaction. */
+  constructor(database: Connection, searchPath: () => string) {
+    this.#searchPath = searchPath;
     this.#database = database;
   }
 
@@ -67,8 +71,11 @@ export class ChunkReader {
     const highest = `SELECT ${key} FROM ${relationOf(table)} ORDER BY ${key.map((column) => `${column} DESC`)} LIMIT 1`;
     const { after, upTo = (await this.#database.rows(highest))[0]?.map(String) } = progress;
     if (!upTo) return { rows: new Map(), count: 0, nextLimit: limit, progress, isLast: true };
-    const range = `(${key}) <= (${parameters(key, 0)})${after ? ` AND (${key}) > (${parameters(key, 1)})` : ''}`;
-    const { last, ...read } = await this.#select(encoder, key, range, [...upTo, ...(after ?? [])], limit);
+    const conditions = new KeyConditions(table);
+    const ranges = (after ? conditions.after(1) : ['true']).map(
+      (range) => `${conditions.upTo(0)} AND ${range}`,
+    );
+    const { last, ...read } = await this.#select(encoder, key, ranges, [...upTo, ...(after ?? [])], limit);
     return {
       ...read,
       progress: { ...progress, rows: progress.rows + read.count, after: last ?? after, upTo },
@@ -88,7 +95,7 @@ export class ChunkReader {
     const { last, ...read } = await this.#select(
       encoder,
       ['ctid', 'tableoid'],
-      range,
+      [range],
       [...after, `(${end},0)`],
       limit,
     );
@@ -107,14 +114,14 @@ export class ChunkReader {
       ? await this.#select(
           encoder,
           ['ctid'],
-          `concat_ws(chr(1), ${key}) = ANY($1)`,
+          [`concat_ws(chr(1), ${key}) = ANY($1)`],
           [keys.map((parts) => parts.filter((part) => part !== NULL_KEY).join('\x01'))],
           limit,
         )
       : await this.#select(
           encoder,
           key,
-          `(${key}) IN (${keys.map((_, nth) => `(${parameters(key, nth)})`)})`,
+          [new KeyConditions(encoder.table).oneOf(keys.length)],
           keys.flat(),
           limit,
         );
@@ -123,11 +130,11 @@ export class ChunkReader {
     return read;
   }
 
-  /** `last` has the values of `order` in the last row. */
+  /** Reads the rows that meet one of the disjoint `conditions`. `last` has the values of `order` in the last row. */
   async #select(
     encoder: TableEncoder,
     order: readonly string[],
-    condition: string,
+    conditions: readonly string[],
     values: unknown[],
     limit: number,
   ): Promise<Rows & { readonly last: string[] | undefined }> {
@@ -137,7 +144,10 @@ export class ChunkReader {
     const startMs = nodeClock.monotonicMs();
     let [count, chars] = [0, 0];
     let last: Tuple | undefined;
-    await this.#database.each(queryOf(encoder, order, condition, limit, budget), values, (row) => {
+    // The subquery runs once, after all names are resolved and before the first row is read.
+    const printing = `(SELECT set_config('search_path', ${stringOf(this.#searchPath())}, true)) IS NOT NULL`;
+    const filters = conditions.map((condition) => `${printing} AND ${condition}`);
+    await this.#database.each(queryOf(encoder, order, filters, limit, budget), values, (row) => {
       // The server's estimate of the size can be too low.
       if (chars > 2 * CHARS_MAX) return;
       for (const text of row) chars += 8 + (text?.length ?? 0);
@@ -161,7 +171,7 @@ export class ChunkReader {
 function queryOf(
   encoder: TableEncoder,
   order: readonly string[],
-  condition: string,
+  conditions: readonly string[],
   limit: number,
   chars: number,
 ): string {
@@ -171,7 +181,13 @@ function queryOf(
     ...encoder.columns.map(({ name }) => (included.includes(name) ? quoted(name) : 'NULL')),
     ...system,
   ];
-  const rest = `FROM ${relationOf(table)} WHERE ${condition} ORDER BY ${order} LIMIT ${limit}`;
+  const columns = [...included.map(quoted), ...system];
+  const first = `ORDER BY ${order} LIMIT ${limit}`;
+  const scans = conditions.map((condition) => `FROM ${relationOf(table)} WHERE ${condition} ${first}`);
+  const rest =
+    scans.length === 1
+      ? scans[0]
+      : `FROM (${scans.map((scan) => `(SELECT ${columns} ${scan})`).join(' UNION ALL ')}) ranges ${first}`;
   const sizes = table.captured
     .filter(({ name, isToastable }) => isToastable && included.includes(name))
     .map(({ name, type }) =>
@@ -184,6 +200,6 @@ function queryOf(
   const size = sizes.map((each) => `coalesce(${each}, 0)::int8`).join('+');
   return `SELECT ${list} FROM (
     SELECT *, sum(${size}) OVER (ORDER BY ${order} ROWS UNBOUNDED PRECEDING) - (${size}) AS "odradek offset"
-    FROM (SELECT ${[...included.map(quoted), ...system]} ${rest}) limited) summed
+    FROM (SELECT ${columns} ${rest}) limited) summed
   WHERE "odradek offset" < ${chars} ORDER BY ${order}`;
 }

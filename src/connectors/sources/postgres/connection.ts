@@ -1,8 +1,12 @@
-/** A connection to PostgreSQL on which values arrive as text, in a form that no server setting changes. */
+/**
+ * A connection to PostgreSQL on which values arrive as text, in a form that no server setting changes, and on which
+ * unqualified names resolve only to built-in objects.
+ */
 
 import type { Client, ClientConfig, Query, QueryArrayConfig } from 'pg';
 import { nodeTimers } from '../../../platform/time/timers.ts';
 import { announcedPidOf, ClientFactory, disconnect } from '../../postgres/client-factory.ts';
+import { CATALOG_PATH, stringOf, WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import { loadPeerDependency } from '../../runtime/errors.ts';
 import type { Settings } from '../settings.ts';
 import type { Tuple } from './pgoutput.ts';
@@ -15,6 +19,7 @@ const SERVER_ID = 'extract(epoch FROM pg_postmaster_start_time())::text';
 const NO_REPLICATION = 'does not forward replication connections';
 
 const SESSION_SETTINGS = {
+  search_path: CATALOG_PATH,
   client_encoding: 'UTF8',
   DateStyle: 'ISO',
   IntervalStyle: 'iso_8601',
@@ -89,6 +94,7 @@ export class Connection {
     }
   }
 
+  /** The result has the role's own search path until it is configured, so its queries need `WITH_CATALOG_PATH`. */
   static async #connect(session: Session, extra: object = {}): Promise<Connection> {
     const config: ClientConfig = {
       ...extra,
@@ -114,16 +120,18 @@ export class Connection {
   /** Asks on another connection whether this one's server process is working, and not waiting for its socket. */
   async isBusy(): Promise<boolean> {
     const observer = await Connection.#connect(this.#session);
-    const busy = `SELECT FROM pg_stat_activity WHERE pid = $1 AND ${SERVER_ID} = $2
-      AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')`;
-    const rows = await observer.rows(busy, [this.#pid, this.#session.serverId]).finally(observer.close);
+    const busy = `${WITH_CATALOG_PATH} SELECT FROM pg_stat_activity
+      WHERE pid = ${Number(this.#pid)} AND ${SERVER_ID} = ${stringOf(this.#session.serverId ?? '')}
+        AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')`;
+    const rows = await observer.rows(busy).finally(observer.close);
     return rows.length > 0;
   }
 
   async #checkServer(use: Use): Promise<void> {
     const session = this.#session;
     const [[pid, serverId, type] = []] = await this.rows(
-      `SELECT pg_backend_pid(), ${SERVER_ID}, (SELECT backend_type FROM pg_stat_activity WHERE pid = pg_backend_pid())`,
+      `${WITH_CATALOG_PATH} SELECT pg_backend_pid(), ${SERVER_ID},
+        (SELECT backend_type FROM pg_stat_activity WHERE pid = pg_backend_pid())`,
     );
     this.#pid = pid;
     session.serverId ??= serverId;
@@ -166,7 +174,8 @@ export class Connection {
       tcp_user_timeout: use === 'queries' ? sessionTimeoutMs : 0,
     };
     // A replication connection accepts no parameters. Settings that the server's version lacks are skipped.
-    await this.rows(`SELECT set_config(key, value, false) FROM json_each_text('${JSON.stringify(settings)}')
+    await this.rows(`${WITH_CATALOG_PATH}
+      SELECT set_config(key, value, false) FROM json_each_text('${JSON.stringify(settings)}')
       WHERE current_setting(key, true) IS NOT NULL`);
   }
 

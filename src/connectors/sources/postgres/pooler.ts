@@ -5,10 +5,11 @@
 
 import { sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
+import { WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import { SourceError } from '../errors.ts';
 import type { Tuple } from './pgoutput.ts';
 
-const PROBE = 'SELECT pg_backend_pid() AS odradek_probe';
+const PROBE = 'SELECT pg_catalog.pg_backend_pid() AS odradek_probe';
 /** PgBouncer's default `server_reset_query`, or another that resets both settings and advisory locks. */
 const RESET = /DISCARD ALL|RESET ALL.*pg_advisory_unlock_all|pg_advisory_unlock_all.*RESET ALL/is;
 /** An application can run such a query too, so one sighting proves too little. */
@@ -22,7 +23,7 @@ const POLL_STEP_MS = 20;
 type Sessions = 'private' | 'shared' | 'unknown';
 
 interface Connection {
-  rows(text: string, values?: unknown[]): Promise<Tuple[]>;
+  rows(text: string): Promise<Tuple[]>;
   text(query: string): Promise<string>;
   close(): void;
 }
@@ -34,12 +35,13 @@ interface Backend {
 
 /** Opens and closes other connections, and watches from `own` what becomes of their server processes. */
 export async function sessionsBehind(own: Connection, connect: () => Promise<Connection>): Promise<Sessions> {
-  const [[ownPid, now] = []] = await own.rows('SELECT pg_backend_pid(), extract(epoch FROM now())');
+  const [[ownPid, now] = []] = await own.rows(
+    `${WITH_CATALOG_PATH} SELECT pg_backend_pid(), extract(epoch FROM now())`,
+  );
   const inspect = async (pid: string): Promise<Backend | 'gone' | 'shared'> => {
     const [[observer, found, query, startedAt] = []] = await own.rows(
-      `SELECT pg_backend_pid(), pid, query, extract(epoch FROM backend_start)
-      FROM (SELECT) one LEFT JOIN pg_stat_activity ON pid = $1`,
-      [pid],
+      `${WITH_CATALOG_PATH} SELECT pg_backend_pid(), pid, query, extract(epoch FROM backend_start)
+      FROM (SELECT) one LEFT JOIN pg_stat_activity ON pid = ${Number(pid)}`,
     );
     if (observer !== ownPid || pid === ownPid) return 'shared';
     return found ? { query: query ?? '', startedAt: Number(startedAt) } : 'gone';

@@ -12,9 +12,9 @@ import type { SourceProgress } from '../progress.ts';
 import { hasLostKeys, liveKeys } from '../topic-keys.ts';
 import type { SourceContext, SourceRecord, Writer } from '../writer.ts';
 import { type CapturedTable, idOf } from './captured-table.ts';
-import { parameters, searchPathOf } from './chunk-reader.ts';
 import type { Connection } from './connection.ts';
 import type { Encoders, Route } from './encoders.ts';
+import { KeyConditions, parameters } from './key-conditions.ts';
 import { sweepHeadersOf } from './key-form.ts';
 import type { Begin, RowChange, Tuple } from './pgoutput.ts';
 import { isPartialUpdate, type ReadWindow } from './read-window.ts';
@@ -121,12 +121,11 @@ export class RowWriter {
       return false;
     if (!progress.after || !progress.upTo) return true;
     const key = table.primaryKey.map(quoted);
+    const conditions = new KeyConditions(table);
     // The union gives the parameters the types and collations of the key.
-    const query = `SELECT (${key}) > (${parameters(key, 1)}) AND (${key}) <= (${parameters(key, 2)})
+    const query = `SELECT (${conditions.after(1).join(' OR ')}) AND ${conditions.upTo(2)}
       FROM (SELECT ${key} FROM ONLY ${table.name} WHERE false UNION ALL SELECT ${parameters(key, 0)}) q`;
-    await database.rows(
-      `BEGIN; SET LOCAL lock_timeout = 10; SET LOCAL search_path = ${searchPathOf([table])}`,
-    );
+    await database.rows('BEGIN; SET LOCAL lock_timeout = 10');
     const isAhead = await database.text(query, [...row, ...progress.after, ...progress.upTo]).then(
       (text) => text === 't',
       (error: unknown) => (stateOf(error) === undefined ? Promise.reject(error) : undefined),

@@ -119,7 +119,7 @@ export class PostgresSource {
   async #open(writer: Writer, signal: AbortSignal, onStarted: () => void): Promise<Session> {
     const context = this.#context;
     const { settings, logger } = context;
-    const database = await this.#connect(signal);
+    const database = await Connection.open(settings, 'queries', signal);
     await this.#check(database);
     const replication = await Connection.open(settings, 'replication', signal);
     // A server that shuts down ends ordinary connections, and then waits until its stream is confirmed or closed.
@@ -147,7 +147,8 @@ export class PostgresSource {
           snapshotEndMicros,
         })),
     });
-    const background = settings.tables.length > 0 ? await this.#connect(signal) : database;
+    const background =
+      settings.tables.length > 0 ? await Connection.open(settings, 'queries', signal) : database;
     const memory = {
       warnings: this.#warnings,
       rejectionOf: (topic: string) => this.#rejections.reasonOf(topic),
@@ -163,6 +164,7 @@ export class PostgresSource {
     status.update(tables.all, 0);
     await writer.commitWith([status.take(), ...store.takeChanges()]);
     // Values such as those of `regclass` depend on the path, and must be the same in snapshots and changes.
+    // Other roles may own objects in this path, so no SQL may follow on this connection.
     await replication.rows(`SET search_path = ${tables.searchPath}`);
     const stream = new ReplicationStream(replication, settings, from, signal);
     await stream.started;
@@ -183,12 +185,6 @@ export class PostgresSource {
       status,
       signal,
     };
-  }
-
-  async #connect(signal: AbortSignal): Promise<Connection> {
-    const connection = await Connection.open(this.#context.settings, 'queries', signal);
-    await connection.rows('SET search_path = pg_catalog');
-    return connection;
   }
 
   /** Checks the database before the cluster is needed, and also in an instance that becomes a standby. */

@@ -7,6 +7,7 @@ import { nodeRandom } from '../../../platform/crypto/random.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { backoffMs, sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
+import { WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import { endOffsets } from '../topic-keys.ts';
 import type { SourceContext } from '../writer.ts';
@@ -76,7 +77,7 @@ export class TableReads {
     this.#context = context;
     this.#database = database;
     this.#tables = tables;
-    this.#reader = new ChunkReader(database);
+    this.#reader = new ChunkReader(database, () => tables.searchPath);
   }
 
   #jobOf(captured: CapturedTable): Job {
@@ -257,8 +258,7 @@ export class TableReads {
       // This query's lock keeps the columns as they are between reading the catalog and the rows. Unlike LOCK, it
       // requires no privilege on excluded columns.
       await this.#database.rows(
-        `BEGIN; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}; SET LOCAL search_path = ${this.#tables.searchPath};
-        SELECT FROM ${relationOf(table)} LIMIT 0`,
+        `BEGIN; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}; SELECT FROM ${relationOf(table)} LIMIT 0`,
       );
       const current = await readDefinition(this.#database, this.#context.settings.slot, table.settings);
       if (JSON.stringify(current) !== version) {
@@ -274,7 +274,7 @@ export class TableReads {
           ? await this.#reader.next(encoder, snapshot, limit)
           : await this.#reader.withKeys(encoder, requested?.map(({ key }) => key) ?? [], limit);
       window.fill(encoder, read);
-      await this.#database.rows(`${emit(window.watermark)}; COMMIT`);
+      await this.#database.rows(`${WITH_CATALOG_PATH} ${emit(window.watermark)}; COMMIT`);
       Object.assign(job, { limit: read.nextLimit, failures: 0 });
       if (requested) job.rereadAtMs = startMs + (nodeClock.monotonicMs() - startMs) / REREAD_SHARE;
       captured.obstruct(undefined);

@@ -1,6 +1,7 @@
 /** Reads the definitions of the tables that a config selects. It takes no lock on them. */
 
 import { COPY_COMMENT, SINK_TABLE_COMMENT } from '../../postgres/database.ts';
+import { type TypeOperators, typeOperatorsOf } from '../../postgres/names.ts';
 import type { Settings, TableName, TableSettings } from '../settings.ts';
 import { matchedSettings, skippedTables } from '../table-names.ts';
 import { GENERATED_COLUMNS_VERSION } from './catalog.ts';
@@ -24,6 +25,8 @@ export interface CatalogColumn extends Column {
   readonly isNullable: boolean;
   readonly isToastable: boolean;
   readonly canSelect: boolean;
+  /** Null if the built-in operators compare its values. */
+  readonly operators: TypeOperators | null;
 }
 
 /** An index that identifies each row at all times. */
@@ -157,6 +160,7 @@ const TABLES = `SELECT entry, nspname AS schema, relname AS "table", c.oid::int8
         'isGenerated', attgenerated = 'v' OR attgenerated = 's' AND ${VERSION} < ${GENERATED_COLUMNS_VERSION},
         'id', format('%s.%s', attrelid, attnum), 'version', a.xmin::text, 'isVirtual', attgenerated = 'v',
         'isStored', attgenerated = 's', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1,
+        'operators', CASE WHEN atttypid >= ${FIRST_USER_OID} THEN ${typeOperatorsOf('a.atttypid')} END,
         'canSelect', has_column_privilege(attrelid, attnum, 'select'))
       FROM pg_attribute a WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum) AS columns,
     ARRAY(SELECT json_build_object('columns', ${indexColumns('k.indexrelid = i.indexrelid')},

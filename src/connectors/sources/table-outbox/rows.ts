@@ -1,6 +1,7 @@
 /** The queries of the outbox table. Each is one short transaction, so that no migration waits for long. */
 
 import { MESSAGE_BYTES_MAX, qualifiedName } from '../../outbox/message.ts';
+import { EQUALS, operator } from '../../postgres/names.ts';
 import { SourceError } from '../errors.ts';
 import type { Connection } from '../postgres/connection.ts';
 import type { Tuple } from '../postgres/pgoutput.ts';
@@ -28,7 +29,13 @@ interface MarkedRow extends RowIdentity {
 }
 
 const microsOf = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
-const timeOf = (micros: string): string => `(to_timestamp(0) + ${micros}::bigint * interval '1 microsecond')`;
+const timeOf = (micros: string): string =>
+  `(pg_catalog.to_timestamp(0) ${operator('+')} (${micros}::bigint ${operator('*')} interval '1 microsecond'))`;
+/**
+ * Precedes a write in the same message, because the user's triggers on the table may rely on the role's own search
+ * path. The write must therefore qualify all names.
+ */
+const WITH_OWN_PATH = 'SET LOCAL search_path TO DEFAULT;';
 const IDENTITY = `id, ${microsOf('server_start')}, xid`;
 
 const identityOf = ([id, server, xid]: Tuple): RowIdentity => ({
@@ -37,7 +44,8 @@ const identityOf = ([id, server, xid]: Tuple): RowIdentity => ({
   xid: Number(xid),
 });
 
-const idsOf = (rows: readonly RowIdentity[]): string => `{${rows.map(({ id }) => id)}}`;
+const isOneOf = (rows: readonly RowIdentity[]): string =>
+  `id ${EQUALS} ANY ('{${rows.map(({ id }) => id)}}')`;
 
 export class OutboxRows {
   readonly #database: Connection;
@@ -130,15 +138,15 @@ export class OutboxRows {
   /** Marks rows as delivered, with a time after `micros` even if the clock has gone back. */
   async mark(rows: readonly RowIdentity[], micros: number): Promise<void> {
     await this.#database.rows(
-      `UPDATE ${this.#name} SET delivered_at = greatest(now(), ${timeOf('$2')}) WHERE id = ANY ($1)`,
-      [idsOf(rows), micros + 1],
+      `${WITH_OWN_PATH} UPDATE ${this.#name} SET delivered_at = greatest(pg_catalog.now(), ${timeOf(`${micros + 1}`)})
+      WHERE ${isOneOf(rows)}`,
     );
   }
 
   async unmark(rows: readonly RowIdentity[]): Promise<void> {
-    await this.#database.rows(`UPDATE ${this.#name} SET delivered_at = NULL WHERE id = ANY ($1)`, [
-      idsOf(rows),
-    ]);
+    await this.#database.rows(
+      `${WITH_OWN_PATH} UPDATE ${this.#name} SET delivered_at = NULL WHERE ${isOneOf(rows)}`,
+    );
   }
 
   /** Yields the rows that were marked after a time, in batches. */
@@ -176,11 +184,12 @@ export class OutboxRows {
 
   /** Deletes one batch of delivered rows. Returns true if there may be more. */
   async deleteExpired(retentionMs: number): Promise<boolean> {
+    const now = `pg_catalog.date_part('epoch', pg_catalog.now()) ${operator('*')} 1000000`;
+    const expiry = timeOf(`greatest(0, (${now}) ${operator('-')} ${1000 * retentionMs})`);
     const deleted = await this.#database.rows(
-      `DELETE FROM ${this.#name} WHERE id = ANY (ARRAY(
-        SELECT id FROM ${this.#name} WHERE delivered_at < ${timeOf(`greatest(0, ${microsOf('now()')} - 1000 * $1::numeric)`)}
+      `${WITH_OWN_PATH} DELETE FROM ${this.#name} WHERE id ${EQUALS} ANY (ARRAY(
+        SELECT id FROM ${this.#name} WHERE delivered_at ${operator('<')} ${expiry}
         ORDER BY delivered_at, id LIMIT ${BATCH_ROWS_MAX} FOR UPDATE SKIP LOCKED)) RETURNING 1`,
-      [retentionMs],
     );
     return deleted.length === BATCH_ROWS_MAX;
   }

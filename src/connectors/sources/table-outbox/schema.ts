@@ -1,6 +1,7 @@
 /** Defines the outbox table, and checks that the database has it. The source never creates or alters it. */
 
 import { qualifiedName } from '../../outbox/message.ts';
+import { EQUALS, qualifiedType } from '../../postgres/names.ts';
 import { SourceError } from '../errors.ts';
 import type { Connection } from '../postgres/connection.ts';
 
@@ -9,14 +10,14 @@ const VERSION_MIN = 140_000;
 const COLUMNS = {
   id: ['bigint', 'GENERATED ALWAYS AS IDENTITY PRIMARY KEY'],
   message: ['text', 'NOT NULL'],
-  created_at: ['timestamp with time zone', 'NOT NULL DEFAULT clock_timestamp()'],
+  created_at: ['timestamp with time zone', 'NOT NULL DEFAULT pg_catalog.clock_timestamp()'],
   delivered_at: ['timestamp with time zone', ''],
-  server_start: ['timestamp with time zone', 'NOT NULL DEFAULT pg_postmaster_start_time()'],
-  xid: ['bigint', 'NOT NULL DEFAULT pg_current_xact_id()::text::bigint'],
+  server_start: ['timestamp with time zone', 'NOT NULL DEFAULT pg_catalog.pg_postmaster_start_time()'],
+  xid: ['bigint', 'NOT NULL DEFAULT pg_catalog.pg_current_xact_id()::pg_catalog.text::bigint'],
 } as const;
 
 /** Equals `delivered_at IS NULL`, but not for the planner, so that each query can use only the index meant for it. */
-export const IS_NEW = 'num_nulls(delivered_at) = 1';
+export const IS_NEW = `pg_catalog.num_nulls(delivered_at) ${EQUALS} 1`;
 
 interface Found {
   readonly version: number;
@@ -37,8 +38,8 @@ function statementsOf(table: string, role: string) {
   const [schema = '', bare = ''] = name.split('.');
   const suffixed = (suffix: string): string => `${bare.slice(0, -1)}_${suffix}"`;
   const reorder = `${schema}.${suffixed('reorder')}()`;
-  const columns = Object.entries(COLUMNS).map(([column, parts]) =>
-    `  ${column} ${parts.join(' ')}`.trimEnd(),
+  const columns = Object.entries(COLUMNS).map(([column, [type, rest]]) =>
+    `  ${column} ${qualifiedType(type)} ${rest}`.trimEnd(),
   );
   return {
     schema: `CREATE SCHEMA ${schema};`,
@@ -50,7 +51,7 @@ function statementsOf(table: string, role: string) {
     // The trigger draws the id again during the commit, when the transaction holds all its locks. A lookup by ctid
     // takes no predicate lock, whereas a scan would make serializable transactions conflict with each other.
     trigger: [
-      `CREATE OR REPLACE FUNCTION ${reorder} RETURNS trigger LANGUAGE plpgsql`,
+      `CREATE OR REPLACE FUNCTION ${reorder} RETURNS pg_catalog.trigger LANGUAGE plpgsql`,
       '  SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_tidscan = on',
       `  AS 'BEGIN UPDATE ${name} SET id = DEFAULT WHERE ctid = NEW.ctid; RETURN NULL; END';`,
       `REVOKE ALL ON FUNCTION ${reorder} FROM PUBLIC;`,
