@@ -5,13 +5,15 @@
  * transaction, so it also protects that, and it works while the source is stopped.
  */
 
+import { CATALOG_PATH } from '../../postgres/names.ts';
 import type { Settings } from '../settings.ts';
+import { unloggedBody, unpublishRequest } from './guard-unlogged.ts';
 import { REJECTS_WRITES } from './tables.ts';
 
-const SCHEMA = 'odradek_guards';
+export const GUARD_SCHEMA = 'odradek_guards';
 
-/** A name of the same length as the slot's, which may have the maximum. */
-const secondName = (slot: string): string => slot.replace('_', '-');
+/** Names the second publication and trigger. It is as long as the slot's name, which may have the maximum length. */
+export const secondName = (slot: string): string => slot.replace('_', '-');
 
 /** Selects the table `root`, or those of its partitions, whose writes fail while it is published. */
 const rejectingParts = (
@@ -22,21 +24,10 @@ const rejectingParts = (
 
 export const isHarmful = (root: string): string => `EXISTS (${rejectingParts(root)})`;
 
-/** Reduces SQL, or a name, to lowercase words. */
-const wordsOf = (text: string): string =>
-  `regexp_replace(replace(lower(${text}), '"', ''), '[^[:alnum:]_;.]+', ' ', 'g')`;
-
-/**
- * A published table cannot be made unlogged, and only the text of the statement names it before it fails. The context
- * has the statements that functions and DO blocks have built.
- */
-const beforeStatement = (slot: string): string => `words := concat(words, ';', current_query());
-    IF words !~* 'unlogged' THEN RETURN; END IF;
-    words := ${wordsOf("regexp_replace(words, '/[*].*?[*]/', ' ', 'g')")};
-    FOR t IN SELECT prrelid::regclass AS name, pubname
-      FROM pg_publication_rel JOIN pg_publication b ON b.oid = prpubid JOIN pg_class c ON c.oid = prrelid
-      WHERE pubname IN ('${slot}', '${secondName(slot)}') AND words ~ format('table [^;]*(?<= )(%s[.])?%s ([^;]* )?set unlogged',
-        ${wordsOf('relnamespace::regnamespace::text')}, trim(${wordsOf('relname')}))
+/** Only the owner of a table can run the statement that carries the request. */
+const onRequest = (slot: string): string => `FOR t IN SELECT prrelid::regclass AS name, pubname
+      FROM pg_publication_rel JOIN pg_publication b ON b.oid = prpubid WHERE pubname IN ('${slot}', '${secondName(slot)}')
+        AND prrelid IN (SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_class'::regclass AND command_tag = 'ALTER TABLE')
     LOOP
       EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', t.pubname, t.name);
       RAISE NOTICE '${slot} does not capture % until it is logged and published again', t.name;
@@ -73,41 +64,65 @@ const afterStatement = (slot: string): string => `FOR t IN SELECT prrelid::regcl
       END LOOP;
     END; END LOOP;`;
 
-/** The statements that create the guard. They require a superuser, or a provider's administrator role. */
-export function guardStatements({ slot }: Settings): string[] {
-  const [held, guard] = [secondName(slot), `${SCHEMA}.${slot}`];
-  const body = `DECLARE words text; t record; part record;
+const privilegedBody = (slot: string): string => `DECLARE stack text; t record; part record;
 BEGIN
-  GET DIAGNOSTICS words = PG_CONTEXT;
-  IF tg_tag LIKE '% PUBLICATION' OR words LIKE '%${SCHEMA}.%${SCHEMA}.%' THEN RETURN;
-  ELSIF tg_event = 'ddl_command_start' THEN
-    ${beforeStatement(slot)}
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  IF tg_tag = 'ALTER TABLE' AND strpos(stack, '${unpublishRequest(slot)}') > 0 THEN
+    ${onRequest(slot)}
+  ELSIF tg_tag LIKE '% PUBLICATION' OR stack LIKE '%${GUARD_SCHEMA}.%${GUARD_SCHEMA}.%' THEN RETURN;
   ELSIF tg_tag LIKE 'DROP %' OR EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE schema_name <> 'pg_temp') THEN
     ${afterStatement(slot)}
   END IF;
 EXCEPTION WHEN OTHERS THEN
   RAISE WARNING '${slot} could not update its publication: %', SQLERRM;
 END`;
+
+/** An event trigger, and its function of the same name. */
+interface Trigger {
+  readonly name: string;
+  readonly event: 'ddl_command_start' | 'ddl_command_end';
+  readonly isDefiner: boolean;
+  readonly body: string;
+}
+
+export const triggersOf = (slot: string): Trigger[] => [
+  { name: slot, event: 'ddl_command_end', isDefiner: true, body: privilegedBody(slot) },
+  {
+    name: secondName(slot),
+    event: 'ddl_command_start',
+    isDefiner: false,
+    body: unloggedBody(slot, [slot, secondName(slot)]),
+  },
+];
+
+/** The statements that create or replace the guard. They require a superuser, or a provider's administrator role. */
+export function guardStatements({ slot }: Settings): string[] {
+  const definer = `SECURITY DEFINER SET search_path = ${CATALOG_PATH} SET lock_timeout = '200ms' `;
   return [
-    `CREATE SCHEMA IF NOT EXISTS ${SCHEMA}`,
-    ...dropStatements(slot),
-    `CREATE PUBLICATION "${held}" WITH (publish = '')`,
-    `CREATE FUNCTION ${guard}() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms' SET jit = off AS $guard$\n${body}\n$guard$`,
-    `CREATE EVENT TRIGGER "${held}" ON ddl_command_start WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION ${guard}()`,
-    `CREATE EVENT TRIGGER ${slot} ON ddl_command_end EXECUTE FUNCTION ${guard}()`,
-    // Migration tools set session_replication_role, which disables ordinary triggers.
-    ...[`"${held}"`, slot].map((name) => `ALTER EVENT TRIGGER ${name} ENABLE ALWAYS`),
+    `CREATE SCHEMA IF NOT EXISTS ${GUARD_SCHEMA}`,
+    dropFunctions(slot),
+    // A new guard must still put back the tables that its predecessor has moved there.
+    `DO $$ BEGIN CREATE PUBLICATION "${secondName(slot)}" WITH (publish = ''); EXCEPTION WHEN duplicate_object THEN END $$`,
+    ...triggersOf(slot).flatMap(({ name, event, isDefiner, body }) => {
+      const signature = `${GUARD_SCHEMA}."${name}"()`;
+      const filter = event === 'ddl_command_start' ? " WHEN TAG IN ('ALTER TABLE')" : '';
+      return [
+        `CREATE FUNCTION ${signature} RETURNS pg_catalog.event_trigger LANGUAGE plpgsql
+${isDefiner ? definer : ''}SET jit = off AS $guard$\n${body}\n$guard$`,
+        `CREATE EVENT TRIGGER "${name}" ON ${event}${filter} EXECUTE FUNCTION ${signature}`,
+        // Migration tools set session_replication_role, which disables ordinary triggers.
+        `ALTER EVENT TRIGGER "${name}" ENABLE ALWAYS`,
+      ];
+    }),
   ];
 }
 
-const dropStatements = (slot: string): string[] => [
-  `DROP FUNCTION IF EXISTS ${SCHEMA}.${slot}() CASCADE`,
-  `DROP PUBLICATION IF EXISTS "${secondName(slot)}"`,
-];
+const dropFunctions = (slot: string): string =>
+  `DROP FUNCTION IF EXISTS ${GUARD_SCHEMA}.${slot}(), ${GUARD_SCHEMA}."${secondName(slot)}"() CASCADE`;
 
 /** The schema remains while another source has a guard in it. */
 export const guardRemoval = ({ slot }: Settings): string[] => [
-  ...dropStatements(slot),
-  `DO $$ BEGIN DROP SCHEMA IF EXISTS ${SCHEMA}; EXCEPTION WHEN dependent_objects_still_exist THEN END $$`,
+  dropFunctions(slot),
+  `DROP PUBLICATION IF EXISTS "${secondName(slot)}"`,
+  `DO $$ BEGIN DROP SCHEMA IF EXISTS ${GUARD_SCHEMA}; EXCEPTION WHEN dependent_objects_still_exist THEN END $$`,
 ];

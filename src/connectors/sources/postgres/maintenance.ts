@@ -2,6 +2,7 @@
 
 import { sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
+import { EQUALS } from '../../postgres/names.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';
 import type { Settings } from '../settings.ts';
@@ -11,6 +12,7 @@ import { type SourceContext, Writer } from '../writer.ts';
 import { readServer } from './catalog.ts';
 import { type Connection, withDatabase } from './connection.ts';
 import { guardRemoval, guardStatements } from './guard.ts';
+import { readGuard } from './guard-check.ts';
 import { lsnOf } from './pgoutput.ts';
 import { checkServer, preflight, UNGUARDED } from './preflight.ts';
 import { setUpPublication } from './publication.ts';
@@ -26,7 +28,7 @@ export function check(settings: Settings): Promise<string[]> {
   return withDatabase(settings, async (database) => {
     await database.checkReplication();
     const server = await readServer(database, settings);
-    const warnings = await preflight(database, server, settings);
+    const warnings = await preflight(database, server, settings, [], 'check');
     const slot = await readSlot(database, settings);
     const loss = slot?.isLost && lossOf(slot, settings);
     if (loss) throw lost(loss);
@@ -42,7 +44,8 @@ export function check(settings: Settings): Promise<string[]> {
 export function remove(settings: Settings): Promise<void> {
   return exclusively(settings, async (database) => {
     if (await readSlot(database, settings)) await dropSlot(database, settings);
-    const { publication, hasGuard } = await readServer(database, settings);
+    const { publication } = await readServer(database, settings);
+    const { exists: hasGuard } = await readGuard(database, settings);
     const drop = `DROP PUBLICATION IF EXISTS ${settings.slot}`;
     const statements = [...(hasGuard ? guardRemoval(settings) : []), drop];
     const notOwned = (rest: readonly string[]): SourceError =>
@@ -159,7 +162,7 @@ async function running(database: Connection, settings: Settings): Promise<Source
     'SOURCE_RUNNING',
     `PostgreSQL is still creating the slot ${slot}, which waits for open write transactions`,
     {
-      advice: `Stop all instances of the source. Then wait, or run: SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '${slot}';`,
+      advice: `Stop all instances of the source. Then wait, or run: SELECT pg_catalog.pg_terminate_backend(active_pid) FROM pg_catalog.pg_replication_slots WHERE slot_name ${EQUALS} '${slot}';`,
     },
   );
 }

@@ -6,8 +6,16 @@ import type { TableState } from '../state.ts';
 import type { Server } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import { guardStatements } from './guard.ts';
+import { readGuard } from './guard-check.ts';
 import { configOf } from './plan.ts';
-import { createsGuard, maySetUp, publicationChanges, setupStatement, statementOf } from './publication.ts';
+import {
+  createsGuard,
+  mayReplaceGuard,
+  maySetUp,
+  publicationChanges,
+  setupStatement,
+  statementOf,
+} from './publication.ts';
 import { type Table, tableOf } from './row-key.ts';
 import { missingTable, type Problem, problemsOf, textOf, withSql } from './table-problems.ts';
 import { readDefinitions } from './tables.ts';
@@ -32,7 +40,7 @@ export function checkServer(server: Server, settings: Settings): void {
 /**
  * Checks the server and the tables, and returns warnings. A problem of a table fails the check only if the config
  * names the table, and `stored` does not show that it has been captured with these settings. A migration must not
- * keep a source from starting, whereas a mistake in the config should.
+ * keep a source from starting, whereas a mistake in the config should. A guard that cannot act fails only `--check`.
  * @throws SourceError `DATABASE_NOT_READY`
  */
 export async function preflight(
@@ -40,6 +48,7 @@ export async function preflight(
   server: Server,
   settings: Settings,
   stored: readonly TableState[] = [],
+  purpose: 'start' | 'check' = 'start',
 ): Promise<string[]> {
   checkRole(server);
   const entries = new Map(stored.map((entry) => [entry.topic, entry]));
@@ -69,6 +78,14 @@ export async function preflight(
       if (problem.effect === 'halts' && !(isStrict(table.settings) && problem.repair.endsWith(';')))
         unfit.add(table.oid);
     }
+
+  const parts = tables.flatMap((table) => table.parts.map(({ oid }) => oid));
+  const guard = await readGuard(database, settings, parts);
+  const isReplaced = createsGuard(server, settings) || (guard.isOutdated && mayReplaceGuard(server));
+  if (guard.isOutdated) warnings.push(outdatedGuard(isReplaced, settings));
+  // A disabled guard is treated as a missing one.
+  if (server.hasGuard && settings.guard !== false && !isReplaced)
+    (purpose === 'check' ? problems : warnings).push(...guard.faults);
 
   const setup = setupStatement(server, settings);
   if (setup && server.publication && maySetUp(server) && tables.some(failsWithoutGeneratedColumns))
@@ -147,7 +164,7 @@ export const mayWaitForSource = ({ synchronousStandbys }: Server): boolean =>
 export const WILDCARD_STANDBYS = withSql(
   'synchronous_standby_names contains *, so commits could wait for the source instead of a standby. Name your standbys',
   "ALTER SYSTEM SET synchronous_standby_names = 'STANDBY_NAME'",
-  'SELECT pg_reload_conf()',
+  'SELECT pg_catalog.pg_reload_conf()',
 );
 
 function* guardProblems(server: Server, settings: Settings): Generator<string> {
@@ -157,6 +174,14 @@ function* guardProblems(server: Server, settings: Settings): Generator<string> {
       ...guardStatements(settings),
     );
 }
+
+const outdatedGuard = (isReplaced: boolean, settings: Settings): string =>
+  isReplaced
+    ? 'The guard is outdated or was altered. The source replaces it when it becomes active.'
+    : withSql(
+        'The guard is outdated or was altered, so it may unpublish a table without a reason. Run this as an administrator',
+        ...guardStatements(settings),
+      );
 
 export const UNGUARDED =
   'PostgreSQL rejects updates and deletes of a published table once a migration removes its replica identity, for example with its primary key. Set guard: true for an event trigger that prevents this, or guard: false to accept the risk.';
@@ -169,7 +194,7 @@ function* warningsOf(server: Server, settings: Settings): Generator<string> {
   if (encoding === 'SQL_ASCII' && tables.length > 0)
     yield "The database's encoding is SQL_ASCII, which accepts any bytes. A value that is not valid UTF-8 stops the source and requires a resync.";
   if (walKeepSize === '-1')
-    yield "A stopped source retains WAL without a limit. Set one that fits the disk: ALTER SYSTEM SET max_slot_wal_keep_size = '20GB'; SELECT pg_reload_conf();";
+    yield "A stopped source retains WAL without a limit. Set one that fits the disk: ALTER SYSTEM SET max_slot_wal_keep_size = '20GB'; SELECT pg_catalog.pg_reload_conf();";
   if (publication?.hasAllTables)
     yield `The publication ${slot} is FOR ALL TABLES, so PostgreSQL rejects updates and deletes of every table without a replica identity. Prefer one that lists its tables.`;
   else if (tables.length > 0 && guard === undefined && !server.hasGuard && !createsGuard(server, settings))

@@ -1,12 +1,13 @@
 /** Keeps the publication in line with the config, without ever publishing a table whose writes would then fail. */
 
 import { asError } from '../../../platform/as-error.ts';
-import { stateOf } from '../../postgres/sql-states.ts';
+import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import type { Settings } from '../settings.ts';
 import type { SourceContext } from '../writer.ts';
 import { GENERATED_COLUMNS_VERSION, type Server } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import { guardStatements, isHarmful } from './guard.ts';
+import { readGuard } from './guard-check.ts';
 import type { Table } from './row-key.ts';
 
 export const LOCK_TIMEOUT_MS = 20;
@@ -42,6 +43,8 @@ export const createsGuard = (
   isSuperuser &&
   (guard ?? (tables.length > 0 && !publication?.hasAllTables && !publication?.tables.length));
 
+export const mayReplaceGuard = ({ hasGuard, isSuperuser }: Server): boolean => hasGuard && isSuperuser;
+
 /** Creates or corrects the publication and its guard, as far as the role may. Neither locks a table. */
 export async function setUpPublication(
   { settings, logger }: SourceContext,
@@ -55,6 +58,12 @@ export async function setUpPublication(
     logger.info({ trigger: settings.slot }, 'Creating the event trigger that keeps migrations from failing');
   // One message is one transaction.
   if (sql || guard.length > 0) await database.rows([sql ?? '', ...guard].join(';'));
+  if (!mayReplaceGuard(server) || !(await readGuard(database, settings)).isOutdated) return;
+  logger.info({ trigger: settings.slot }, 'Replacing the outdated guard');
+  await database.rows(guardStatements(settings).join(';')).catch((error: unknown) => {
+    if (stateOf(error) === undefined) throw error;
+    logger.warn({ reason: reasonOf(error) }, 'The outdated guard remains, until the next start replaces it');
+  });
 }
 
 /** `wanted` has the tables that the config selects, and `isHalted` is true for those that cannot be captured now. */
