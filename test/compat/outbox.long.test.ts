@@ -24,55 +24,69 @@ datasource db {
 
 describe.skipIf(!hasPostgres || !project || !node)(
   'database drivers (needs PostgreSQL, npm and Node.js 22)',
-  () => {
-    const { fixture } = useServers();
+  () =>
+    describe.each(['slot', ''])('with an outbox table and %j', (slot) => {
+      const { fixture } = useServers();
 
-    test('the outbox type-checks with each, commits and rolls back with its transaction, and sends nothing without one', async () => {
-      const f = await fixture('', { tables: [], outbox: { topics: ['orders'], queues: ['emails'] } });
-      await f.start();
-      await f.stop();
-      f.config = { ...f.config, outbox: { ...f.config.outbox, table: 'outbox' } };
-      await createTable(f);
-      await f.start();
-      const cwd = mkdtempSync(join(project, 'app-'));
-      onTestFinished(() => rmSync(cwd, { recursive: true }));
-      mkdirSync(join(cwd, 'node_modules'));
-      symlinkSync(resolve('.'), join(cwd, 'node_modules/odradek'));
-      copyFileSync('test/compat/outbox/drivers.mts', join(cwd, 'drivers.mts'));
-      writeFileSync(join(cwd, 'schema.prisma'), SCHEMA);
-      // These keep Prisma from checking for updates, and from downloading an engine that only migrations use.
-      const env = { ...process.env, CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: '/bin/true' };
-      const run = (command: string, ...args: string[]) =>
-        promisify(execFile)(command, args, { cwd, env }).catch(({ stdout, stderr }) =>
-          expect.fail(stdout + stderr),
+      test('the outbox type-checks with each, follows its transaction, and notices a call without one', async () => {
+        const f = await fixture('', { tables: [], outbox: { topics: ['orders'], queues: ['emails'] } });
+        if (slot) await f.start();
+        await f.stop();
+        f.config = { ...f.config, outbox: { ...f.config.outbox, table: 'outbox' } };
+        await createTable(f);
+        await f.start();
+        const cwd = mkdtempSync(join(project, 'app-'));
+        onTestFinished(() => rmSync(cwd, { recursive: true }));
+        mkdirSync(join(cwd, 'node_modules'));
+        symlinkSync(resolve('.'), join(cwd, 'node_modules/odradek'));
+        copyFileSync('test/compat/outbox/drivers.mts', join(cwd, 'drivers.mts'));
+        writeFileSync(join(cwd, 'schema.prisma'), SCHEMA);
+        // These keep Prisma from checking for updates, and from downloading an engine that only migrations use.
+        const env = { ...process.env, CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: '/bin/true' };
+        const run = (command: string, ...args: string[]) =>
+          promisify(execFile)(command, args, { cwd, env }).catch(({ stdout, stderr }) =>
+            expect.fail(stdout + stderr),
+          );
+        await run(node, join(project, 'node_modules/prisma/build/index.js'), 'generate');
+        await run(
+          resolve('node_modules/.bin/tsc'),
+          ...'--ignoreConfig --strict --skipLibCheck --module nodenext --types node drivers.mts'.split(' '),
         );
-      await run(node, join(project, 'node_modules/prisma/build/index.js'), 'generate');
-      await run(
-        resolve('node_modules/.bin/tsc'),
-        ...'--ignoreConfig --strict --skipLibCheck --module nodenext --types node drivers.mts'.split(' '),
-      );
-      await run(node, 'drivers.mjs', f.url);
+        await run(node, 'drivers.mjs', f.url, slot);
 
-      await f.caughtUp();
-      const keys = [
-        'pg',
-        'postgres.js',
-        'drizzle',
-        'drizzle on postgres.js',
-        'kysely',
-        'prisma',
-        'extended prisma',
-        'typeorm',
-        'typeorm runner',
-        'pg-promise',
-        'knex',
-        'sequelize',
-      ];
-      await delivered(f);
-      for (const topic of ['orders', 'emails'])
-        expect((await readTopic(f.client, topic)).map(({ key, value }) => `${key} ${value}`).sort()).toEqual(
-          keys.flatMap((key) => ['table', 'wal'].map((mode) => `${key} ${mode} "it's $1 ? é"`)).sort(),
-        );
-    });
-  },
+        if (slot) await f.caughtUp();
+        const keys = [
+          'pg',
+          'postgres.js',
+          'drizzle',
+          'drizzle on postgres.js',
+          'kysely',
+          'prisma',
+          'extended prisma',
+          'typeorm',
+          'typeorm runner',
+          'pg-promise',
+          'knex',
+          'sequelize',
+        ];
+        const pools = [
+          'pool',
+          'sql',
+          'drizzle',
+          'kysely',
+          'prisma',
+          'typeorm',
+          'promised',
+          'knex',
+          'sequelize',
+        ];
+        const inside = keys.flatMap((key) => ['default', 'table', 'strict'].map((mode) => `${key} ${mode}`));
+        const expected = { orders: [...inside, ...pools.map((key) => `${key} outside`)], emails: inside };
+        await delivered(f);
+        for (const [topic, sent] of Object.entries(expected))
+          expect(
+            (await readTopic(f.client, topic)).map(({ key, value }) => `${key} ${value}`).sort(),
+          ).toEqual(sent.map((key) => `${key} "it's $1 ? é"`).sort());
+      });
+    }),
 );

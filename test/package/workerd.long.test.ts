@@ -13,6 +13,7 @@ const project = npmProject('workerd@1.20261211.1');
 
 const WORKER = `
   import { Odradek, string } from 'odradek';
+  import { outbox } from 'odradek/outbox';
   const client = new Odradek({ bootstrap: BOOTSTRAP });
   let kept;
   const routes = {
@@ -32,6 +33,12 @@ const WORKER = `
       return value.length;
     },
     add: () => client.queue('emails').add('hello').then(() => 'added'),
+    async outbox() {
+      const statements = [];
+      const query = async (text) => [{ report: 'odradek.outbox {"rank":4,"hadXid":true,"tables":["a.b"]}', n: statements.push(text) }];
+      await outbox({ query }).add('emails', 'hello');
+      return statements.map((text) => text.includes('INSERT INTO "a"."b"'));
+    },
     keep: async () => (await (kept ??= client.producer()).send({ topic: 'events', value: 'x' })).offset,
     durable: async (_, env) => (await env.WRITER.get(env.WRITER.idFromName('a')).fetch('http://writer/')).json(),
   };
@@ -114,6 +121,10 @@ describe.skipIf(!project).each([
       expect(await get(`read?offset=${offset}`)).toBe(500_000);
     },
   );
+
+  test('the outbox follows the report of the database', async () => {
+    expect(await get('outbox')).toEqual([false, true]);
+  });
 
   test('only a Durable Object can keep a producer between requests', async () => {
     const offset = Number(await get('keep'));

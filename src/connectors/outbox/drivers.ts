@@ -15,17 +15,25 @@ export type OutboxTransaction =
   | Readonly<Record<'raw' | 'commit', unknown>>
   | Readonly<Record<'afterCommit' | 'commit', unknown>>;
 
+type Continuation = (result: unknown) => Promise<void>;
+
 export interface Driver {
-  /** Runs a statement. Its only parameter, if it has one, is `$1` and holds base64. */
-  run(sql: string, values: string[]): unknown;
+  /** Runs a statement. Its only parameter is `$1`, and holds base64. */
+  run(sql: string, base64: string): unknown;
+  /** Like `run`, but a statement that `next` issues at once precedes those that the caller has queued meanwhile. */
+  runThen?: ((sql: string, base64: string, next: Continuation) => Promise<void>) | undefined;
   /** What the caller should pass instead of an object that is outside a transaction. */
   readonly remedy: string;
   /** True if the object can never be in a transaction. */
   readonly isPool?: boolean;
+  /** True for the caller's own `query` function. */
+  readonly isCustom?: boolean;
   /** True if statements run in the order of the calls, even if the earlier ones are not awaited. */
   readonly isOrdered?: boolean;
   /** True if the next statement is certain to run in a transaction. */
   isInTransaction?(): boolean;
+  /** Within `next` of `runThen`, whether that statement ran in a transaction. Undefined if the driver cannot tell. */
+  wasInTransaction?(): boolean | undefined;
   /** True if the transaction has ended, and the driver would reject a statement. */
   isFinished?(): boolean;
 }
@@ -46,43 +54,47 @@ export function driverOf(transaction: OutboxTransaction): Driver {
 
   if (has('$executeRawUnsafe'))
     return {
-      run: (sql, values) => call('$executeRawUnsafe', sql, ...values),
+      run: (sql, base64) =>
+        call(has('$queryRawUnsafe') ? '$queryRawUnsafe' : '$executeRawUnsafe', sql, base64),
       remedy: 'the tx of prisma.$transaction(async (tx) => ...)',
       isPool: has('$connect'),
     };
   if (has('executeQuery'))
     return {
-      run(sql, parameters) {
+      run(sql, base64) {
         const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
-        return call('executeQuery', { sql, parameters, query, queryId: { queryId: 'outbox' } });
+        return call('executeQuery', { sql, parameters: [base64], query, queryId: { queryId: 'outbox' } });
       },
       remedy: 'the tx of db.transaction().execute(async (tx) => ...)',
       isPool: !member('isTransaction'),
     };
   if (has('unsafe'))
     return {
-      run: (sql, values) => call('unsafe', sql, values),
+      run: (sql, base64) => call('unsafe', sql, [base64]),
       remedy: 'the tx of sql.begin(async (tx) => ...)',
       isPool: !has('savepoint') && !has('release'),
     };
   if (has('execute'))
     return {
       // Drizzle binds parameters only through its own classes. Base64 has no character that could end the literal.
-      run: (sql, [base64]) => call('execute', sql.replace('$1', `'${base64}'`)),
+      run: (sql, base64) => call('execute', sql.replace('$1', `'${base64}'`)),
       remedy: 'the tx of db.transaction(async (tx) => ...)',
       isPool: !has('rollback'),
     };
   if (has('raw') && has('queryBuilder'))
     return {
-      run: (sql, values) => call('raw', sql.replace('$1', '?'), values),
+      run: (sql, base64) => call('raw', sql.replace('$1', '?'), [base64]),
       remedy: 'the tx of knex.transaction(async (tx) => ...)',
       isFinished: () => has('isCompleted') && call('isCompleted') === true,
     };
   const sequelize = has('afterCommit') ? member('sequelize') : has('getQueryInterface') && transaction;
   if (sequelize)
     return {
-      run: (sql, bind) =>
-        callOn(sequelize, 'query', sql, { bind, ...(sequelize !== transaction && { transaction }) }),
+      run: (sql, base64) =>
+        callOn(sequelize, 'query', sql, {
+          bind: [base64],
+          ...(sequelize !== transaction && { transaction }),
+        }),
       remedy: 'the tx of sequelize.transaction(async (tx) => ...)',
       isFinished: () => member('finished') !== undefined,
     };
@@ -91,7 +103,7 @@ export function driverOf(transaction: OutboxTransaction): Driver {
       'INVALID_CONFIG',
       'outbox: pass a pg client, or a transaction of postgres.js, Drizzle, Kysely, Prisma, TypeORM, pg-promise, Knex or Sequelize',
     );
-  const run: Driver['run'] = (sql, values) => call('query', sql, values);
+  const run: Driver['run'] = (sql, base64) => call('query', sql, [base64]);
   if (has('getRepository') || has('startTransaction'))
     return {
       run,
@@ -106,9 +118,16 @@ export function driverOf(transaction: OutboxTransaction): Driver {
       isFinished: () => memberOf(member('ctx'), 'finish') !== undefined,
     };
   const isPool = member('totalCount') !== undefined;
+  const queue = member('_queryQueue') ?? (has('escapeLiteral') && member('queryQueue'));
+  // A stub of `query` would never call back.
+  const isStubbed = member('_connected') !== true || Object.hasOwn(transaction, 'query');
+  const isQueued = Array.isArray(queue) && !member('pipeline') && !isStubbed;
   if (isPool || has('escapeLiteral'))
     return {
       run,
+      runThen: isQueued ? (...args) => runAheadOf(queue, transaction, ...args) : undefined,
+      wasInTransaction: () =>
+        isQueued && has('getTransactionStatus') ? call('getTransactionStatus') === 'T' : undefined,
       remedy: 'the client from pool.connect() that ran BEGIN',
       isPool,
       isOrdered: !isPool,
@@ -118,5 +137,36 @@ export function driverOf(transaction: OutboxTransaction): Driver {
         has('getTransactionStatus') &&
         call('getTransactionStatus') === 'T',
     };
-  return { run, remedy: 'a query function that runs every statement on the connection that ran BEGIN' };
+  return {
+    run,
+    remedy: 'a query function that runs every statement on the connection that ran BEGIN',
+    isCustom: true,
+  };
+}
+
+/**
+ * A `pg` client sends its next queued statement right after a callback, and before the reaction to a promise. It has
+ * no public way to put a statement first, so its queue is set aside while `next` runs.
+ */
+function runAheadOf(
+  queue: unknown[],
+  client: unknown,
+  sql: string,
+  base64: string,
+  next: Continuation,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let hasResult = false;
+    const onResult = (error: unknown, result?: unknown): void => {
+      if (hasResult) return;
+      hasResult = true;
+      const waiting = queue.splice(0);
+      resolve(error ? Promise.reject(error) : next(result));
+      for (const query of waiting) queue.push(query);
+    };
+    // A wrapper of `query` may drop the callback and return a promise.
+    const returned = callOn(client, 'query', sql, [base64], onResult);
+    if (typeof memberOf(returned, 'then') === 'function')
+      Promise.resolve(returned).then((result) => result && onResult(undefined, result), reject);
+  });
 }

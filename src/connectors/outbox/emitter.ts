@@ -1,71 +1,153 @@
 /**
- * Writes a message to the WAL or to a table, but only inside a transaction.
+ * Writes a message to the WAL or to a table, and tells the caller if no source or no transaction covers it.
  *
- * One statement gives the transaction an id, and the next writes the message only if it finds an id. Outside a
- * transaction, each statement starts without one. The check is part of the write, so no pool or ROLLBACK can come
- * between them, and it needs no setting, lock or savepoint.
+ * The database decides for each message, because a transaction object does not show which database it belongs to.
+ * No statement needs a setting, a lock or a savepoint, so all work behind a pooler.
  */
 
 import { ClientError } from '../../client/errors.ts';
 import type { Driver } from './drivers.ts';
-import { qualifiedName } from './message.ts';
+import { WAL_STATES } from './readers.ts';
+import {
+  ASSIGN_XID,
+  READ_XID,
+  type Report,
+  rejectionIn,
+  reportIn,
+  tableStatement,
+  type WalWrite,
+  walStatement,
+} from './statements.ts';
+import { NO_REPORT, Throttle, unreadProblem, warn, warnOfNoReport } from './warnings.ts';
 
-// The casts are for Prisma, which cannot read an xid8 or a pg_lsn.
-const ASSIGN_ID = 'SELECT pg_current_xact_id()::text';
-/** Plain SQL cannot raise an error, but reading an unknown setting fails with its name, in every locale. */
-const GUARDED = `CASE WHEN pg_current_xact_id_if_assigned() IS NULL
-  THEN current_setting('odradek.' || 'outbox_requires_a_transaction') ELSE $1 END`;
-/** The statement has this name only in two parts, because some drivers quote the statement in every error. */
-const GUARD_FAILURE = 'odradek.outbox_requires_a_transaction';
-const CAUSES_MAX = 5;
+/** Reading `pg_locks` briefly blocks the server's lock manager, so only a sample of the messages does it. */
+const claimChecks = new Throttle(1_000);
 
-/** `prefix` must match `PREFIX_PATTERN`, and `table` must match `TABLE_PATTERN`. */
-interface Destination {
-  readonly prefix: string;
+interface EmitterOptions extends WalWrite {
+  /** Must match `TABLE_PATTERN`. */
   readonly table: string | undefined;
+  /** If undefined, a message outside a transaction is sent with a warning. */
+  readonly requireTransaction: boolean | undefined;
 }
 
-/** Returns a function that writes a message, given as base64 so that the client's encoding cannot alter it. */
-export function emitterOf(
-  driver: Driver,
-  destination: Destination,
-  requireTransaction: boolean,
-): (base64: string) => unknown {
-  const unguarded = statementOf(destination, '$1');
-  if (!requireTransaction) return (base64) => driver.run(unguarded, [base64]);
-  if (driver.isPool) throw rejection('a pool would send the message outside your transaction', driver);
-  const guarded = statementOf(destination, GUARDED);
-  return async (base64) => {
-    if (driver.isFinished?.()) throw rejection('the transaction has already ended', driver);
-    if (driver.isInTransaction?.()) return driver.run(unguarded, [base64]);
+/** Returns a message as base64. A table requires JSON in ASCII. */
+export type Encoded = (isAscii: boolean) => string;
+
+export class Emitter {
+  readonly #driver: Driver;
+  readonly #options: EmitterOptions;
+
+  constructor(driver: Driver, options: EmitterOptions) {
+    this.#driver = driver;
+    this.#options = options;
+    if (options.requireTransaction && driver.isPool)
+      throw this.#outside('a pool would send the message outside your transaction');
+  }
+
+  /** Issues its first statement synchronously, so that it precedes the caller's next one. */
+  async emit(message: Encoded): Promise<void> {
+    const driver = this.#driver;
+    const { table, prefix, requireTransaction } = this.#options;
+    const base64 = message(table !== undefined);
+    if (requireTransaction !== false && driver.isFinished?.())
+      throw this.#outside('the transaction has already ended');
+    const needsCheck = requireTransaction !== false && driver.isInTransaction?.() !== true;
+    const isGuarded = needsCheck && requireTransaction === true;
     try {
-      const assigned = driver.run(ASSIGN_ID, []);
+      const assigned = isGuarded && driver.run(ASSIGN_XID, '');
       // A COMMIT that the caller queues next must not overtake the message.
-      if (!driver.isOrdered) await assigned;
-      return await Promise.all([driver.isOrdered && assigned, driver.run(guarded, [base64])]);
+      if (isGuarded && !driver.isOrdered) await assigned;
+      const written =
+        table === undefined
+          ? this.#writeToWal(message, base64, isGuarded, needsCheck && !isGuarded)
+          : this.#insert(table, base64, isGuarded);
+      await Promise.all([driver.isOrdered && assigned, written]);
     } catch (cause) {
-      if (!isGuardFailure(cause)) throw cause;
-      throw rejection('no transaction is open, so a rollback could not undo the message', driver, { cause });
+      const reason = rejectionIn(cause);
+      if (reason === undefined || reason === 'read') throw cause;
+      if (reason === 'autocommit')
+        throw this.#outside('no transaction is open, so a rollback could not undo the message', { cause });
+      throw new ClientError('INVALID_CONFIG', `outbox: ${unreadProblem(reason, prefix)}`, { cause });
     }
-  };
-}
+  }
 
-function statementOf({ prefix, table }: Destination, base64: string): string {
-  const bytes = `decode(${base64}, 'base64')`;
-  if (table === undefined) return `SELECT pg_logical_emit_message(true, '${prefix}', ${bytes})::text`;
-  // The guard must run before the column defaults, which assign a transaction id.
-  return `WITH m AS MATERIALIZED (SELECT convert_from(${bytes}, 'UTF8'))
-  INSERT INTO ${qualifiedName(table)} (message) SELECT * FROM m`;
-}
+  async #writeToWal(
+    message: Encoded,
+    base64: string,
+    isGuarded: boolean,
+    warnsOutside: boolean,
+  ): Promise<void> {
+    const driver = this.#driver;
+    const sql = walStatement(this.#options, isGuarded);
+    const next = (result: unknown): Promise<void> => this.#finish(message, result, warnsOutside);
+    await (driver.runThen?.(sql, base64, next) ?? next(await driver.run(sql, base64)));
+  }
 
-function isGuardFailure(error: unknown, depth = 0): boolean {
-  const { message, cause } = Object(error);
-  return `${message}`.includes(GUARD_FAILURE) || (depth < CAUSES_MAX && isGuardFailure(cause, depth + 1));
-}
+  /** Acts on the report of the WAL's statement, with at most one more statement. */
+  async #finish(message: Encoded, result: unknown, warnsOutside: boolean): Promise<void> {
+    const driver = this.#driver;
+    const { prefix } = this.#options;
+    const report = reportIn(result);
+    if (!report) return this.#onNoReport(result);
+    const { database, xid, hadXid, rank = 0 } = report;
+    const [table, ...others] = report.tables ?? [];
+    const state = WAL_STATES[rank] ?? 'read';
+    // Undefined until a further statement shows whether it has the same transaction.
+    let isInside = !warnsOutside || hadXid || driver.wasInTransaction?.();
+    if (table !== undefined && others.length === 0) {
+      const inserted = await this.#insert(table, message(true), false, Number(xid));
+      isInside ??= !inserted || inserted.xid === xid;
+    } else {
+      if (state !== 'read')
+        warn(database, `a message is lost: ${unreadProblem(state, prefix, report.tables ?? [])}`);
+      isInside ??= !driver.isPool && (await this.#isStillIn(xid));
+    }
+    if (!isInside)
+      warn(
+        database,
+        `a message was sent outside a transaction, so no rollback can undo it. Pass ${driver.remedy}, or set requireTransaction to true (reject such a call) or false (allow it)`,
+      );
+  }
 
-const rejection = (problem: string, { remedy }: Driver, options?: ErrorOptions): ClientError =>
-  new ClientError(
-    'INVALID_CONFIG',
-    `outbox: ${problem}; pass ${remedy}, or set requireTransaction: false to send without a transaction`,
-    options,
-  );
+  #onNoReport(result: unknown): void {
+    if (this.#options.requireSource) throw new ClientError('INVALID_CONFIG', `outbox: ${NO_REPORT}`);
+    // The statement always returns a row, so an empty result comes from a test double.
+    if (Object(result).rows?.length !== 0) warnOfNoReport();
+  }
+
+  async #isStillIn(xid: number | null): Promise<boolean> {
+    try {
+      return reportIn(await this.#driver.run(READ_XID, ''))?.xid === xid;
+    } catch {
+      // The message has been written, so its call must not fail. A driver rejects a statement after the commit.
+      return true;
+    }
+  }
+
+  async #insert(
+    table: string,
+    base64: string,
+    isGuarded: boolean,
+    xid?: number,
+  ): Promise<Report | undefined> {
+    const driver = this.#driver;
+    // A function that has only ever received an INSERT may reject rows, as `none` of pg-promise does.
+    const mayReturnRows = !driver.isCustom || isGuarded || xid !== undefined;
+    const checksClaim = mayReturnRows && claimChecks.pass(table) > 0;
+    const report = reportIn(await driver.run(tableStatement({ table, isGuarded, checksClaim, xid }), base64));
+    if (report?.isClaimed === false)
+      warn(
+        report.database,
+        `no source is connected to the table ${table}, so its messages wait there. Start a source with this outbox.table`,
+      );
+    return report;
+  }
+
+  #outside(problem: string, options?: ErrorOptions): ClientError {
+    return new ClientError(
+      'INVALID_CONFIG',
+      `outbox: ${problem}; pass ${this.#driver.remedy}, or set requireTransaction: false to send without a transaction`,
+      options,
+    );
+  }
+}

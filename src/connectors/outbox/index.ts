@@ -16,19 +16,30 @@ import type { Tracing } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
 import { base64Of } from '../../values/base64.ts';
 import { driverOf, type OutboxTransaction } from './drivers.ts';
-import { emitterOf } from './emitter.ts';
+import { Emitter, type Encoded } from './emitter.ts';
 import { DEFAULT_PREFIX, PREFIX_PATTERN, parseMessage, TABLE_PATTERN, TABLE_RULE } from './message.ts';
 
 export type { OutboxTransaction } from './drivers.ts';
 
 /** The options of `outbox`. */
 export interface OutboxOptions {
-  /** The `outbox.table` of the source that delivers the messages. Without it, messages go to the write-ahead log. */
+  /**
+   * The `outbox.table` of the source that delivers the messages. Without it, messages go to the write-ahead log. If no
+   * source reads them there and `prefix` is not set, they go to the database's outbox table, if it has exactly one.
+   */
   readonly table?: string;
   /** The `outbox.prefix` of the source that delivers messages from the write-ahead log. Default `odradek`. */
   readonly prefix?: string;
-  /** Set false to allow a call outside a transaction, whose message no rollback can undo. Default true. */
+  /**
+   * True rejects a call outside a transaction, whose message no rollback can undo, and false allows it. By default,
+   * such a call is rejected if `table` is set, and otherwise sent with a warning.
+   */
   readonly requireTransaction?: boolean;
+  /**
+   * True rejects a message that no source would read from the write-ahead log, which aborts the transaction. By
+   * default, the call succeeds and prints a warning. A message in a table waits for its source, and is never rejected.
+   */
+  readonly requireSource?: boolean;
   /** `openTelemetry()` from `odradek/otel`. Consumers and workers then continue the caller's trace. */
   readonly tracing?: Tracing;
   /** What to do with a value that JSON would lose, as in `json()`. Warnings are printed to the console. */
@@ -51,12 +62,12 @@ export interface OutboxRecord {
 export interface Outbox {
   /**
    * Sends a record if the transaction commits.
-   * @throws ClientError `INVALID_RECORD`, `INVALID_CONFIG` outside a transaction, or the error of the database driver
+   * @throws ClientError `INVALID_RECORD`, `INVALID_CONFIG` for `requireTransaction` or `requireSource`, or the error of the database driver
    */
   send(record: OutboxRecord): Promise<void>;
   /**
    * Adds a job if the transaction commits. The queue must be in the source's `outbox.queues`.
-   * @throws ClientError `INVALID_RECORD`, `INVALID_CONFIG` outside a transaction, or the error of the database driver
+   * @throws ClientError `INVALID_RECORD`, `INVALID_CONFIG` for `requireTransaction` or `requireSource`, or the error of the database driver
    */
   add(queue: string, value: unknown, options?: JobOptions): Promise<void>;
 }
@@ -70,21 +81,31 @@ type Content = Pick<OutboxRecord, 'value' | 'headers'>;
  * await outbox(tx).send({ topic: 'orders', key: order.id, value: order });
  * await outbox(tx).add('emails', { to }, { delayMs: 60_000 });
  * ```
- * @throws ClientError `INVALID_CONFIG` for an invalid option, or an object that can never be in a transaction
+ * @throws ClientError `INVALID_CONFIG` for an invalid option, or for a pool if a transaction is required
  */
 export function outbox(transaction: OutboxTransaction, options: OutboxOptions = {}): Outbox {
-  const { table, prefix = DEFAULT_PREFIX, requireTransaction = true, tracing, json } = options;
+  const { table, prefix = DEFAULT_PREFIX, requireTransaction, requireSource, tracing, json } = options;
   if (!PREFIX_PATTERN.test(prefix))
     throw new ClientError(
       'INVALID_CONFIG',
       'outbox: prefix must consist of 1 to 100 letters, digits, dots, underscores and hyphens',
     );
-  const rules = { table: ofType('string'), requireTransaction: ofType('boolean'), json: jsonOptions };
-  check('outbox', knownOptions(rules), { table, requireTransaction, json });
+  const rules = {
+    table: ofType('string'),
+    requireTransaction: ofType('boolean'),
+    requireSource: ofType('boolean'),
+    json: jsonOptions,
+  };
+  check('outbox', knownOptions(rules), { table, requireTransaction, requireSource, json });
   if (table !== undefined && !TABLE_PATTERN.test(table))
     throw new ClientError('INVALID_CONFIG', `outbox: table: ${TABLE_RULE}`);
-  const emit = emitterOf(driverOf(transaction), { prefix, table }, requireTransaction);
-  noteDestination(options);
+  const emitter = new Emitter(driverOf(transaction), {
+    table,
+    prefix,
+    mayUseTable: options.prefix === undefined,
+    requireTransaction: table === undefined ? requireTransaction : (requireTransaction ?? true),
+    requireSource: requireSource ?? false,
+  });
   const tracer = tracing?.forClient('odradek-outbox');
 
   async function write<Message extends Content>(topic: string, message: Message): Promise<void> {
@@ -92,7 +113,7 @@ export function outbox(transaction: OutboxTransaction, options: OutboxOptions = 
     const traced = tracer?.send([record], { delivered() {}, failed() {} });
     try {
       const { headers } = traced?.records[0] ?? record;
-      await emit(encode({ ...message, headers }, lossHandler({ json }, topic), table !== undefined));
+      await emitter.emit(encode({ ...message, headers }, lossHandler({ json }, topic)));
       traced?.delivery.delivered(0, topic, -1, -1, -1);
     } catch (error) {
       traced?.delivery.failed(0, asError(error));
@@ -111,26 +132,8 @@ export function outbox(transaction: OutboxTransaction, options: OutboxOptions = 
   };
 }
 
-const destinations = new Set<'table' | 'default'>();
-
-/**
- * Warns once if only some calls name a table. A source with only a table cannot see the messages of the others, and
- * the database cannot tell whether any source will read them.
- */
-function noteDestination({ table, prefix }: OutboxOptions): void {
-  if (destinations.size === 2 || (table === undefined && prefix !== undefined)) return;
-  if (destinations.add(table === undefined ? 'default' : 'table').size === 2)
-    console.warn(
-      'odradek: only some calls of outbox() set table. The others write to the write-ahead log, which a source with only an outbox table does not read, so their messages are lost. Set table in every call, or set prefix to choose the log.',
-    );
-}
-
-function encode(
-  { value, headers: given = [], ...fields }: Content,
-  onLoss: OnLoss,
-  isAscii: boolean,
-): string {
-  try {
+function encode({ value, headers: given = [], ...fields }: Content, onLoss: OnLoss): Encoded {
+  const json = asRecord(() => {
     const list = headersOf(given);
     const headers = Object.fromEntries(list.map((header) => [header.key, text(header.value)]));
     if (Object.keys(headers).length < list.length)
@@ -140,11 +143,20 @@ function encode(
     // An option such as `delayMs: NaN` must not become null, and a value is checked as a whole, as in `json()`.
     stringifyExact(fields, lossHandler({ json: { onLoss: 'throw' } }, ''));
     if ('value' in content && value !== undefined) stringifyExact(value, onLoss);
-    const json = stringifyExact({ ...fields, ...content, headers });
-    const bytes = string.serialize(isAscii ? escaped(json) : json, '');
-    // Fail while the caller can still roll back, instead of leaving a dead letter.
-    parseMessage(bytes);
-    return base64Of(bytes);
+    return stringifyExact({ ...fields, ...content, headers });
+  });
+  return (isAscii) =>
+    asRecord(() => {
+      const bytes = string.serialize(isAscii ? escaped(json) : json, '');
+      // Fail while the caller can still roll back, instead of leaving a dead letter.
+      parseMessage(bytes);
+      return base64Of(bytes);
+    });
+}
+
+function asRecord(encoding: () => string): string {
+  try {
+    return encoding();
   } catch (cause) {
     throw new ClientError('INVALID_RECORD', `outbox: ${asError(cause).message}`, { cause });
   }

@@ -14,7 +14,10 @@ import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
 import { PrismaClient } from './prisma/index.js';
 
-const connectionString = String(process.argv[2]);
+// Without a slot, the source has only a table, to which the calls without options must go.
+const [connectionString = '', hasSlot] = process.argv.slice(2);
+const warnings: string[] = [];
+console.warn = (message) => warnings.push(message);
 const pool = new pg.Pool({ connectionString });
 const sql = postgres(connectionString);
 const kysely = new Kysely({ dialect: new PostgresDialect({ pool }) });
@@ -63,11 +66,11 @@ const drivers: Record<string, (work: Work) => Promise<unknown>> = {
   sequelize: (work) => sequelize.transaction((tx) => work(tx)),
 };
 
-const modes = { wal: {}, table: { table: 'outbox' } };
+const modes = { default: {}, table: { table: 'outbox' }, strict: { requireTransaction: true, requireSource: true } };
 const value = "it's $1 ? é";
 
 async function expectRejected(db: unknown, reason: RegExp): Promise<void> {
-  for (const options of Object.values(modes))
+  for (const options of [modes.table, modes.strict])
     await assert.rejects(
       async () => outbox(db as OutboxTransaction, options).send({ topic: 'orders', value: 'invented' }),
       (error) => reason.test(inspect(error)),
@@ -99,10 +102,23 @@ for (const [name, transaction] of Object.entries(drivers)) {
   await assert.rejects(transaction((tx) => write(tx).then(() => assert.fail('roll back'))), /roll back/, name);
   await transaction(write);
   await expectRejected(last, ownErrors[name] ?? /(no transaction is open|has already ended).*; pass the /);
+  if (!hasSlot)
+    await assert.rejects(
+      transaction((tx) => outbox(tx, { prefix: 'unread', requireSource: true }).add('emails', 'invented')),
+      { code: 'INVALID_CONFIG', message: /no replication slot/ },
+      name,
+    );
+  assert.deepEqual(warnings, [], name);
+}
+
+// Each has a remedy of its own, so the limit on the rate of a warning does not hide one.
+for (const [key, db] of Object.entries({ pool, sql, drizzle: drizzle(pool), kysely, prisma, typeorm, promised, knex, sequelize })) {
+  await outbox(db as OutboxTransaction).send({ topic: 'orders', key: `${key} outside`, value });
+  assert.match(warnings.splice(0).join(), /^[^,]*sent outside a transaction/, key);
 }
 
 for (const db of [pool, sql, drizzle(pool), kysely, prisma, extended])
-  assert.throws(() => outbox(db as OutboxTransaction), /outside your transaction.*requireTransaction: false/);
+  assert.throws(() => outbox(db as OutboxTransaction, modes.table), /outside your transaction.*requireTransaction: false/);
 const outside = (remedy: string) => new RegExp(`no transaction is open.*${remedy}.*requireTransaction: false`);
 await typeorm.transaction(async () => {
   for (const db of [typeorm, typeorm.manager, typeorm.createQueryRunner()])

@@ -80,7 +80,7 @@ test('the outbox writes NaN as null and warns, unless it is told to reject it', 
   const value = { ratio: Number.NaN };
   await outbox({ query }).add('q', value);
   await outbox({ query }).add('q', { ratio: null });
-  expect(query.mock.calls.slice(0, 2)).toEqual(query.mock.calls.slice(2));
+  expect(query.mock.calls).toEqual([query.mock.calls[0], query.mock.calls[0]]);
   expect(warn.mock.calls).toEqual([[expect.stringContaining('"ratio"'), { topic: 'q', count: 1 }]]);
   await expect(outbox({ query }, { json: { onLoss: 'throw' } }).add('q', value)).rejects.toThrow('"ratio"');
 });
@@ -121,6 +121,6 @@ test('outbox().add writes deduplication as the fields that the sources of all re
   const jobs = outbox({ query });
   await jobs.add('q', 1, { deduplication: { id: 'a', ms: 5 } });
   await jobs.add('q', 1, { id: 'a', deduplicationMs: 5 });
-  expect(query.mock.calls.slice(0, 2)).toEqual(query.mock.calls.slice(2));
+  expect(query.mock.calls).toEqual([query.mock.calls[0], query.mock.calls[0]]);
   await expect(jobs.add('q', 1, { deduplication: { id: 'a' }, id: 'b' })).rejects.toThrow('combined');
 });
