@@ -75,7 +75,7 @@ export interface TableWrite {
   readonly isGuarded: boolean;
   readonly checksClaim: boolean;
   /** The transaction that the message belongs to. If its ROLLBACK overtakes the statement, nothing is inserted. */
-  readonly xid?: number;
+  readonly xid: number | undefined;
 }
 
 export function tableStatement({ table, isGuarded, checksClaim, xid }: TableWrite): string {

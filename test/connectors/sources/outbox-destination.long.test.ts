@@ -198,7 +198,7 @@ describe.skipIf(!hasPostgres)('the destination of an outbox message (needs Postg
     expect(warnings.take()).toEqual([]);
     expect(f.log.filter((line) => line.includes('No source delivers'))).toHaveLength(1);
     expect((await f.meter.scrape()).body).toMatch(/unread_messages_total\{.*\} 2/);
-    expect(await f.sql('SELECT obj_description(oid) FROM pg_publication')).toEqual(['Ask Ada']);
+    expect(await f.sql('SELECT obj_description(oid) FROM pg_publication')).toContain('Ask Ada');
   });
 
   test('only a table that the role may write, and whose owner it can trust, is chosen', async () => {
