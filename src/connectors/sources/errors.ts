@@ -20,7 +20,7 @@ export const SOURCE_ADVICE: Readonly<Record<SourceErrorCode, string>> = {
   POSITION_LOST:
     'Check name and url. To accept the gap, run the command once with --resync and start the source again: new snapshots repair the topics, but outbox messages from the gap are lost, unless they are in outbox.table.',
   ROW_REJECTED:
-    'Correct the config, or correct the table and change its snapshotVersion, or remove onRejectedRow: stop. Then restart the source. The slot retains WAL until then.',
+    'Correct the config, or correct the table and change its snapshotVersion, or set onRejectedRow: dead-letter. Then restart the source. The slot retains WAL until then.',
   SOURCE_RUNNING: 'Stop all instances of the source first.',
   UNAVAILABLE: 'Check that the database and the cluster are reachable, or raise startTimeoutMs.',
 };

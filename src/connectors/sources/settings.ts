@@ -6,6 +6,7 @@ import { asError } from '../../platform/as-error.ts';
 import { DEFAULT_PREFIX, PREFIX_PATTERN, TABLE_PATTERN, TABLE_RULE } from '../outbox/message.ts';
 import { passwordKeys } from '../postgres/password.ts';
 import { checkedConfig, endpointKeys, prepared } from '../runtime/config.ts';
+import { DEFAULTS, type Defaults, IMPLIED_REVISION } from './defaults.ts';
 import { SourceError } from './errors.ts';
 
 const text = z.string().min(1);
@@ -127,7 +128,7 @@ export const sourceKeys = {
       "Large values that an update omits: `require` `REPLICA IDENTITY FULL` (the default for named tables), `reread` the row (for patterns), or write Debezium's `placeholder`",
     ),
   onMigration: onMigration
-    .default('snapshot')
+    .default(DEFAULTS[IMPLIED_REVISION].onMigration)
     .describe('If a topic no longer equals its table: take a new `snapshot`, or only report it as `stale`'),
   guard: z
     .boolean()
@@ -175,7 +176,7 @@ export const sourceKeys = {
     .describe('The topic for rejected outbox messages and rows; defaults to `NAME.dead-letters`'),
   onRejectedRow: z
     .enum(['stop', 'dead-letter'])
-    .default('dead-letter')
+    .default(DEFAULTS[IMPLIED_REVISION].onRejectedRow)
     .describe('If a row cannot be written exactly: mark its table as stale and go on, or `stop` the source'),
   snapshotRowsMax: z
     .int()
@@ -226,6 +227,14 @@ export interface TableSettings extends z.output<typeof tableSchema> {
   readonly onMigration: z.output<typeof onMigration>;
   /** True for a pattern, and for a table that a pattern has matched. */
   readonly isPattern: boolean;
+  /** True if the table stays published for as long as it can be captured, and the source stops once it cannot. */
+  readonly isRequired: boolean;
+}
+
+/** A valid config, without the defaults that depend on the state of the source. */
+interface Given extends Omit<z.output<typeof schema>, 'onMigration' | 'onRejectedRow'> {
+  readonly onMigration: Defaults['onMigration'] | undefined;
+  readonly onRejectedRow: Defaults['onRejectedRow'] | undefined;
 }
 
 export interface Settings extends z.output<typeof schema> {
@@ -234,26 +243,42 @@ export interface Settings extends z.output<typeof schema> {
   readonly slot: string;
   readonly deadLetterTopic: string;
   readonly stateTopic: string;
+  readonly onSlotLost: Defaults['onSlotLost'];
+  readonly given: Given;
 }
 
-/** @throws SourceError `INVALID_CONFIG`, with a message that names every invalid key */
+/**
+ * Returns the settings of a new source. `StateStore.withStoredDefaults` returns those of an existing one.
+ * @throws SourceError `INVALID_CONFIG`, with a message that names every invalid key
+ */
 export function settingsOf(config: unknown): Settings {
   const data = checkedConfig(schema, withTargetLists(config), invalid, ([key]) =>
     Object.keys(key === 'tables' ? tableKeys : key === 'outbox' ? outboxKeys : sourceKeys),
   );
+  const { onMigration, onRejectedRow } = Object(config);
+  const settings = withDefaults({ ...data, onMigration, onRejectedRow }, DEFAULTS[IMPLIED_REVISION]);
+  const problems = [...conflictsOf(settings)];
+  if (problems.length > 0) throw invalid(problems);
+  return settings;
+}
+
+export function withDefaults(data: Given, defaults: Defaults): Settings {
   const { name, tables = [], deadLetterTopic = `${name}.dead-letters` } = data;
-  const settings: Settings = {
+  return {
     ...data,
+    given: data,
+    onMigration: data.onMigration ?? defaults.onMigration,
+    onRejectedRow: data.onRejectedRow ?? defaults.onRejectedRow,
+    onSlotLost: data.onSlotLost ?? (data.outbox ? defaults.onSlotLost : 'stop'),
+    guard: data.guard ?? defaults.guard,
     slot: `odradek_${name}`,
     deadLetterTopic,
     stateTopic: `${name}.source-state`,
     tables: tables.map((given) => {
       const { schema, table } = tableNameOf(given.table);
-      const isPattern = given.table.includes('*');
-      if (isPattern && given.topic)
-        throw invalid([
-          `tables: the pattern ${given.table} cannot have a topic, because each table requires its own`,
-        ]);
+      // A topic holds one table, so with a topic, a * is part of the table's name.
+      const isPattern = given.table.includes('*') && !given.topic;
+      const onMigration = given.onMigration ?? data.onMigration;
       const topic = given.topic ?? `${name}.${schema}.${table}`.replace(/[^\w.-]/g, '_');
       return {
         ...given,
@@ -263,14 +288,12 @@ export function settingsOf(config: unknown): Settings {
         format: given.format ?? data.format,
         exclude: given.exclude ?? [],
         unchangedToast: given.unchangedToast ?? data.unchangedToast ?? (isPattern ? 'reread' : 'require'),
-        onMigration: given.onMigration ?? data.onMigration,
+        onMigration: onMigration ?? defaults.onMigration,
         isPattern,
+        isRequired: defaults.requiresTables && !isPattern && onMigration === undefined,
       };
     }),
   };
-  const problems = [...conflictsOf(settings)];
-  if (problems.length > 0) throw invalid(problems);
-  return settings;
 }
 
 /** Accepts one name, as `topics` of a sink does, and a list whose entries are all commented out. */

@@ -1,5 +1,7 @@
 /** The state of a source in memory, and the keys of its state topic that the next commit must write. */
 
+import { DEFAULTS, IMPLIED_REVISION } from './defaults.ts';
+import { withDefaults } from './settings.ts';
 import {
   afterGap,
   type Index,
@@ -36,7 +38,10 @@ export class StateStore {
     const store = new StateStore();
     store.position = position;
     for (const entry of tables) store.set(entry);
-    if (version === 1) return store;
+    if (version === 1) {
+      store.update({ defaults: 1 });
+      return store;
+    }
     store.#index = parseIndex(await get(INDEX_KEY), stateTopic);
     store.#isIndexChanged = false;
     for (const each of await Promise.all(store.#index.topics.map((topic) => get(tableKey(topic))))) {
@@ -44,6 +49,12 @@ export class StateStore {
       store.#tables.set(entry.topic, entry);
     }
     return store;
+  }
+
+  /** Returns the context in which the source of this state must run. */
+  withStoredDefaults<Context extends Pick<SourceContext, 'settings'>>(context: Context): Context {
+    const defaults = DEFAULTS[this.#index.defaults ?? IMPLIED_REVISION];
+    return { ...context, settings: withDefaults(context.settings.given, defaults) };
   }
 
   get tables(): TableState[] {

@@ -103,6 +103,8 @@ const schema = z.object({
 const index = z.object({
   /** Every topic that has had a table. */
   topics: z.array(z.string()),
+  /** The revision in `defaults.ts` that applies where the config omits a key. */
+  defaults: z.literal([1, 2]).optional(),
   /** The oid of the publication that the position belongs to. */
   publication: z.number().optional(),
   /** True if `--resync` found no state, so that a topic without an entry may hold stale keys. */

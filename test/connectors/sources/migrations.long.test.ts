@@ -1,7 +1,7 @@
 /** A migration that changes contents without a change for each row causes a new snapshot, and others cause none. */
 import { describe, expect, test } from 'vitest';
 import { hasPostgres } from '../../counterparts/postgres.ts';
-import { type Fixture, failure, useServers } from './support.ts';
+import { type Fixture, useServers } from './support.ts';
 
 const table = (
   name: string,
@@ -121,11 +121,13 @@ describe.skipIf(!hasPostgres)('migrations under a source (needs PostgreSQL)', ()
     await expect.poll(async () => (await f.entries()).map(([key]) => key).join('')).toBe('123434');
   });
 
-  test('a parent of inheriting tables is rejected, unless they are captured too or only is set', async () => {
+  test('a parent of inheriting tables is reported, unless they are captured too or only is set', async () => {
     const f =
       await fixture(`CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE t_a (PRIMARY KEY (id)) INHERITS (t);
       INSERT INTO t_a VALUES (1)`);
-    await expect(f.start()).rejects.toMatchObject(failure('DATABASE_NOT_READY', 'public.t_a inherits'));
+    await f.start();
+    await f.expectStale({ 'public.t': 'inherited' });
+    await f.stop();
     await f.follow({ tables: ['t', 't_a'] });
     await f.expectMirror('t_a');
     await f.sql('CREATE TABLE t_b () INHERITS (t); INSERT INTO t_b VALUES (2); DELETE FROM t_b');

@@ -7,7 +7,7 @@ import type { TableSettings } from '../settings.ts';
 import type { MissingRow, SnapshotProgress, TableState } from '../state.ts';
 import type { StateStore } from '../state-store.ts';
 import type { SourceContext } from '../writer.ts';
-import { type Facts, plan } from './plan.ts';
+import { type Facts, isRepairable, plan } from './plan.ts';
 import { staysHidden, type Table } from './row-key.ts';
 import { makesStale, type Problem } from './table-problems.ts';
 
@@ -17,6 +17,11 @@ const MISSING_CHARS_MAX = 300_000;
 const REASON_CHARS_MAX = 200;
 /** A shorter wait for a lock or a row is part of normal operation. */
 const PATIENCE_MS = 3_000;
+
+const MANUAL_REPAIR =
+  'Correct the cause, if any remains. Then change snapshotVersion, and restart the source.';
+const REQUESTED_REPAIR =
+  'Change snapshotVersion or set onMigration: snapshot, and restart the source. The snapshot repeats every row, and writes tombstones for the rows that are gone. To keep those, as for an archive, use onMigration: snapshot with onTruncate: skip.';
 
 export type Staleness = Omit<Problem, 'effect'>;
 
@@ -43,6 +48,7 @@ export class CapturedTable {
   #isMissingChanged = false;
   #facts: Facts | undefined;
   #hasBegun: boolean;
+  #haltedAtMs: number | undefined;
   #obstacle: { readonly staleness: Staleness; readonly fromMs: number } | undefined;
 
   constructor(context: SourceContext, store: StateStore, settings: TableSettings) {
@@ -74,6 +80,10 @@ export class CapturedTable {
     return this.#facts === undefined;
   }
 
+  get haltedForMs(): number {
+    return this.#haltedAtMs === undefined ? 0 : nodeClock.monotonicMs() - this.#haltedAtMs;
+  }
+
   /** True while a snapshot has yet to read its first row, so that it repairs whatever happens now. */
   get awaitsSnapshot(): boolean {
     return this.snapshot !== undefined && !this.#hasBegun;
@@ -81,6 +91,7 @@ export class CapturedTable {
 
   follow(facts: Facts, version: string): void {
     this.#facts = facts;
+    this.#haltedAtMs = undefined;
     this.table = facts.table;
     this.version = version;
     this.problems = facts.problems;
@@ -91,6 +102,7 @@ export class CapturedTable {
     const { entry } = this;
     const { cause = '', message = '' } = problems.find(({ effect }) => effect === 'halts') ?? {};
     this.#facts = undefined;
+    this.#haltedAtMs ??= nodeClock.monotonicMs();
     this.version = '';
     this.problems = problems;
     if (entry && !entry.outdated) this.#store.set({ ...entry, outdated: { cause, message } });
@@ -233,7 +245,10 @@ export class CapturedTable {
       return {
         cause: entry.outdated.cause,
         message: `The topic differs from ${name}: ${entry.outdated.message}`,
-        repair: 'Correct the cause, if any remains. Then change snapshotVersion, and restart the source.',
+        repair:
+          isRepairable(entry.outdated) && this.settings.onMigration === 'stale'
+            ? REQUESTED_REPAIR
+            : MANUAL_REPAIR,
       };
     const rejected = this.#missing.size > 0 ? this.#rejected() : [];
     const [first] = rejected;

@@ -3,6 +3,7 @@
 import { asError } from '../../../platform/as-error.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
+import { SourceError } from '../errors.ts';
 import { fatalOf } from '../failures.ts';
 import type { TableSettings } from '../settings.ts';
 import { afterGap } from '../state.ts';
@@ -26,6 +27,8 @@ const POLL_MS_MAX = 10_000;
 /** Within those bounds, the polls take at most this share of the time. */
 const POLL_SHARE = 0.01;
 const TOPICS_AT_ONCE = 32;
+/** A migration may take several transactions to replace a required table, and the stream must deliver its last changes. */
+const HALT_MS_MAX = 10_000;
 
 /** What outlives a session. */
 export interface Memory {
@@ -137,13 +140,30 @@ export class CapturedTables {
     this.#costMs = Math.min(nowMs - startMs, 2 * this.#costMs + 1);
     const pauseMs = waitsForTopic ? POLL_MS_MAX : this.#costMs / POLL_SHARE;
     this.#dueAtMs = nowMs + Math.min(Math.max(pauseMs, POLL_MS_MIN), POLL_MS_MAX);
+    const isFirst = this.#server === undefined;
     this.#server = server;
     this.#visible = visibilityOf(server.snapshot);
     const catalog = JSON.stringify([definitions, server.publication, server.hasGuard]);
-    if (catalog === this.#catalog && !waitsForTopic) return;
-    this.#catalog = catalog;
-    this.version++;
-    await this.#apply(this.#withOwnTopics(definitions), server, isStrict);
+    if (catalog !== this.#catalog || waitsForTopic) {
+      this.#catalog = catalog;
+      this.version++;
+      await this.#apply(this.#withOwnTopics(definitions), server, isStrict);
+    }
+    this.#checkRequired(isFirst ? 0 : HALT_MS_MAX);
+  }
+
+  /** @throws SourceError `DATABASE_NOT_READY` if a required table could not be captured for this long */
+  #checkRequired(haltMsMax: number): void {
+    const problems = this.all
+      .filter(({ settings, haltedForMs }) => settings.isRequired && haltedForMs >= haltMsMax)
+      .flatMap(({ problems }) => problems.filter(({ effect }) => effect === 'halts'));
+    // A table that lacks only its replica identity halts after the guard has unpublished it, which must stop nothing.
+    if (problems.every(({ cause }) => cause === 'replica-identity')) return;
+    const message = ['the database is not ready:', ...problems.map(textOf)].join('\n- ');
+    throw new SourceError('DATABASE_NOT_READY', message, {
+      advice:
+        'Correct the tables that the message names, or set onMigration so that the source only reports such a table. Then restart the source. The slot retains WAL until then.',
+    });
   }
 
   /** A pattern can match a table whose default topic the config has given to something else. */
@@ -193,7 +213,14 @@ export class CapturedTables {
     const mayChange = ({ verb, oid }: PublicationChange): boolean =>
       server.publication?.isOwned === true &&
       (verb === 'DROP' || tables.some((each) => each.oid === oid && each.isOwned));
-    const changes = publicationChanges(server, tables, (table) => !topicIds.has(table));
+    // A table that leaves the publication loses changes, and its return starts a snapshot.
+    const kept = new Set([
+      ...tables.filter((table) => table.settings.isRequired && topicIds.has(table)).map(({ oid }) => oid),
+      ...this.#renamedRequired(tables),
+    ]);
+    const changes = publicationChanges(server, tables, (table) => !topicIds.has(table)).filter(
+      ({ verb, oid }) => verb === 'ADD' || !kept.has(oid),
+    );
     const denied = changes.filter((change) => !mayChange(change));
     for (const change of denied.filter(({ verb }) => verb === 'DROP'))
       this.warnOnce(
@@ -227,6 +254,13 @@ export class CapturedTables {
     this.changes = changes.filter(mayChange);
   }
 
+  /** Returns the oids of the required tables whose names no table has now. */
+  #renamedRequired(tables: readonly Table[]): number[] {
+    return this.all
+      .filter(({ settings }) => settings.isRequired && !tables.some((each) => each.settings === settings))
+      .flatMap(({ table }) => table?.oid ?? []);
+  }
+
   /** Another topic id would otherwise start a snapshot, which repeats every row. */
   async #followPromotion(topic: string, topicId: string): Promise<void> {
     const known = this.#store.get(topic);
@@ -250,6 +284,7 @@ export class CapturedTables {
       repair: 'Correct the ACL or the topic. The source then takes a new snapshot.',
     });
     const rejection = this.#memory.rejectionOf(settings.topic);
+    if (rejection !== undefined && settings.isRequired) throw new SourceError('CLUSTER_REJECTS', rejection);
     if (rejection !== undefined) return problem(rejection);
     try {
       return await this.#writer.createTableTopic(settings);
@@ -258,7 +293,7 @@ export class CapturedTables {
       const isFatal = this.#store.get(settings.topic)?.topicId
         ? !fatalOf(error)
         : isStrict && !settings.isPattern;
-      if (isFatal) throw error;
+      if (isFatal || settings.isRequired) throw error;
       return problem(asError(error).message);
     }
   }

@@ -10,6 +10,8 @@ import type { Problem } from './table-problems.ts';
 /** A new snapshot would only find these again. */
 const PERSISTENT_CAUSES = ['rejected-row', 'duplicate-key'];
 
+export const isRepairable = ({ cause }: { cause: string }): boolean => !PERSISTENT_CAUSES.includes(cause);
+
 export interface Facts {
   readonly table: Table;
   readonly topicId: string;
@@ -82,14 +84,14 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
   if (known?.fingerprint !== fingerprint || known.topicId !== topicId || origin !== key.origin)
     return restarted(known !== undefined || facts.isResynced);
 
-  const isRepairable =
+  const repairs =
     outdated &&
     onMigration === 'snapshot' &&
-    !PERSISTENT_CAUSES.includes(outdated.cause) &&
+    isRepairable(outdated) &&
     // Otherwise, a cause that recurs could keep every snapshot from finishing.
     (outdated.cause === 'migration' || (!running && !corruption));
   // A topic that keeps truncated rows must not lose them in a repair that nobody asked for.
-  if (isRepairable) return restarted(onTruncate === 'delete' || running?.isRepeated === true);
+  if (repairs) return restarted(onTruncate === 'delete' || running?.isRepeated === true);
   // A rewrite moves rows to other pages.
   if (running && isUnindexed(table) && known.shape && wasRewritten(known.shape, table))
     return { ...restarted(running.isRepeated), outdated };

@@ -5,6 +5,7 @@ import { atMost } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
 import { STATUS_INTERVAL_MS } from '../../runtime/status.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
+import type { Settings } from '../settings.ts';
 import type { Position } from '../state.ts';
 import { StateStore } from '../state-store.ts';
 import type { SourceContext, Writer } from '../writer.ts';
@@ -33,6 +34,8 @@ const SKIPPING_VERSION = 180_000;
 const FIRST_REPORT_MS = 500;
 
 export interface Resumption {
+  /** Has the defaults that the state remembers. */
+  readonly context: SourceContext;
   readonly store: StateStore;
   readonly position: Position;
   /** The position of the slot. */
@@ -41,14 +44,17 @@ export interface Resumption {
 
 /** The caller must have fenced its predecessors. @throws SourceError `POSITION_LOST` */
 export async function resume(
-  context: SourceContext,
+  initial: SourceContext,
   writer: Writer,
   database: Connection,
   replication: Connection,
   status: StatusReport,
 ): Promise<Resumption> {
+  const found = await StateStore.read(initial);
+  const store = found ?? new StateStore();
+  const context = store.withStoredDefaults(initial);
   const { settings, logger } = context;
-  const found = await StateStore.read(context);
+  logKeptDefaults(context, initial.settings);
   const server = await readServer(database, settings);
   checkServer(server, settings);
   let slot = await readSlot(database, settings);
@@ -57,9 +63,8 @@ export async function resume(
     throw lost(
       `the slot ${settings.slot} exists, but ${settings.stateTopic} has no position: it was deleted, or another cluster uses the slot`,
     );
-  const store = found ?? new StateStore();
   const stored = store.position;
-  const goesOn = (settings.onSlotLost ?? (settings.outbox ? 'recreate' : 'stop')) === 'recreate';
+  const goesOn = settings.onSlotLost === 'recreate';
   // Another database, or the former primary, is a mistake in the URL and not a loss.
   const isSuccessor = !stored || (end.database === stored.database && end.timeline >= stored.timeline);
   const loss = stored || slot?.isLost ? lossOf(slot, settings) : undefined;
@@ -104,7 +109,18 @@ export async function resume(
   store.position = position;
   const oid = (await readServer(database, settings)).publication?.oid;
   if (oid !== store.index.publication) store.update({ publication: oid });
-  return { store, position, from: lsnOf(slot?.confirmed ?? lsn) };
+  return { context, store, position, from: lsnOf(slot?.confirmed ?? lsn) };
+}
+
+function logKeptDefaults({ settings, logger }: SourceContext, newest: Settings): void {
+  const keys = (['onMigration', 'onRejectedRow', 'onSlotLost', 'guard'] as const).filter(
+    (key) => settings[key] !== newest[key],
+  );
+  if (keys.length > 0)
+    logger.info(
+      Object.fromEntries(keys.map((key) => [key, settings[key]])),
+      'The source keeps these defaults of an earlier release. Set a key in the config to change it',
+    );
 }
 
 function acceptGap(

@@ -23,6 +23,8 @@ export interface Problem {
   readonly message: string;
   /** A sentence, which may be followed by lines of SQL. */
   readonly repair: string;
+  /** True if earlier releases started in spite of it, so that it fails neither the check nor a first start. */
+  readonly isTolerated?: boolean;
 }
 
 export const withSql = (sentence: string, ...statements: readonly string[]): string =>
@@ -38,7 +40,9 @@ export const missingTable = ({ schema, table, isPattern }: TableName & { isPatte
   message: `The table ${schema}.${table} does not exist`,
   repair: isPattern
     ? 'Create it again, or delete its topic, or add it to excludeTables.'
-    : 'Create it, or correct tables in the config, where names are case-sensitive and without quotes.',
+    : table.includes('*') || schema.includes('*')
+      ? 'A pattern cannot have a topic, because each table requires its own. Remove topic from it in the config.'
+      : 'Create it, or correct tables in the config, where names are case-sensitive and without quotes.',
 });
 
 /** `oids` has all tables that the config selects. */
@@ -98,7 +102,7 @@ function* writeProblems(table: Table): Generator<Problem> {
       parts.filter(({ identity }) => identity !== 'f'),
     );
   yield {
-    effect: 'halts',
+    effect: table.settings.isRequired && table.membership ? 'omits' : 'halts',
     cause: 'replica-identity',
     message: `${rule} ${virtual ? 'both REPLICA IDENTITY FULL and a virtual column' : 'no replica identity'}`,
     repair,
@@ -146,6 +150,7 @@ function* storageProblems(table: Table, oids: ReadonlySet<number>, { slot }: Set
     yield {
       effect: 'omits',
       cause: 'inherited',
+      isTolerated: true,
       message: `${child.name} inherits from ${name}, but PostgreSQL logs its rows as those of another table`,
       repair: `Add each inheriting table to tables, by name or by a pattern, for a topic of its own. To capture only the rows of ${name} itself, set only: true for it.`,
     };
@@ -210,6 +215,7 @@ function* identityProblems(table: Table): Generator<Problem> {
       cause: 'replica-identity',
       message: `Updates and deletes of ${name} lack the columns of the previous record key`,
       repair: fullIdentityRepair(table, partial),
+      isTolerated: !needsRow && partial.every(({ identity }) => identity === 'i'),
     };
   const large = captured.find((each) => each.isToastable && !primaryKey.includes(each.name));
   if (!large || settings.unchangedToast !== 'require' || !partial.some(({ hasToast }) => hasToast)) return;
@@ -242,7 +248,12 @@ function* readProblems(table: Table, { role }: Server): Generator<Problem> {
     message,
     repair: withSql('Run this', sql),
   });
-  for (const schema of table.deniedSchemas)
+  // The operators of another schema matter only if they compare the key, and not another unique column.
+  const hasUserKey = columns.some(
+    (column) =>
+      table.primaryKey.includes(column.name) && table.usedTypes[column.type]?.every(({ labels }) => !labels),
+  );
+  for (const schema of table.deniedSchemas.filter((each) => hasUserKey || name.startsWith(`${each}.`)))
     yield unreadable(
       `The role ${role} may not use the schema ${schema}`,
       `GRANT USAGE ON SCHEMA ${schema} TO ${role}`,
