@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type * as clients from '../../src/client/node.ts';
 import { sink } from '../../src/connectors/sinks/index.ts';
 import * as sources from '../../src/connectors/sources/index.ts';
-import { type Fixture, failure, PLAIN, useServers } from '../connectors/sources/support.ts';
+import { type Fixture, failure, PLAIN, readTopic, useServers } from '../connectors/sources/support.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
 import { builtRelease, entryPointsOf, hasCommit } from './checkout.ts';
 
@@ -112,8 +112,7 @@ describe.skipIf(!canRun)('a source after an upgrade (needs PostgreSQL and the gi
     test('a JSON null stops it, until onRejectedRow is set', async () => {
       const { f, done } = await takeOver([MANUAL], JSON_COLUMN);
       await f.sql("INSERT INTO t VALUES (1, 'null')");
-      const wentOn = f.expectStale({ 'public.t': 'rejected-row' });
-      await expect(Promise.race([done, wentOn])).rejects.toMatchObject(failure('ROW_REJECTED', 'JSON null'));
+      await expect(done).rejects.toMatchObject(failure('ROW_REJECTED', 'JSON null'));
       await restart(f, { onRejectedRow: 'dead-letter' });
       await f.expectStale({ 'public.t': 'rejected-row' });
     });
@@ -167,8 +166,7 @@ describe.skipIf(!canRun)('a source after an upgrade (needs PostgreSQL and the gi
           .alterConfigs({ topic: `${f.name}.public.t` }, { 'confluent.value.schema.validation': value });
       await validate('true');
       await f.sql('INSERT INTO t VALUES (1, 2)');
-      const wentOn = f.expectStale({ 'public.t': 'topic' });
-      await expect(Promise.race([done, wentOn])).rejects.toMatchObject({ code: 'CLUSTER_REJECTS' });
+      await expect(done).rejects.toMatchObject({ code: 'CLUSTER_REJECTS' });
       await validate('false');
       await restart(f);
       expect(await f.entries()).toEqual([['1', { id: 1, n: 2 }]]);
@@ -208,7 +206,7 @@ describe.skipIf(!canRun)('a source after an upgrade (needs PostgreSQL and the gi
     await f.stop();
     await f.sql('INSERT INTO t VALUES (51)');
     await runRelease(AUTOMATIC, f);
-    expect(await f.records()).toHaveLength(51);
+    expect(await readTopic(f.client, `${f.name}.public.t`)).toHaveLength(51);
   });
 
   describe(`a config that started on ${MANUAL} also starts for the first time`, () => {
