@@ -88,7 +88,8 @@ export function resync(context: SourceContext): Promise<void> {
       store.update({ publication: undefined, ...(store.tables.length === 0 && { isResynced: true }) });
       await writer.commitWith(store.takeChanges());
       // Without a slot, the messages until the next start would be lost too.
-      if (!isUsable && settings.outbox && !settings.outbox.table) await keepMessages(context, database);
+      if (!isUsable && settings.outbox && !settings.outbox.table)
+        await keepMessages(store.withStoredDefaults(context), database);
     } finally {
       await writer.close();
     }

@@ -48,6 +48,8 @@ const DIGEST_ATTEMPTS = 6;
 
 /** The resources of an active instance. They are discarded together after any failure. */
 export interface Session {
+  /** Has the defaults that the state remembers. */
+  readonly context: SourceContext;
   /** For the short queries that the stream waits for. */
   readonly database: Connection;
   /** For the queries that take a lock on a table. */
@@ -99,8 +101,8 @@ export class Pipeline {
   #reportedAtMs = 0;
   #verifiedAtMs = nodeClock.monotonicMs();
 
-  constructor(context: SourceContext, session: Session, outbox: OutboxRelay) {
-    const { database, writer, tables, progress, store, signal } = session;
+  constructor(session: Session, outbox: OutboxRelay) {
+    const { context, database, writer, tables, progress, store, signal } = session;
     assert(store.position !== undefined, 'a session has a position');
     this.#context = context;
     this.#session = session;

@@ -60,7 +60,9 @@ export async function preflight(
   const problems = [...serverProblems(server, settings), ...guardProblems(server, settings)];
   const warnings = [...warningsOf(server, settings)];
   const report = (table: TableSettings, problem: Problem): number =>
-    (isStrict(table) && problem.effect !== 'hint' ? problems : warnings).push(textOf(problem));
+    (isStrict(table) && problem.effect !== 'hint' && !problem.isTolerated ? problems : warnings).push(
+      textOf(problem),
+    );
 
   const tables = (await readDefinitions(database, settings)).map((each) =>
     tableOf(each, entries.get(each.settings.topic)),

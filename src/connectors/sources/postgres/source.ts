@@ -92,7 +92,7 @@ export class PostgresSource {
       this.#session = session;
       logger.info({ slot: settings.slot, lsn: session.store.position?.lsn }, 'The source is active');
       onStarted();
-      return await abortable(new Pipeline(this.#context, session, this.#outbox).run(), this.#stopping.signal);
+      return await abortable(new Pipeline(session, this.#outbox).run(), this.#stopping.signal);
     } catch (error) {
       const fatal = fatalOf(error);
       const { failedTopic } = writer;
@@ -113,12 +113,11 @@ export class PostgresSource {
   /** True if a rejection of this topic's records concerns only one table. */
   #isolates(topic: string): boolean {
     const isOfTable = this.#session?.tables.all.some(({ settings }) => settings.topic === topic) ?? false;
-    return isOfTable && this.#context.settings.onRejectedRow !== 'stop';
+    return isOfTable && this.#session?.context.settings.onRejectedRow !== 'stop';
   }
 
   async #open(writer: Writer, signal: AbortSignal, onStarted: () => void): Promise<Session> {
-    const context = this.#context;
-    const { settings, logger } = context;
+    const { settings, logger } = this.#context;
     const database = await Connection.open(settings, 'queries', signal);
     await this.#check(database);
     const replication = await Connection.open(settings, 'replication', signal);
@@ -134,7 +133,8 @@ export class PostgresSource {
       await sleep(nodeTimers, STANDBY_POLL_MS, signal);
     }
     await writer.fence();
-    const { store, from, position } = await resume(context, writer, database, replication, this.#status);
+    const resumed = await resume(this.#context, writer, database, replication, this.#status);
+    const { context, store, from, position } = resumed;
     await writer.createTopics();
     const progress = new SourceProgress(settings.name, position.watermarkMicros);
     writer.stampWith({
@@ -172,6 +172,7 @@ export class PostgresSource {
     verifySlot(await readSlot(database, settings), position, settings);
     const confirmations = new Confirmations(context, stream, from, position, signal);
     return {
+      context,
       database,
       background,
       stream,
