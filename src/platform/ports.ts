@@ -188,6 +188,11 @@ export interface ConnectionHandlers {
   onDrain?(): void;
   /** Returns the current use of an outgoing connection. Without this method, the connection is always `active`. */
   use?(): ConnectionUse;
+  /**
+   * Called when the peer has closed or reset the connection, so nothing more can be sent. With this method, the
+   * messages that had arrived are still delivered, and `onClose` follows them, once reading is not paused.
+   */
+  onHangUp?(): void;
   onClose(reason: CloseReason): void;
 }
 

@@ -62,6 +62,8 @@ export class ConnectionProxy {
         caller.retain?.(node.bufferedBytes);
       },
       onDrain: () => node?.setReading(true),
+      // The remaining requests are still relayed, and their responses are dropped.
+      onHangUp: () => node?.setReading(true),
       onClose: ({ code }) => {
         isClosed = true;
         node?.close(code === 'timeout' ? PROXIED_CALLER_TIMED_OUT : undefined);

@@ -383,6 +383,7 @@ export class OdradekNode {
    */
   async stop(): Promise<void> {
     this.#logger.info({}, 'Stopping');
+    await this.#server.finishOneWayRequests();
     await this.#lifecycle.shutDown(this.config.limits.controlledShutdownTimeoutMs);
     this.#isClosed = true;
     for (const service of this.#services.toReversed()) service.close?.();

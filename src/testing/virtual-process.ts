@@ -188,6 +188,7 @@ export class VirtualProcess {
       onMessage: (parts) => this.#enter(() => handlers.onMessage(parts)),
       onOversized: (parts, reason) => this.#enter(() => handlers.onOversized?.(parts, reason)),
       onDrain: () => this.#enter(() => handlers.onDrain?.()),
+      ...(handlers.onHangUp && { onHangUp: () => this.#enter(() => handlers.onHangUp?.()) }),
       onClose: (reason) => this.#enter(() => handlers.onClose(reason)),
     };
   }

@@ -18,6 +18,9 @@ export function reasonOfSocketError({ code = '', message }: Error & { readonly c
   return { code: CODES[code] ?? 'protocol', message };
 }
 
+/** True if the peer closed the connection or went away, as opposed to a timeout or a violation of the protocol. */
+export const isHangUp = ({ code }: CloseReason): boolean => code === 'closed' || code === 'reset';
+
 /** A close frame carries at most this much text (RFC 6455 section 5.5, less two bytes for the code). */
 const CLOSE_TEXT_BYTES_MAX = 123;
 

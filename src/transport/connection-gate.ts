@@ -38,6 +38,13 @@ export interface Slot {
   carry(client: string): () => void;
   /** Sets whether the caller has shown who it is. Until then, its socket may be closed to make room for another. */
   setEstablished(isEstablished: boolean): void;
+  /**
+   * Passes the slot from the socket to its connection, which may outlive it. The connection must call `release`, and
+   * `close` is called if it is refused later.
+   */
+  adopt(close: () => void): void;
+  /** Releases the slot unless a connection has adopted it. */
+  onSocketClosed(): void;
   /** Logs and counts the socket as refused. Repeated calls have no effect. */
   reportRefusal(): void;
   /** Removes the socket from the connection counts. Repeated calls have no effect. */
@@ -72,6 +79,8 @@ interface Entry {
   isCounted: boolean;
   hasCarried: boolean;
   readonly close: () => void;
+  /** Set once a connection has adopted the slot. */
+  closeConnection: (() => void) | undefined;
   state: 'client' | 'peer' | 'probation' | 'released';
   exceeded: ConnectionLimit | undefined;
   timer: Timer | undefined;
@@ -115,6 +124,7 @@ export class ConnectionGate {
       isCounted: !isProxy && !exceeded,
       hasCarried: false,
       close,
+      closeConnection: undefined,
       state: exceeded ? 'probation' : 'client',
       exceeded,
       timer: undefined,
@@ -138,6 +148,12 @@ export class ConnectionGate {
       setEstablished: (isEstablished) => {
         if (isEstablished) this.#unestablished.delete(addressOf(entry.remote), entry);
         else if (entry.state === 'client') this.#unestablished.add(addressOf(entry.remote), entry);
+      },
+      adopt: (closeConnection) => {
+        entry.closeConnection = closeConnection;
+      },
+      onSocketClosed: () => {
+        if (!entry.closeConnection) slot.release();
       },
       reportRefusal: () => this.#report(entry),
       release: () => {
@@ -222,6 +238,7 @@ export class ConnectionGate {
     this.#report(entry);
     this.#release(entry);
     entry.close();
+    entry.closeConnection?.();
   }
 
   #report(entry: Entry): void {

@@ -10,14 +10,16 @@ import type {
 } from '../platform/ports.ts';
 import { nextTick, setImmediate, setTimeout } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
-import { reasonOfSocketError } from './close-reason.ts';
+import { isHangUp, reasonOfSocketError } from './close-reason.ts';
 import { FrameReader, OversizedFrameError } from './kafka-frames.ts';
+import { readAfterReset } from './sockets.ts';
 import { mergeSmallParts } from './ws-fragments.ts';
 
 /** The idle time after which the kernel sends TCP keepalive probes. */
 const KEEP_ALIVE_MS = 30_000;
 /** The time allowed for flushing pending data on close. */
 const CLOSE_TIMEOUT_MS = 1_000;
+const CLOSED_BY_PEER: CloseReason = { code: 'closed', message: 'closed by peer' };
 
 export interface KafkaConnectionOptions {
   readonly client: Pick<Connection, 'remote' | 'tls'>;
@@ -44,6 +46,9 @@ export class KafkaConnection implements Connection {
   #retainedBytes = 0;
   #reading = true;
   #closing = false;
+  #hasHungUp = false;
+  /** True from the close of the socket until `onClose`, while the remaining frames are delivered. */
+  #isDraining = false;
   #corked = false;
   /** The reason why the connection ended, if it was known before the socket closed. */
   #cause: CloseReason | undefined;
@@ -64,7 +69,7 @@ export class KafkaConnection implements Connection {
     socket.on('error', (error) => {
       this.#cause ??= reasonOfSocketError(error);
     });
-    socket.on('close', () => this.#closed());
+    socket.on('close', () => this.#socketClosed());
   }
 
   /** Sets the callbacks; messages are delivered from now on. */
@@ -74,14 +79,15 @@ export class KafkaConnection implements Connection {
     this.#socket.on('drain', () => {
       if (!this.#closing) handlers.onDrain?.();
     });
+    if (handlers.onHangUp) readAfterReset(this.#socket, () => this.#hangUp());
   }
 
   get bufferedBytes(): number {
-    return this.#socket.writableLength;
+    return this.#hasHungUp ? 0 : this.#socket.writableLength;
   }
 
   send(parts: readonly Uint8Array[], onSent?: () => void): void {
-    if (this.#closing) return;
+    if (this.#closing || this.#hasHungUp) return;
     this.#cork();
     const written = (error?: Error | null) => {
       this.#account();
@@ -126,6 +132,7 @@ export class KafkaConnection implements Connection {
     if (this.#closing) return;
     this.#closing = true;
     this.#cause ??= { code: 'closed', message: reason };
+    if (this.#isDraining) setImmediate(() => this.#deliver());
     // Flush pending responses, but give up if the peer does not read them.
     this.#socket.destroySoon();
     setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS).unref();
@@ -152,7 +159,9 @@ export class KafkaConnection implements Connection {
       this.#reject(error as Error);
       return;
     }
-    if (this.#reading && !this.#closing) this.#socket.resume();
+    if (this.#isDraining) {
+      if (this.#reading || this.#closing) this.#closed();
+    } else if (this.#reading && !this.#closing) this.#socket.resume();
   }
 
   #reject(error: Error): void {
@@ -177,6 +186,7 @@ export class KafkaConnection implements Connection {
     this.#cause ??= cause;
     this.#closing = true;
     this.#socket.destroy();
+    if (this.#isDraining) setImmediate(() => this.#deliver());
   }
 
   /** Reports unsent and undelivered bytes to the buffer budget. */
@@ -195,9 +205,30 @@ export class KafkaConnection implements Connection {
     });
   }
 
+  #hangUp(): void {
+    if (this.#hasHungUp || this.#closing) return;
+    this.#hasHungUp = true;
+    this.#handlers?.onHangUp?.();
+  }
+
+  #socketClosed(): void {
+    if (this.#closing || !this.#handlers?.onHangUp || !isHangUp(this.#cause ?? CLOSED_BY_PEER)) {
+      this.#closed();
+      return;
+    }
+    // After a reset, a paused socket still holds the bytes that it had read ahead.
+    const socket = this.#socket.removeAllListeners('data');
+    if (socket.readableLength > 0) this.#frames.push(socket.read(socket.readableLength));
+    this.#isDraining = true;
+    this.#hangUp();
+    this.#account();
+    this.#deliver();
+  }
+
   #closed(): void {
     this.#closing = true;
+    this.#isDraining = false;
     this.#share?.close();
-    this.#handlers?.onClose(this.#cause ?? { code: 'closed', message: 'closed by peer' });
+    this.#handlers?.onClose(this.#cause ?? CLOSED_BY_PEER);
   }
 }

@@ -11,6 +11,7 @@ import type { Encoding } from '../protocol/encoding.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { EntryBudget, MessageLimitError, type MessageLimits } from '../protocol/message-limits.ts';
 import { ApiVersions } from '../protocol/messages/api-versions.ts';
+import { Produce } from '../protocol/messages/produce.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
@@ -143,6 +144,10 @@ export class RpcConnection implements Caller, PushChannel {
   readonly isEncrypted: boolean;
   readonly handlers: ConnectionHandlers;
   timedOut = false;
+  drained: Promise<void> | undefined;
+  isAborted = false;
+  /** The number of requests that have finished without a response (`acks=0`). */
+  oneWayRequests = 0;
   readonly #options: RpcConnectionOptions;
   readonly #connection: Connection;
   readonly #logger: Logger;
@@ -168,11 +173,15 @@ export class RpcConnection implements Caller, PushChannel {
   /** Whether the in-flight request must finish before another starts. */
   #isExclusive = false;
   #inFlightRequests = 0;
+  #inFlightProduces = 0;
   #inFlightBytes = 0;
   #reading = true;
   #isDeclaredClient = false;
   #isConnector = false;
+  /** True once nothing more can be sent. Requests still run until `#isEnded`. */
   #closed = false;
+  #isEnded = false;
+  #onDrained: (() => void) | undefined;
   /**
    * Set once another node has declared, with a ProxyConnection request, that it forwards a client's traffic
    * on this connection. All later events go to these handlers, which serve that client.
@@ -197,8 +206,9 @@ export class RpcConnection implements Caller, PushChannel {
       onMessage: (parts) => (this.#successor ? this.#successor.onMessage(parts) : this.#receive(parts)),
       onOversized: (parts, reason) => this.#receive(parts, new KafkaError('MESSAGE_TOO_LARGE', reason)),
       onDrain: () => (this.#successor ? this.#successor.onDrain?.() : this.#drained()),
+      onHangUp: () => (this.#successor ? this.#successor.onHangUp?.() : this.#hungUp()),
       onClose: (reason) => {
-        this.timedOut = reason.code === 'timeout';
+        this.timedOut = !this.#closed && reason.code === 'timeout';
         this.#ended();
         this.#successor?.onClose(reason);
       },
@@ -244,6 +254,7 @@ export class RpcConnection implements Caller, PushChannel {
     this.#options.slot.release();
     this.#guard?.end();
     this.#successor = this.#options.takeOver(to);
+    if (this.#closed) this.close('the proxy closed the connection during the handover');
   }
 
   negotiateVersion(catalogueVersion: number): void {
@@ -285,12 +296,13 @@ export class RpcConnection implements Caller, PushChannel {
   }
 
   close(reason: string): void {
+    this.isAborted = true;
     this.#connection.close(reason);
   }
 
   /** Closes the connection if the client has not authenticated. Called when `loginTimeoutMs` expires. */
   closeIfUnauthenticated(): void {
-    if (!this.#closed && this.#principal === ANONYMOUS) this.#refuse('loginTimeoutMs');
+    if (!this.#isEnded && this.#principal === ANONYMOUS) this.#refuse('loginTimeoutMs');
   }
 
   #drained(): void {
@@ -300,7 +312,7 @@ export class RpcConnection implements Caller, PushChannel {
 
   #refuse(limit: ConnectionLimit): void {
     this.#options.onRefused(limit);
-    this.#connection.close(`exceeded the server's ${limit}`);
+    this.close(`exceeded the server's ${limit}`);
   }
 
   #isPeer({ clientId }: WireRequest): boolean {
@@ -319,7 +331,7 @@ export class RpcConnection implements Caller, PushChannel {
     if (slot.exceeded === undefined || (isHandshake && peers?.isPeerId(request.clientId)))
       return this.#guard?.received(isPeer ? 'peer' : isHandshake ? 'handshake' : 'other') ?? true;
     slot.reportRefusal();
-    this.#connection.close(`exceeded the server's ${slot.exceeded}`);
+    this.close(`exceeded the server's ${slot.exceeded}`);
     return false;
   }
 
@@ -359,7 +371,7 @@ export class RpcConnection implements Caller, PushChannel {
 
   /** Starts waiting requests as far as the limits allow, then stops or resumes reading accordingly. */
   readonly #pump = (): void => {
-    while (this.#waiting.length > 0 && !this.#closed && this.#belowLimits()) {
+    while (this.#waiting.length > 0 && !this.isAborted && this.#belowLimits()) {
       const next = this.#waiting[0] as Exchange;
       if (!this.#mayStart(next.request)) break;
       const admission = next.guard?.admit() ?? 'free';
@@ -374,12 +386,14 @@ export class RpcConnection implements Caller, PushChannel {
       this.#waiting.shift();
       this.#start(next);
     }
-    if (this.#closed) return;
-    const reading = this.#waiting.length === 0 && this.#belowLimits() && (this.#guard?.mayRead() ?? true);
+    if (this.#isEnded || this.isAborted) return;
+    // Reading on would end a closed connection. Records that wait for a quota must count against its limits first.
+    const isBusy = this.#waiting.length > 0 || (this.#closed && this.#inFlightProduces > 0);
+    const reading = !isBusy && this.#belowLimits() && (this.#guard?.mayRead() ?? true);
     if (reading === this.#reading) return;
     this.#reading = reading;
     (this.#guard ?? this.#connection).setReading(reading);
-    if (!reading) this.#options.metrics.throttles.add();
+    if (!reading && !this.#closed) this.#options.metrics.throttles.add();
   };
 
   #mayStart(request: WireRequest): boolean {
@@ -390,6 +404,7 @@ export class RpcConnection implements Caller, PushChannel {
   #start(exchange: Exchange): void {
     const { request, bytes, guard } = exchange;
     this.#inFlightRequests += 1;
+    if (request.apiKey === Produce.key) this.#inFlightProduces += 1;
     this.#inFlightBytes += bytes;
     this.#isExclusive = !request.mayOverlap();
     if (this.#options.wire.isOrdered) {
@@ -423,6 +438,8 @@ export class RpcConnection implements Caller, PushChannel {
 
   #complete(exchange: Exchange, outcome: Outcome): void {
     this.#inFlightRequests -= 1;
+    if (exchange.request.apiKey === Produce.key) this.#inFlightProduces -= 1;
+    if (outcome === 'nothing') this.oneWayRequests += 1;
     this.#inFlightBytes -= exchange.bytes;
     retain(exchange, -exchange.retainedBytes);
     if (exchange.turn) this.#finishInOrder(exchange.turn, exchange, outcome);
@@ -453,11 +470,8 @@ export class RpcConnection implements Caller, PushChannel {
   }
 
   #finish({ metrics: apiMetrics, handledAt, onSent }: Finished, outcome: Outcome): void {
-    if (this.#closed || outcome === 'nothing') return;
-    if (outcome === 'close') {
-      this.#connection.close('a request failed and has no error response');
-      return;
-    }
+    if (outcome === 'close' && !this.#isEnded) this.close('a request failed and has no error response');
+    if (this.#closed || typeof outcome === 'string') return;
     this.#connection.send(outcome, onSent);
     const { metrics } = this.#options;
     metrics.bytesSent.add(bytesOf(outcome));
@@ -579,12 +593,25 @@ export class RpcConnection implements Caller, PushChannel {
       { remote: this.remote, err: error },
       'Closing a connection because of a malformed frame',
     );
-    this.#connection.close(`malformed frame: ${error.message}`);
+    this.close(`malformed frame: ${error.message}`);
+  }
+
+  /** Ends the long polls of a client that has closed the connection. Its other requests still run. */
+  #hungUp(): void {
+    this.#closed = true;
+    this.drained = new Promise((resolve) => {
+      this.#onDrained = resolve;
+    });
+    for (const fn of this.#closeListeners.splice(0)) fn();
+    this.#pump();
   }
 
   #ended(): void {
-    if (this.#closed) return;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     this.#closed = true;
+    this.drained = undefined;
+    this.#onDrained?.();
     this.#waiting.length = 0;
     this.#unsent.length = 0;
     this.#guard?.end();

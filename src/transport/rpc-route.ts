@@ -37,6 +37,13 @@ export interface Caller {
   readonly pushChannel?: PushChannel;
   readonly closed: boolean;
   /**
+   * Set while the server finishes the requests that arrived before the caller closed the connection, which counts
+   * against all limits until then. `closed` is already true.
+   */
+  readonly drained?: Promise<void> | undefined;
+  /** True once the server has closed the connection because of a request. No later request may run. */
+  readonly isAborted?: boolean;
+  /**
    * True if this server closed the connection after a timeout, such as missed pings. That does not mean that
    * the caller has exited: its event loop may only be blocked.
    */

@@ -15,6 +15,7 @@ import type {
   Sample,
   Timers,
 } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import {
@@ -124,7 +125,8 @@ interface ListenerState {
 }
 
 /** The load that one connection puts on the server. */
-type Load = Pick<RpcConnection, 'listener' | 'waitingRequests' | 'inFlightRequests' | 'bufferedBytes'>;
+type Load = Pick<RpcConnection, 'listener' | 'waitingRequests' | 'inFlightRequests' | 'bufferedBytes'> &
+  Partial<Pick<RpcConnection, 'drained' | 'oneWayRequests'>>;
 
 /** The listener that other nodes connect to. */
 const NODE_LISTENER = 'ws';
@@ -136,6 +138,9 @@ const NODE_LISTENER = 'ws';
 const CONNECTIONS_EXTRA = 100 + PROBATION_SOCKETS_MAX;
 
 const PROBATION_MS_MIN = 2000;
+
+const FINISH_CHECK_MS = 50;
+const FINISH_MS_MAX = 2000;
 
 const REJECTIONS: Partial<Record<ConnectionLimit, string>> = {
   loginTimeoutMs: 'A connection was closed: the client did not authenticate',
@@ -232,6 +237,7 @@ export class RpcServer {
       onConnection: (connection) => {
         const { askedNodeId } = connection;
         const slot = gate.slotOf(connection.proxy ?? connection.remote);
+        slot?.adopt(() => connection.close('there are too many connections'));
         if (proxy && askedNodeId !== undefined && askedNodeId !== nodeId)
           return this.#proxy(connection, listenerState, slot, (caller) => proxy(caller, askedNodeId, name));
         const isSuspect = peers && connection.isRelayed && mustPeersAuthenticate === 'ifRelayed';
@@ -404,6 +410,7 @@ export class RpcServer {
     return {
       onMessage: (parts) => handlers?.onMessage(parts),
       onDrain: () => handlers?.onDrain?.(),
+      onHangUp: () => handlers?.onHangUp?.(),
       onClose: (reason) => {
         this.#connections.delete(load);
         slot.release();
@@ -427,6 +434,20 @@ export class RpcServer {
   #sizesOf(connection: Connection, mustAuthenticate: boolean, metrics: RpcMetrics): RequestSizes {
     const onExceeded = (limit: ConnectionLimit) => this.#report(limit, connection.remote, metrics);
     return new RequestSizes({ connection, limits: this.#limits, mustAuthenticate, onExceeded });
+  }
+
+  /**
+   * Waits, for a limited time, while closed connections have requests left or requests with `acks=0` keep running.
+   * Their clients would not learn of a failure, so a graceful shutdown calls this before it gives up its partitions.
+   */
+  async finishOneWayRequests(): Promise<void> {
+    for (let waitedMs = 0, before = 0; waitedMs < FINISH_MS_MAX; waitedMs += FINISH_CHECK_MS) {
+      const connections = [...this.#connections];
+      const finished = connections.reduce((sum, { oneWayRequests = 0 }) => sum + oneWayRequests, 0);
+      if (finished === before && !connections.some(({ drained }) => drained)) return;
+      before = finished;
+      await sleep(this.#options.timers, FINISH_CHECK_MS);
+    }
   }
 
   /** Stops accepting and closes every connection. */
@@ -518,7 +539,7 @@ function gated(
   onHttp: ListenOptions['onHttp'],
 ): Pick<ListenOptions, 'onSocket' | 'onHttp'> {
   return {
-    onSocket: ({ remote, destroy, onClose }) => onClose(gate.enter(remote, destroy).release),
+    onSocket: ({ remote, destroy, onClose }) => onClose(gate.enter(remote, destroy).onSocketClosed),
     ...(onHttp && {
       onHttp: (request) => serveHttp(request, gate.slotOf(request.proxy ?? request.remote), onHttp),
     }),

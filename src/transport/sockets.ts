@@ -1,4 +1,6 @@
 import type { Server, Socket } from 'node:net';
+import { nextTick } from '../platform/time/timers.ts';
+import { reasonOfSocketError } from './close-reason.ts';
 
 export interface ListenAddress {
   readonly host: string;
@@ -19,6 +21,21 @@ export interface Sockets {
 }
 
 export const remoteOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress}:${remotePort}`;
+
+/**
+ * Calls `onReset` if a write finds that the peer has gone. Node.js would destroy the socket instead, together with
+ * the requests that the kernel has received and the process has not read. The end of those closes the socket.
+ */
+export function readAfterReset(socket: Socket, onReset: () => void): void {
+  const { _write, _writev } = socket;
+  const tolerant = (done: (error?: Error | null) => void) => (error?: Error | null) => {
+    const isReset = error && reasonOfSocketError(error).code === 'reset';
+    done(isReset ? null : error);
+    if (isReset) nextTick(onReset);
+  };
+  socket._write = (chunk, encoding, done) => _write.call(socket, chunk, encoding, tolerant(done));
+  if (_writev) socket._writev = (chunks, done) => _writev.call(socket, chunks, tolerant(done));
+}
 
 export const systemSockets: Sockets = {
   listen: (server, address) => {

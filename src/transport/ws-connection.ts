@@ -13,7 +13,8 @@ import type {
 import { nextTick, setImmediate } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { CERTIFICATE_ADVICE } from './certificate-advice.ts';
-import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
+import { closeText, isHangUp, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
+import { readAfterReset } from './sockets.ts';
 import { type BroadcastQueue, frameOf, pongFrameOf } from './ws-broadcast.ts';
 import { fragmentsMax, mergeSmallParts, totalBytes } from './ws-fragments.ts';
 import { COPY_BYTES_MAX, interceptPlainFrames, type Receiver, wholeFrame } from './ws-frames.ts';
@@ -47,6 +48,9 @@ export class WsConnection implements Connection, MonitoredConnection {
   #opened = false;
   #reading = true;
   #closing = false;
+  #hasHungUp = false;
+  /** Set from the close of the socket until `onClose`, while the remaining messages are delivered. */
+  #drainingAfter: CloseReason | undefined;
   #corked = false;
   /** Whether data was sent since the last `onDrain` call. */
   #drainOwed = false;
@@ -119,7 +123,7 @@ export class WsConnection implements Connection, MonitoredConnection {
       // against the node's buffer budget.
       this.#share?.close();
     });
-    ws.on('close', (code, reason) => this.#closed(code, reason.toString()));
+    ws.on('close', (code, reason) => this.#socketClosed(reasonOfCode(code, reason.toString())));
   }
 
   /** Sets the callbacks. Call it before `opened`. */
@@ -138,6 +142,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (_receiver && _socket === socket) {
       this.#receiver = _receiver;
       interceptPlainFrames(_receiver, (parts) => this.#received(parts, true));
+      if (socket && this.#handlers?.onHangUp) readAfterReset(socket, () => this.#hangUp());
     }
     if (this.#closing) return;
     if (!this.#reading) this.#ws.pause();
@@ -191,6 +196,7 @@ export class WsConnection implements Connection, MonitoredConnection {
   }
 
   get bufferedBytes(): number {
+    if (this.#hasHungUp) return 0;
     let bytes = this.#ws.bufferedAmount + this.#sharedBytes;
     for (const parts of this.#unsent) bytes += totalBytes(parts);
     return bytes;
@@ -303,12 +309,14 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#ws.close(1000, closeText(reason));
     // Resume reading, because the closing handshake completes only when the peer's close frame is read.
     if (this.#ws.isPaused) this.#ws.resume();
+    if (this.#drainingAfter) setImmediate(() => this.#deliver());
   }
 
   /** Terminates the connection immediately and records the cause. */
   fail(cause: CloseReason): void {
     this.#cause ??= cause;
     this.#ws.terminate();
+    if (this.#drainingAfter) this.close();
   }
 
   ping(): void {
@@ -397,7 +405,9 @@ export class WsConnection implements Connection, MonitoredConnection {
       this.#handlers?.onMessage(message);
     }
     this.#account();
-    if (this.#reading) this.#ws.resume();
+    if (this.#drainingAfter) {
+      if (this.#reading || this.#closing) this.#closed(this.#drainingAfter);
+    } else if (this.#reading) this.#ws.resume();
   }
 
   /** Batches the frames of the current tick into one system call. */
@@ -422,12 +432,29 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (!this.#closing && this.#ws.readyState === this.#ws.OPEN) this.#handlers?.onDrain?.();
   };
 
-  #closed(code: number, message: string): void {
-    this.#closing = true;
+  #hangUp(): void {
+    if (this.#hasHungUp || this.#cause) return;
+    this.#hasHungUp = true;
+    this.#handlers?.onHangUp?.();
+  }
+
+  #socketClosed(reason: CloseReason): void {
     this.#heartbeat.remove(this);
+    if (this.#cause || !this.#handlers?.onHangUp || !isHangUp(reason)) {
+      this.#closed(reason);
+      return;
+    }
+    this.#drainingAfter = reason;
+    this.#hangUp();
+    this.#deliver();
+  }
+
+  #closed(reason: CloseReason): void {
+    this.#closing = true;
+    this.#drainingAfter = undefined;
     this.#share?.close();
     this.#undelivered.length = 0;
-    this.#handlers?.onClose(this.#cause ?? reasonOfCode(code, message));
+    this.#handlers?.onClose(this.#cause ?? reason);
   }
 }
 

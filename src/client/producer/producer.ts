@@ -258,7 +258,10 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#state = 'closing';
     this.#router.close();
     const { runtime } = this.#cluster;
-    await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, this.flush());
+    const flushed = this.flush();
+    const { acks, limits } = this.#settings;
+    const sent = acks === 0 ? flushed.then(() => this.#sender.confirmSent(limits.requestTimeoutMs)) : flushed;
+    await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, sent);
     this.#shutDown();
   }
 

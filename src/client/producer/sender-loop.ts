@@ -56,6 +56,8 @@ export class SenderLoop {
   readonly #settings: ProducerSettings;
   readonly #leaders: LeaderView;
   readonly #alarm: Alarm;
+  /** The nodes that were sent requests with `acks=0`. */
+  readonly #unconfirmed = new Set<number>();
   #isScheduled = false;
   #codecState: 'ready' | 'loading' | Error = 'ready';
   #isInitializing = false;
@@ -138,6 +140,17 @@ export class SenderLoop {
     }
     this.#buffer.advance();
     this.#onSettled();
+  }
+
+  /**
+   * Waits until the requests with `acks=0` have left this process and reached their nodes. A node starts the requests
+   * of a connection in order, so its response to an empty one confirms all earlier ones.
+   */
+  confirmSent(timeoutMs: number): Promise<unknown> {
+    const empty = { transactionalId: null, acks: 1, timeoutMs: 0, topicData: [] };
+    return Promise.allSettled(
+      [...this.#unconfirmed].map((nodeId) => this.#cluster.send(nodeId, Produce, empty, { timeoutMs })),
+    );
   }
 
   close(): void {
@@ -267,6 +280,7 @@ export class SenderLoop {
   /** With `acks=0` there is no response, so batches count as delivered once they are sent. */
   #completeWithoutAck(work: ProduceWork): void {
     const success = { errorCode: ERROR_CODE.NONE, baseOffset: -1, logAppendTimeMs: -1 };
+    this.#unconfirmed.add(work.nodeId);
     for (const batch of work.batches) this.core.onResponse(work, batch, success, 0);
   }
 

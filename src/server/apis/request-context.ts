@@ -54,6 +54,10 @@ export interface RequestContext {
     /** Sends the messages of subscriptions. Callers without an RPC connection lack it. */
     readonly pushChannel?: PushChannel;
     readonly closed: boolean;
+    /** Set while the requests that arrived before the caller closed the connection are being finished. */
+    readonly drained?: Promise<void> | undefined;
+    /** True once `close` was called. No later request may run. */
+    readonly isAborted?: boolean;
     readonly timedOut?: boolean;
     /** Calls `fn` when the connection closes, or immediately if it is already closed. */
     onClose(fn: () => void): void;
@@ -137,19 +141,32 @@ export const compatibleFencingError = (
 
 type Caller = RequestContext['caller'];
 
-const watched = new WeakMap<Caller, Map<unknown, () => void>>();
+class CloseCallbacks extends Map<unknown, () => void> {
+  readonly #caller: Caller;
+
+  constructor(caller: Caller) {
+    super();
+    this.#caller = caller;
+    caller.onClose(() => {
+      for (const act of this.values()) act();
+    });
+  }
+
+  /** A request may start after its connection has closed. Its callback then runs as soon as its handler yields. */
+  override set(key: unknown, act: () => void): this {
+    if (this.#caller.closed) void Promise.resolve().then(() => this.get(key) === act && act());
+    return super.set(key, act);
+  }
+}
+
+const watched = new WeakMap<Caller, CloseCallbacks>();
 
 /**
  * Returns the callbacks to run when a connection closes. They are keyed so that they can be canceled, and
  * share one close listener per connection.
  */
 export function closeCallbacks(caller: Caller): Map<unknown, () => void> {
-  const known = watched.get(caller);
-  if (known) return known;
-  const actions = new Map<unknown, () => void>();
+  const actions = watched.get(caller) ?? new CloseCallbacks(caller);
   watched.set(caller, actions);
-  caller.onClose(() => {
-    for (const act of actions.values()) act();
-  });
   return actions;
 }

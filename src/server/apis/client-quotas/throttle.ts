@@ -144,6 +144,7 @@ export class ClientThrottle {
     // Check again after each pause: an earlier waiting request may have exhausted the quota again.
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
       await pause;
+    if (api.key === Produce.key && isAbandoned(request as ProduceRequest, from.caller)) return undefined;
     return this.#serve(route, request, { ...from, arrivedAtMs });
   }
 
@@ -175,10 +176,8 @@ export class ClientThrottle {
         : rejection(route.api, request, 'REQUEST_TIMED_OUT', turn);
     const { over, throttleTimeMs } = turn;
     if (!over) return this.#run(route, request, from, undefined, throttleTimeMs);
-    // Drop the request if the client disconnected while it was throttled. The client may already have
-    // resent the records, so appending them could create duplicates.
     return over.then(() =>
-      from.caller.closed && request.acks !== 0
+      isAbandoned(request, from.caller)
         ? undefined
         : this.#run(route, request, from, undefined, throttleTimeMs),
     );
@@ -343,13 +342,20 @@ export class ClientThrottle {
     if (!pause) {
       pause = new Pause(this.#options);
       this.#paused.set(caller, pause);
-      caller.onClose(() => pause?.end());
+      caller.onClose(() => andThen(caller.drained, () => pause?.end()));
     }
-    if (!caller.closed) pause.extend(waitMs);
+    if (!caller.closed || caller.drained) pause.extend(waitMs);
   }
 }
 
 const isFetch = ({ key }: AnyApi): boolean => key === Fetch.key || key === ShareFetch.key;
+
+/**
+ * True if a throttled request must be dropped. A client that disconnected without its response may already have
+ * resent the records, so appending them could create duplicates.
+ */
+const isAbandoned = ({ acks }: ProduceRequest, caller: Caller): boolean =>
+  caller.isAborted === true || (caller.closed && acks !== 0);
 
 const clientOf = ({ caller, clientId }: RequestContext): Client => ({
   user: caller.principal.name,
