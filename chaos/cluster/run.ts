@@ -1,4 +1,5 @@
 import { LogTruncationError } from '../../src/client/index.ts';
+import { lastFailedAssertion } from '../../src/platform/assert.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { loadCron } from '../../src/queues/scheduler/cron.ts';
 import { checkHistory } from '../checker/checker.ts';
@@ -216,12 +217,18 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   };
 }
 
-/** Fails the run if a process exits by itself, unless an injected disk error or a full disk caused it. */
+/**
+ * Fails the run if a process exits by itself, unless an injected disk error or a full disk caused it, or if an
+ * assertion fails, even one that the process survives.
+ */
 function watchCrashes(world: SimWorld): void {
+  const earlier = lastFailedAssertion();
   world.onAfterEvent.push((happenedTo) => {
     const crash = happenedTo?.node.crashes[0];
     if (crash && !/injected E|is full/.test(String(crash.stack)))
       throw new NodeCrash(`${happenedTo?.node.name}: ${crash.stack}`);
+    const failed = lastFailedAssertion();
+    if (failed !== earlier) throw new NodeCrash(`${happenedTo?.node.name}: ${failed?.stack}`);
   });
 }
 

@@ -3,6 +3,11 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
+let last: InvariantError | undefined;
+
+/** Returns the latest failure in this thread. Comparing two results shows a failure that some code has caught. */
+export const lastFailedAssertion = (): InvariantError | undefined => last;
+
 /**
  * Checks an invariant, in production too. Use it only for what a bug can violate, never for input, stored
  * data or timing.
@@ -12,5 +17,6 @@ export class InvariantError extends Error {
  */
 export function assert(holds: unknown, invariant: string, values?: object): asserts holds {
   if (holds) return;
-  throw new InvariantError(`invariant violated: ${invariant}${values ? ` ${JSON.stringify(values)}` : ''}`);
+  last = new InvariantError(`invariant violated: ${invariant}${values ? ` ${JSON.stringify(values)}` : ''}`);
+  throw last;
 }

@@ -10,6 +10,7 @@ import {
 } from '../cluster/coordinator/transactions/coordinator.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
+import type { Isolation } from '../platform/isolation.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
@@ -40,6 +41,7 @@ export interface ActiveControllerOptions {
  * crashed broker about as long (`broker.session.timeout.ms`, 9 s), so every client tolerates it.
  */
 const FORMER_COORDINATOR_LISTED_MS = 10_000;
+const RELOAD_RETRY_MS = 100;
 
 /**
  * The cluster-wide services: the controller and the coordinators. They are active while this node leads the
@@ -53,6 +55,8 @@ export class ActiveController {
   readonly #backups: BackupCoordinator;
   readonly #standbys: StandbyCoordinator;
   readonly #voterChanges: VoterChanges;
+  /** The Raft epoch in which this node leads. A reload of the coordinators replaces the object. */
+  #term: { readonly epoch: number } | undefined;
   /** The most recent quorum leader, or undefined if this node was the most recent leader. */
   #predecessor: { readonly id: number; readonly epoch: number; isDead: boolean } | undefined;
   /**
@@ -92,8 +96,10 @@ export class ActiveController {
         groupIdBytesMax: limits.groupIdBytesMax,
       },
     });
+    const isolation: Isolation = { ports, state: 'coordinator', discard: () => this.#reloadCoordinators() };
     this.coordinator = new GroupCoordinator({
       ...ports,
+      isolation,
       canDescribeTopic: ({ principal, clientHost }, topic) =>
         typeof principal !== 'string' || access.canDescribeTopic(principal, clientHost, topic),
       log: this.controller,
@@ -102,6 +108,7 @@ export class ActiveController {
     });
     this.transactions = new TransactionCoordinator({
       ...ports,
+      isolation,
       log: this.controller,
       groups: this.coordinator,
       writeMarkers,
@@ -148,10 +155,8 @@ export class ActiveController {
     const predecessor = this.#predecessor;
     this.#predecessor = undefined;
     this.controller.onLeader(epoch, image(), predecessor && raft.lastLeader);
-    this.coordinator.onLeader(predecessor?.isDead ? 'dead' : 'unknown');
-    this.transactions.onLeader(epoch);
-    this.#backups.onLeader();
-    this.#standbys.onLeader();
+    this.#term = { epoch };
+    this.#startCoordinators(epoch, predecessor?.isDead ? 'dead' : 'unknown');
     // If the previous quorum leader is known to be dead, report it now so that its broker is fenced. When it
     // died, there was no active controller to report it to.
     if (predecessor?.isDead) this.controller.brokerUnreachable(predecessor.id);
@@ -163,16 +168,48 @@ export class ActiveController {
 
   /** Ends the requests that wait at the coordinators. The controller stays active until the quorum resigns. */
   close(): void {
+    this.#term = undefined;
     this.transactions.onNotLeader();
     this.coordinator.onNotLeader();
   }
 
   onNotLeader(): void {
+    this.#term = undefined;
+    this.#stopCoordinators();
+    this.controller.onNotLeader();
+  }
+
+  #startCoordinators(epoch: number, predecessor: 'dead' | 'unknown'): void {
+    this.coordinator.onLeader(predecessor);
+    this.transactions.onLeader(epoch);
+    this.#backups.onLeader();
+    this.#standbys.onLeader();
+  }
+
+  #stopCoordinators(): void {
     this.#backups.onNotLeader();
     this.#standbys.onNotLeader();
     this.transactions.onNotLeader();
     this.coordinator.onNotLeader();
-    this.controller.onNotLeader();
+  }
+
+  /**
+   * Replaces the state of all coordinators, which depend on each other, as a failover would. They may load only
+   * committed entries, so they stay inactive until an empty entry has followed those in flight.
+   */
+  #reloadCoordinators(): void {
+    if (!this.#term) return;
+    const term = { ...this.#term };
+    this.#term = term;
+    this.#stopCoordinators();
+    const reload = () => {
+      if (this.#term !== term) return;
+      this.controller.propose([]).then(
+        () => this.#term === term && this.#startCoordinators(term.epoch, 'unknown'),
+        () => this.#options.platform.timers.set(RELOAD_RETRY_MS, reload),
+      );
+    };
+    this.#options.platform.timers.soon(reload);
   }
 
   /** Records the current quorum leader. Call it whenever the leader may have changed. */

@@ -6,6 +6,7 @@ import { TRANSACTION_METRICS } from '../cluster/coordinator/transactions/metrics
 import { sampledGroups } from '../cluster/coordinator/usage.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { RAFT_METRICS } from '../cluster/raft/metrics.ts';
+import { ISOLATION_METRICS } from '../platform/isolation.ts';
 import { PROCESS_METRICS } from '../platform/metrics/process-metrics.ts';
 import type { HttpResponse, Meter, Metric, Sample } from '../platform/ports.ts';
 import { CLUSTER_NAME } from '../protocol/access.ts';
@@ -74,6 +75,7 @@ export const SERVER_METRICS = {
 export function allMetrics(): Metric[] {
   const layers: Record<string, Metric>[] = [
     SERVER_METRICS,
+    ISOLATION_METRICS,
     CONTROLLER_METRICS,
     REPLICATION_METRICS,
     COORDINATOR_METRICS,

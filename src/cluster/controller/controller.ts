@@ -7,6 +7,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert, InvariantError } from '../../platform/assert.ts';
+import { type Isolation, isIsolated, isolate } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -49,8 +50,8 @@ export interface ControllerShellOptions {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   /**
-   * Exits the process. The controller calls it when an invariant is violated, so that an invalid change is
-   * never written to the metadata log.
+   * Exits the process. The controller calls it after a bug that replacing its core cannot undo, so that an invalid
+   * change is never written to the metadata log.
    */
   readonly crash: (error: Error) => never;
   readonly config?: Partial<ControllerConfig>;
@@ -65,7 +66,8 @@ export interface ControllerRequestContext {
 /** The controller's state for one Raft term. It is discarded when leadership is lost. */
 interface Term {
   readonly epoch: number;
-  readonly core: ControllerCore;
+  /** It is replaced after a failed assertion. The images are immutable, so they stay valid. */
+  core: ControllerCore;
   readonly pending: PendingReplies;
   /** The committed image plus all entries that are appended but not yet committed. */
   speculative: MetadataImage;
@@ -115,19 +117,31 @@ export class Controller {
    * the previous leader and the time of the last contact with it.
    */
   onLeader(epoch: number, image: MetadataImage, before?: { id: number; contactMs: number }): void {
-    const { clock, clusterId, logger, voterIds = () => [] } = this.#options;
     this.#leadership.start(() => {
-      const core = new ControllerCore({
-        config: this.#config,
-        clusterId: clusterId(),
-        voterIds,
-        image,
-        nowMs: clock.monotonicMs(),
-        before,
-      });
+      const core = this.#createCore(image, before);
       return { epoch, core, pending: new PendingReplies(), speculative: image, applied: image };
     });
-    logger.info({ epoch, index: image.index }, 'Became the active controller');
+    this.#options.logger.info({ epoch, index: image.index }, 'Became the active controller');
+  }
+
+  #createCore(image: MetadataImage, before?: { id: number; contactMs: number }): ControllerCore {
+    const { clock, clusterId, voterIds = () => [] } = this.#options;
+    const nowMs = clock.monotonicMs();
+    return new ControllerCore({
+      config: this.#config,
+      clusterId: clusterId(),
+      voterIds,
+      image,
+      nowMs,
+      before,
+    });
+  }
+
+  #isolationOf(term: Term): Isolation {
+    const discard = () => {
+      term.core = this.#createCore(term.speculative);
+    };
+    return { ports: this.#options, state: 'controller', discard };
   }
 
   /** Deactivates the controller, if it is active, and discards uncommitted changes. */
@@ -155,7 +169,9 @@ export class Controller {
     return this.#attempt((term) => {
       checkSender(request, context);
       const entropy = this.#entropyFor(api, request, term.speculative);
-      const decision = term.core.decide(api, term.speculative, request, entropy);
+      const decision = isolate(this.#isolationOf(term), () =>
+        term.core.decide(api, term.speculative, request, entropy),
+      );
       return this.#execute(term, decision);
     });
   }
@@ -245,14 +261,15 @@ export class Controller {
   }
 
   /**
-   * Calls `run` with the state of the current Raft term. A `KafkaError` or `ProtocolError` rejects the
-   * promise. Any other error is a bug and exits the process.
+   * Calls `run` with the state of the current Raft term. A `KafkaError`, a `ProtocolError` or an isolated
+   * assertion rejects the promise. Any other error is a bug and exits the process.
    */
   #attempt<T>(run: (term: Term) => Promise<T>): Promise<T> {
     try {
       return run(this.#leadership.requireTerm());
     } catch (error) {
-      if (error instanceof KafkaError || error instanceof ProtocolError) return Promise.reject(error);
+      if (error instanceof KafkaError || error instanceof ProtocolError || isIsolated(error))
+        return Promise.reject(error);
       return this.#options.crash(asError(error));
     }
   }

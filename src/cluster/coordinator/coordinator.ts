@@ -9,6 +9,7 @@
  * releases its partitions.
  */
 
+import type { Isolation } from '../../platform/isolation.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
@@ -67,6 +68,7 @@ export interface GroupCoordinatorOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
+  readonly isolation?: Isolation;
   readonly limits?: Partial<GroupLimits>;
   /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
   readonly canDescribeTopic?: CanDescribe;
@@ -116,6 +118,7 @@ export class GroupCoordinator {
     this.#leadership = new Leadership({
       timers: options.timers,
       notLeaderError: 'NOT_COORDINATOR',
+      isolation: options.isolation,
       tickMs: this.#limits.groupTickIntervalMs,
       onTick: (term) => this.#tick(term),
       onTickError: (error) => this.#notCommitted(error, {}),
@@ -247,8 +250,10 @@ export class GroupCoordinator {
   abandoned(request: DelayedResponse['to']): void {
     const { term } = this.#leadership;
     if (!this.#waiting.forget(request) || !term) return;
-    const outcome = this.#core.abandoned(term.log.image(), request, this.#now());
-    this.#executeInBackground(term, request.groupId, outcome);
+    const outcome = this.#leadership.isolateQuietly(() =>
+      this.#core.abandoned(term.log.image(), request, this.#now()),
+    );
+    if (outcome) this.#executeInBackground(term, request.groupId, outcome);
   }
 
   /** Handles a classic-protocol Heartbeat. */

@@ -14,7 +14,7 @@
  * Responses are sent in log order.
  */
 
-import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -238,7 +238,8 @@ export class GroupCoordinatorCore {
           );
         return { memberId, groupInstanceId, errorCode: ERROR_CODE.NONE };
       } catch (error) {
-        return { memberId, groupInstanceId, errorCode: codeOf(error) };
+        if (!(error instanceof KafkaError)) throw error;
+        return { memberId, groupInstanceId, errorCode: error.errorCode };
       }
     });
     if (left.length > 0) {

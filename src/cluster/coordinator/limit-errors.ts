@@ -1,5 +1,6 @@
 /** Logs and counts the failures of coordinator requests, including those that exceed a configured limit. */
 
+import { discardAfter, type Isolation } from '../../platform/isolation.ts';
 import { LogRateLimiter } from '../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../platform/ports.ts';
@@ -24,6 +25,7 @@ interface Ports {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
+  readonly isolation?: Isolation | undefined;
 }
 
 export class FailureReporter {
@@ -36,7 +38,8 @@ export class FailureReporter {
 
   /** Logs an expected Kafka error at debug level, a limit violation as a warning, and anything else as an error. */
   report(error: unknown, ids: object, message: string): void {
-    const { logger } = this.#ports;
+    const { logger, isolation } = this.#ports;
+    if (isolation) discardAfter(error, isolation);
     if (error instanceof LimitError) this.reportLimit(error, ids);
     else if (error instanceof KafkaError)
       logger.debug({ ...ids, code: error.code, reason: error.message }, message);

@@ -3,6 +3,7 @@
  * group coordinator and the transaction coordinator.
  */
 
+import { type Isolation, isolate, isolateQuietly } from '../../platform/isolation.ts';
 import type { Timer, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -13,6 +14,8 @@ interface LeadershipOptions<Term> {
   /** The error code returned while this node is not the leader. It makes clients look up the current leader. */
   readonly notLeaderError: 'NOT_CONTROLLER' | 'NOT_COORDINATOR';
   readonly tickMs: number;
+  /** Replaces the service's state after a failed assertion in a request or a tick. */
+  readonly isolation?: Isolation | undefined;
   /** Runs the service's periodic work. */
   readonly onTick: (term: Term) => void;
   /** Receives errors thrown by `onTick`. The next tick is already scheduled. */
@@ -85,11 +88,22 @@ export class Leadership<Term extends object> {
     onError: (error: unknown) => void,
   ): Promise<Response> {
     try {
-      return await handle(this.requireTerm());
+      return await this.#isolate(() => handle(this.requireTerm()));
     } catch (error) {
       onError(error);
       return rejectionFor(api, request, error);
     }
+  }
+
+  /** Runs code that changes the service's state outside `respond` and the tick. */
+  isolateQuietly<T>(run: () => T): T | undefined {
+    const { isolation } = this.#options;
+    return isolation ? isolateQuietly(isolation, run) : run();
+  }
+
+  #isolate<T>(run: () => T): T {
+    const { isolation } = this.#options;
+    return isolation ? isolate(isolation, run) : run();
   }
 
   #scheduleTick(term: Term): void {
@@ -100,7 +114,7 @@ export class Leadership<Term extends object> {
       // `stop()` then finds the new timer and cancels it.
       this.#scheduleTick(term);
       try {
-        onTick(term);
+        this.#isolate(() => onTick(term));
       } catch (error) {
         onTickError(error);
       }

@@ -1,5 +1,6 @@
 import { assert } from '../../platform/assert.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts';
+import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AppendEntries } from '../../protocol/messages/append-entries.ts';
 import { EndQuorumEpoch } from '../../protocol/messages/end-quorum-epoch.ts';
@@ -159,6 +160,8 @@ function voteFromWire(body: RequestOf<typeof Vote>): {
 }
 
 function appendFromWire(body: RequestOf<typeof AppendEntries>): Request {
+  if (body.entries.some(({ epoch }, at) => epoch < (body.entries[at - 1]?.epoch ?? body.prevEpoch)))
+    throw new KafkaError('INVALID_REQUEST', 'the epochs of the entries must not decrease');
   return {
     type: 'append',
     epoch: body.leaderEpoch,

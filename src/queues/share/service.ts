@@ -15,6 +15,7 @@ import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { areAscending, type OffsetRange } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
+import { isIsolated, isolate, isolateQuietly } from '../../platform/isolation.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Meter, Sample, Timer } from '../../platform/ports.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
@@ -283,7 +284,10 @@ export class ShareService {
     ) {
       await this.#partitions.start(groupId, replica);
       const opened = this.#partitions.open(groupId, replica);
-      if (opened?.isReady) return onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges);
+      if (opened?.isReady)
+        return isolate(opened.isolation, () =>
+          onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges),
+        );
       await sleep(timers, OPEN_RETRY_MS);
     }
     throw new KafkaError('LEADER_NOT_AVAILABLE');
@@ -349,13 +353,14 @@ export class ShareService {
         return { errorCode: 0, errorMessage: null, notAcquired: [] };
       if (!partition)
         throw new KafkaError('INVALID_RECORD_STATE', 'the member holds no records of this partition');
-      const notAcquired = await partition.acknowledge(session, acknowledgements, {
-        isKafka,
-        isReport,
-        producer,
-      });
+      const notAcquired = await isolate(partition.isolation, () =>
+        partition.acknowledge(session, acknowledgements, { isKafka, isReport, producer }),
+      );
       return { errorCode: 0, errorMessage: null, notAcquired };
     } catch (error) {
+      // As after a change of the leader, the member reports its locks or the records are delivered again.
+      if (isIsolated(error))
+        return { errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER, errorMessage: null, notAcquired: [] };
       if (!(error instanceof KafkaError)) throw error;
       return { errorCode: error.errorCode, errorMessage: error.message, notAcquired: [] };
     }
@@ -406,9 +411,12 @@ export class ShareService {
     const { heldRecords, groupId, caller } = session;
     if (heldRecords === 0) return;
     for (const partition of this.#partitions.ofGroup(groupId)) {
-      // An application closes a Kafka client when a record throws, and would otherwise retry that record forever.
-      if (cause === 'closed' && !caller.isKafka) partition.window.giveBackAll(session);
-      else partition.window.disconnect(session, heldRecords, cause);
+      if (partition.isClosed) continue;
+      isolateQuietly(partition.isolation, () => {
+        // An application closes a Kafka client when a record throws, and would otherwise retry that record forever.
+        if (cause === 'closed' && !caller.isKafka) partition.window.giveBackAll(session);
+        else partition.window.disconnect(session, heldRecords, cause);
+      });
       partition.update();
     }
   }

@@ -14,6 +14,7 @@ import {
   truncated,
 } from '../../cluster/metadata/sections/share-state.ts';
 import { type OffsetRange, overlapping, within } from '../../cluster/metadata/share-ranges.ts';
+import { discardAfter, type Isolation, isolateQuietly } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timer, Timers } from '../../platform/ports.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors.ts';
@@ -113,8 +114,8 @@ export class SharePartition implements MoveSource {
   /** The callbacks of the waiting fetches, the longest waiting first. */
   readonly waiters = new Set<() => void>();
   isClosed = false;
-  /** The metadata index of the latest write. A successor must not load its state from an older image. */
-  writtenIndex = 0;
+  /** A partition that is discarded after a failed assertion is opened again from the metadata. */
+  readonly isolation: Isolation;
   readonly #host: ShareHost;
   readonly #replica: Partition;
   readonly #led: Partition['led'];
@@ -130,6 +131,10 @@ export class SharePartition implements MoveSource {
   #members: unknown;
   #refreshedImage: MetadataImage | undefined;
   #resolvedIndex = 0;
+  #writtenIndex = 0;
+  /** The write that the controller has not responded to. */
+  #unconfirmed: StateWrite | undefined;
+  #isDiscarded = false;
   #hasTransactions: boolean;
   #cache: BatchCache;
   /** True if a selection found nothing and nothing has changed since, which spares other fetches the search. */
@@ -153,6 +158,8 @@ export class SharePartition implements MoveSource {
     this.#host = host;
     this.#replica = replica;
     this.#led = replica.led;
+    const names = () => this.#names();
+    this.isolation = { ports: host, state: 'share_partition', names, discard: () => this.#discard() };
     this.#stored = stored;
     this.#hasTransactions = stored.pending.length > 0;
     this.rates = new OutcomeRates(() => host.clock.monotonicMs(), stored.startOffset >= 0);
@@ -195,6 +202,11 @@ export class SharePartition implements MoveSource {
       );
     replica.waiters.consumerFetches.add(this);
     host.mover.wake(this);
+  }
+
+  /** The metadata index of the latest write. A successor must not load its state from an older image. */
+  get writtenIndex(): number {
+    return this.#isDiscarded && this.#unconfirmed ? Number.POSITIVE_INFINITY : this.#writtenIndex;
   }
 
   /** False until the group's start offset is durable, and the members have reported their leases. */
@@ -401,7 +413,7 @@ export class SharePartition implements MoveSource {
       else ranges.push({ firstOffset: offset, lastOffset: offset });
     }
     const transaction = { index: Number.POSITIVE_INFINITY };
-    if (!this.window.beginMove(kind, ranges, transaction))
+    if (!isolateQuietly(this.isolation, () => this.window.beginMove(kind, ranges, transaction)))
       throw new KafkaError(
         'INVALID_RECORD_STATE',
         'a record was redelivered or deleted while it was being moved',
@@ -411,6 +423,12 @@ export class SharePartition implements MoveSource {
 
   /** Builds this partition's part of the node's next write. */
   prepareWrite(rangesMax: number): StateWrite | undefined {
+    const write = isolateQuietly(this.isolation, () => this.#prepareWrite(rangesMax));
+    // The successor needs the outcome of the last write, which was built before the failure.
+    return this.#isDiscarded ? this.#unconfirmed : write;
+  }
+
+  #prepareWrite(rangesMax: number): StateWrite | undefined {
     if (this.isClosed || !(this.#needsWrite || this.#writes.hasWaiters)) return undefined;
     const nowMs = this.#host.clock.monotonicMs();
     const lingerMs = this.#linger.beforeWrite(nowMs);
@@ -421,7 +439,8 @@ export class SharePartition implements MoveSource {
     const write = this.#writes.prepare(rangesMax);
     const slots = this.#slots.prepare(this.#heldSlots);
     const onResponse: StateWrite['onResponse'] = (response, index) => {
-      this.writtenIndex = Math.max(this.writtenIndex, index);
+      this.#unconfirmed = undefined;
+      this.#writtenIndex = Math.max(this.#writtenIndex, index);
       if (response.errorCode !== ERROR_CODE.NONE) {
         const code = errorDefinition(response.errorCode).name;
         this.#host.logger.info(
@@ -436,12 +455,19 @@ export class SharePartition implements MoveSource {
       this.#resolveTransactions();
       this.update();
     };
-    return { request: { ...write.request, ...slots }, onResponse };
+    this.#unconfirmed = {
+      request: { ...write.request, ...slots },
+      onResponse: (response, index) => isolateQuietly(this.isolation, () => onResponse(response, index)),
+    };
+    return this.#unconfirmed;
   }
 
   /** Follows the metadata: leadership, offset resets, configs and the outcomes of transactions. */
   refresh(): void {
-    if (this.isClosed) return;
+    if (!this.isClosed) isolateQuietly(this.isolation, () => this.#refresh());
+  }
+
+  #refresh(): void {
     const image = this.#host.image();
     if (image === this.#refreshedImage && this.#replica.led === this.#led && !this.#hasTransactions) return;
     this.#refreshedImage = image;
@@ -474,7 +500,10 @@ export class SharePartition implements MoveSource {
 
   /** Acts on the time and on changes of the window. It runs at least every `TICK_MS`. */
   update(): void {
-    if (this.isClosed) return;
+    if (!this.isClosed) isolateQuietly(this.isolation, () => this.#update());
+  }
+
+  #update(): void {
     const now = this.#now();
     const waitMs = Math.min(
       this.#takeover.update(this.#host.image().groups.get(this.groupId)?.members, this.#host.awakeMs()),
@@ -497,11 +526,21 @@ export class SharePartition implements MoveSource {
     this.isClosed = true;
     if (this.#timer) this.#host.timers.clear(this.#timer);
     this.#replica.waiters.consumerFetches.delete(this);
-    this.window.close();
+    try {
+      this.window.close();
+    } catch (error) {
+      if (!this.#isDiscarded) discardAfter(error, this.isolation);
+      if (!this.#isDiscarded) throw error;
+    }
     this.#cache.clear();
     this.#writes.abandon(new KafkaError('NOT_LEADER_OR_FOLLOWER'));
     this.#host.mover.wake(this);
     this.wake();
+  }
+
+  #discard(): void {
+    this.#isDiscarded = true;
+    this.close();
   }
 
   get #needsWrite(): boolean {

@@ -1,6 +1,7 @@
 /** Acquires records for one ShareFetch, and waits up to `maxWaitMs` for them. */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { isolateQuietly } from '../../platform/isolation.ts';
 import type { Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
@@ -239,7 +240,7 @@ export class WaitingFetch {
 
   #offer({ response }: FetchTarget, partition: SharePartition, pass: Pass, room: Room): Offer | undefined {
     try {
-      return partition.offer(room);
+      return isolateQuietly(partition.isolation, () => partition.offer(room));
     } catch (error) {
       if (!(error instanceof KafkaError || error instanceof RecordBatchError)) throw error;
       response.errorCode = error instanceof KafkaError ? error.errorCode : ERROR_CODE.CORRUPT_MESSAGE;
@@ -284,8 +285,13 @@ export class WaitingFetch {
   #acquire({ offers, bytes }: Pass): void {
     this.#fetch.reserve(bytes);
     for (const [{ response }, partition, offer] of offers) {
-      response.records = offer.batches.records();
-      response.acquiredRecords = partition.acquire(offer, this.#fetch.session);
+      const records = offer.batches.records();
+      const acquired = isolateQuietly(partition.isolation, () =>
+        partition.acquire(offer, this.#fetch.session),
+      );
+      if (!acquired) continue;
+      response.records = records;
+      response.acquiredRecords = acquired;
     }
   }
 }

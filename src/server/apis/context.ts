@@ -9,7 +9,7 @@ import type { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts'
 import type { TransactionCoordinator } from '../../cluster/coordinator/transactions/coordinator.ts';
 import type { BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
 import type { LogLevels } from '../../platform/logging/log-levels.ts';
-import type { Clock, Disk, Logger, Timers } from '../../platform/ports.ts';
+import type { Clock, Disk, Logger, Meter, Timers } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
@@ -41,6 +41,8 @@ export interface BrokerContext {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
+  readonly meter?: Meter | undefined;
+  readonly crash: (error: Error) => never;
   readonly logLevels: LogLevels;
   readonly rejections: Rejections;
   readonly audit: Audit;

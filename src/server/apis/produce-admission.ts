@@ -4,7 +4,6 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic.ts';
 import { frozenAppendError, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
-import { assert } from '../../platform/assert.ts';
 import { readInt8, readInt16, readInt64 } from '../../protocol/bytes.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { type Decompressor, decompress } from '../../protocol/decompression.ts';
@@ -84,7 +83,8 @@ class PartitionWrite {
   }
 
   get topic(): TopicImage {
-    assert(this.#topic !== undefined, 'checkTopic precedes the steps that use the topic');
+    // Not an assertion, which would stop the node: this state ends with its request.
+    if (!this.#topic) throw new Error('checkTopic must precede the steps that use the topic');
     return this.#topic;
   }
 

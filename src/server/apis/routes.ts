@@ -1,5 +1,6 @@
 /** Builds the broker's routes by wrapping each API handler with the checks that all requests pass. */
 
+import { isFatal } from '../../platform/isolation.ts';
 import { isPromise } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { codeOf, KafkaError } from '../../protocol/errors.ts';
@@ -42,6 +43,8 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
       return response;
     };
     const failed = (request: unknown, thrown: unknown, from: RequestContext): never => {
+      // No core has been discarded, so the broken state is that of a log, a replica or another shared part.
+      if (isFatal(thrown)) context.crash(thrown);
       const error = asClientError(thrown);
       if (isLogged(from)) context.rejections.thrown(api.name, request, error, from);
       throw error;

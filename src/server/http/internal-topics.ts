@@ -1,7 +1,7 @@
 /** The topics in which the HTTP API keeps the state that all nodes share. Each has one partition. */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { assert } from '../../platform/assert.ts';
+import { KafkaError } from '../../protocol/errors.ts';
 import { RecordBatchBuilder } from '../../protocol/record-batch-builder.ts';
 import type { HttpApiHost } from './host.ts';
 import type { Leaders } from './leaders.ts';
@@ -47,7 +47,11 @@ export async function appendInternal(
   const builder = new RecordBatchBuilder({ sizeBytesMax: BATCH_BYTES_MAX });
   const timestamp = Math.ceil(context.clock.wallMs());
   for (const { key, value } of records)
-    assert(builder.tryAppend({ timestamp, key, value }), 'the records fit into one batch');
+    if (!builder.tryAppend({ timestamp, key, value }))
+      throw new KafkaError(
+        'MESSAGE_TOO_LARGE',
+        `the idempotency keys or positions exceed ${BATCH_BYTES_MAX} bytes; use fewer in one request`,
+      );
   const { baseOffset, logAppendTimeMs } = await leaders.append({
     topicId,
     partition: 0,

@@ -1,4 +1,5 @@
 /** Runs the cases of one fuzzer, compares the cost of each step with its bounds, and prints what it finds. */
+import { lastFailedAssertion } from '../../../src/platform/assert.ts';
 import { cpuMs, MEASURES, measured, slowness } from './cost.ts';
 import { Draw } from './draw.ts';
 import type { Case, Fuzzer } from './fuzzer.ts';
@@ -36,6 +37,14 @@ interface Verdict {
 }
 
 let slownessNow: number | undefined;
+let reportedAssertion: Error | undefined;
+
+/** Returns an assertion that has failed since the last call, even if the node caught it without a log line. */
+function newAssertion(): string | undefined {
+  const [before, failed] = [reportedAssertion, lastFailedAssertion()];
+  reportedAssertion = failed;
+  return failed === before ? undefined : failed?.stack?.slice(0, 500);
+}
 
 export class Runner {
   cases = 0;
@@ -117,7 +126,8 @@ export class Runner {
         if (cost[each] > bounds[each])
           verdict.suspicions.set(`${number} ${each}`, `${where} exceeds its bound: ${shares[index]}`);
       if (outcome.suspicion) verdict.suspicions.set(`${number}`, `${where}: ${outcome.suspicion}`);
-      const fault = target.log.faults.splice(0)[0] ?? outcome.fault;
+      const [logFault] = target.log.faults.splice(0);
+      const fault = newAssertion() ?? logFault ?? outcome.fault;
       if (fault) verdict.faults.push(`${where}: ${fault}`);
       results[outcome.result] = (results[outcome.result] ?? 0) + 1;
       target.receivedBytes += step.requestBytes;

@@ -23,9 +23,17 @@ interface Environment {
   readonly topicId: string;
   /** A valid record batch. */
   readonly batch: Uint8Array;
+  /** Draws WebSocket requests in which some numbers and strings are at the edges of their types. */
+  readonly isExtreme?: boolean;
 }
 
 const STRING_BYTES_MAX = 2_000_000;
+const INTEGER_MAX: Readonly<Record<string, number>> = {
+  int8: 2 ** 7 - 1,
+  int16: 2 ** 15 - 1,
+  int32: 2 ** 31 - 1,
+  int64: Number.MAX_SAFE_INTEGER,
+};
 
 /** Realistic values for fields, by field name. */
 const PLAUSIBLE: readonly (readonly [RegExp, readonly unknown[]])[] = [
@@ -82,10 +90,11 @@ function pathsIn(schema: Schema<unknown>, version: number | undefined, path = ''
 }
 
 /** Draws a request with up to about `size` entries. */
-export function requestOf(api: AnyApi, random: Draw, size: number, { topicId, batch }: Environment): Request {
+export function requestOf(api: AnyApi, random: Draw, size: number, environment: Environment): Request {
+  const { topicId, batch, isExtreme } = environment;
   const [min = 0, max = 0] = api.kafka?.served ?? [];
   const version =
-    api.kafka && random.float() < 0.7
+    !isExtreme && api.kafka && random.float() < 0.7
       ? random.pick([max, min + Math.floor(random.float() * (max - min + 1))])
       : undefined;
   const paths = pathsIn(api.request, version);
@@ -126,6 +135,11 @@ export function requestOf(api: AnyApi, random: Draw, size: number, { topicId, ba
     if (mayBeNull && choose(`${path}?`, [true, true, false])) return null;
     const plausible = (type: string, others: readonly unknown[]) =>
       choose(path, known?.every((value) => typeof value === type) ? known : others);
+    if (isExtreme && random.float() < 0.2) {
+      const max = INTEGER_MAX[shape.kind];
+      if (max) return random.pick([-max, -2, -1, 0, 1, 2, 3, max - 1, max]);
+      if (shape.kind === 'string') return random.pick(['', '-1', '__proto__']).slice(0, shape.bytesMax);
+    }
     switch (shape.kind) {
       case 'struct':
         return Object.fromEntries(

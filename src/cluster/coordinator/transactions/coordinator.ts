@@ -5,6 +5,7 @@
  * they are committed, and sends transaction markers to the partition leaders (`markers.ts`).
  */
 
+import type { Isolation } from '../../../platform/isolation.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
@@ -59,6 +60,7 @@ export interface TransactionCoordinatorOptions {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
+  readonly isolation?: Isolation;
   readonly limits?: Partial<TransactionLimits>;
 }
 
@@ -101,6 +103,7 @@ export class TransactionCoordinator {
     this.#leadership = new Leadership({
       timers: options.timers,
       notLeaderError: 'NOT_COORDINATOR',
+      isolation: options.isolation,
       tickMs: this.#limits.markerRetryIntervalMs,
       onTick: (term) => this.#tick(term),
       onTickError: (error) => this.#reportFailure(error, {}),

@@ -89,6 +89,12 @@ export class FetchSessionCache {
     return incrementalFetch(session, isKept);
   }
 
+  /** Drops all sessions. Their clients open new ones. */
+  readonly clear = (): void => {
+    this.#sessions.clear();
+    this.#partitionCount = 0;
+  };
+
   sample(sample: Sample): void {
     sample(BROKER_METRICS.fetchSessions, this.#sessions.size);
     sample(BROKER_METRICS.fetchSessionPartitions, this.#partitionCount);

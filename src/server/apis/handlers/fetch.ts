@@ -1,6 +1,7 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { isWithheld } from '../../../cluster/metadata/sections/freezes.ts';
+import { isolate } from '../../../platform/isolation.ts';
 import type { Slabs } from '../../../platform/slabs.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import { COMPRESSION } from '../../../protocol/compression.ts';
@@ -42,11 +43,10 @@ export const fetch = serves(
     // Followers have their own fetch sessions, which the replication layer manages.
     if (request.replicaState.replicaId >= 0) return readPermitted(context, request, from);
     const usesTopicIds = isAtLeast(from, TOPIC_IDS_SINCE);
-    const plan = context.fetchSessions.begin(
-      request,
-      usesTopicIds,
-      context.clock.monotonicMs(),
-      principalText(from.caller.principal),
+    const { fetchSessions, clock } = context;
+    const isolation = { ports: context, state: 'fetch_sessions', discard: fetchSessions.clear } as const;
+    const plan = isolate(isolation, () =>
+      fetchSessions.begin(request, usesTopicIds, clock.monotonicMs(), principalText(from.caller.principal)),
     );
     if (typeof plan === 'string') return { throttleTimeMs: 0, errorCode: ERROR_CODE[plan], responses: [] };
     const { topics, toResponse } = plan;
@@ -56,7 +56,7 @@ export const fetch = serves(
     // redirected.
     const rackId = isAtLeast(from, 0, READ_REPLICA_SINCE) ? request.rackId : '';
     const fetched = await readPermitted(context, { ...request, topics, maxWaitMs, rackId }, from);
-    return fetched && toResponse(fetched);
+    return fetched && isolate(isolation, () => toResponse(fetched));
   },
   { authorizesItself: true },
 );

@@ -213,6 +213,9 @@ export function resetWorld(): void {
     },
     arrivals: new SwitchArrivals({ monotonicMs: () => 0, wallMs: () => 0 }),
     keyedWrites: new KeyedWrites({ monotonicMs: () => 0 }, timers),
+    crash: (error) => {
+      throw error;
+    },
     fetchSessions: new FetchSessionCache(fakeRandom),
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
     catchUp: { until: () => undefined, confirm: async () => {} },
