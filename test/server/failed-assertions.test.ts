@@ -1,6 +1,7 @@
 /** After a failed assertion, its state is never used again, and the node goes on if that state can be reloaded. */
 
 import '../../src/client/admin/operations.ts';
+import '../../src/client/queue/engine.ts';
 import { afterEach, expect, test, vi } from 'vitest';
 import { string } from '../../src/client/index.ts';
 import { ControllerCore } from '../../src/cluster/controller/core.ts';
@@ -26,7 +27,7 @@ import { batch, fetchOf } from './support/kafka-listener.ts';
 afterEach(() => void vi.restoreAllMocks());
 
 async function start() {
-  const sim = await simulated(1);
+  const sim = await simulated(1, 1, { topicDefaults: { replicationFactor: 1 } });
   const { client, machine } = sim.program('app');
   const discarded: unknown[] = [];
   sim.world.onLogLine.push(({ message, fields }) => {

@@ -4,6 +4,7 @@
  * loads the layer at its first such request.
  */
 
+import { isFatal } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import type { HttpRequest, HttpResponse, Logger } from '../../platform/ports.ts';
 import { ANONYMOUS } from '../../security/principal.ts';
@@ -157,6 +158,8 @@ export class HttpApi {
 
   /** The log gets no query, which may hold a token, and no message that may quote a record. */
   #report({ method, url, remote }: HttpRequest, thrown: unknown, endUser: string | undefined): HttpError {
+    // Readers use the feeds of subscriptions directly, which cannot be reloaded.
+    if (isFatal(thrown)) this.#host.context.crash(thrown);
     const known = httpErrorOf(thrown);
     const error = known ?? new HttpError(500, 'UNKNOWN_SERVER_ERROR', "internal error; see the node's log");
     const { status, code, message } = error;
