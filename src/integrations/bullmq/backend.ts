@@ -96,6 +96,7 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     const result = JSON.stringify(returnValue) ?? 'null';
     const rule = keepRuleOf(keep === undefined ? this.opts.removeOnComplete : keep);
     return await this.#finish(
+      job,
       { id: job.id ?? '', lock: token, state: 'completed', result, keep: rule },
       fetchNext,
     );
@@ -112,6 +113,7 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     const rule = keepRuleOf(keep === undefined ? this.opts.removeOnFail : keep);
     const failure = failureOf({ stacktrace: '[]', ...fields, failedReason });
     return this.#finish(
+      job,
       { id: job.id ?? '', lock: token, state: 'failed', keep: rule, ...failure },
       fetchNext,
     );
@@ -247,10 +249,10 @@ export class OdradekBackend extends ChangingBackend implements IQueueBackend {
     return nextJobOf(claimed);
   }
 
-  async #finish(args: ChangeArgs<'finish'>, fetchNext: boolean): Promise<Finished> {
+  async #finish(job: object, args: ChangeArgs<'finish'>, fetchNext: boolean): Promise<Finished> {
     const { id, lock, error } = args;
     const finishedOn = applicationTimeMs();
-    if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(args), finishedOn };
+    if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(job, args), finishedOn };
     args.metricsMinutes = numberOf(this.opts.metrics?.maxDataPoints) || undefined;
     args.next = this.#nextClaim(lock, fetchNext);
     const claimed = await this.session

@@ -3,8 +3,10 @@
  * handler lasts until BullMQ reports the outcome. Their locks, retries and dead letters are therefore the queue's own.
  */
 
-import type { JobJson } from 'bullmq';
+import type { JobJson, MinimalQueue } from 'bullmq';
 import { UnrecoverableError } from '../../client/errors.ts';
+import { stringifyExact } from '../../client/exact-json.ts';
+import { hasCode } from '../../client/fitted-send.ts';
 import { unclaimingHandlers } from '../../client/queue/job-runner.ts';
 import type { Queue } from '../../client/queue/queue.ts';
 import { headerText } from '../../client/queue/replies.ts';
@@ -35,6 +37,11 @@ export class TicketBridge {
   /** The jobs that BullMQ has yet to take, and those that it runs. */
   readonly #ready: Held[] = [];
   readonly #running = new Map<string, Held>();
+  /** The failures that BullMQ has reported to the application. */
+  readonly #reported = new WeakSet<Error>();
+  /** The errors of BullMQ's jobs, from the `failed` events of its worker. */
+  readonly #thrown = new WeakMap<object, unknown>();
+  #isListening = false;
   #onReady: (() => void) | undefined;
 
   constructor(link: Connection, queue: string, concurrency: number) {
@@ -46,8 +53,11 @@ export class TicketBridge {
       concurrency: Math.min(CONCURRENCY_MAX, Math.ceil(concurrency)),
     });
     this.#worker.on('error', ({ error }) => link.report(error));
-    // BullMQ has reported it already.
-    this.#worker.on('failed', () => {});
+    this.#worker.on('failed', ({ job, error }) => {
+      if (this.#reported.has(error) || hasCode(error, ['JOB_CANCELLED'])) return;
+      const message = `the job ${job.id} of the queue ${queue} has failed outside the processor: ${error.message}`;
+      link.report(new Error(message, { cause: error }));
+    });
   }
 
   get hasReady(): boolean {
@@ -93,25 +103,23 @@ export class TicketBridge {
 
   progress(id: string, progress: unknown): Promise<void> | undefined {
     const stored = this.get(id)?.context.progress(progress);
-    if (stored) this.#publish(['progress', id, 'data', JSON.stringify(progress)]);
+    if (stored) this.#publish(['progress', id, 'data', stringifyExact(progress)]);
     return stored;
   }
 
   /** The queue decides whether a failed job is retried, unless its error is an `UnrecoverableError`. */
-  async finish({
-    id,
-    state,
-    result = 'null',
-    error = '',
-    headers,
-  }: ChangeArgs<'finish'>): Promise<undefined> {
+  async finish(
+    job: object,
+    { id, state, result = 'null', error = '', headers }: ChangeArgs<'finish'>,
+  ): Promise<undefined> {
     const [stack = ''] = (JSON.parse(headers?.[0]?.[1] ?? '[]') as string[]).slice(-1);
-    this.#end(id, 'moveToFinished', () => {
+    const thrown = state === 'failed' && this.#thrownBy(job);
+    this.#end(id, 'moveToFinished', async () => {
       if (state === 'completed') return JSON.parse(result);
-      const failure = stack.startsWith('UnrecoverableError')
-        ? new UnrecoverableError(error)
-        : new Error(error);
-      throw Object.assign(failure, { stack });
+      const isFinal = stack.startsWith('UnrecoverableError') || isUnrecoverable(await thrown);
+      const failure = Object.assign(isFinal ? new UnrecoverableError(error) : new Error(error), { stack });
+      this.#reported.add(failure);
+      throw failure;
     });
     const isDone = state === 'completed';
     this.#publish([
@@ -145,11 +153,22 @@ export class TicketBridge {
     return this.#link.session(this.#queue.name);
   }
 
+  /** A backend gets only the text of an error. BullMQ's worker emits the error itself, later in the same turn. */
+  #thrownBy(job: object): Promise<unknown> {
+    if (!this.#isListening)
+      (job as { queue?: MinimalQueue }).queue?.on('failed', (failed?: object, error?: unknown) => {
+        if (failed) this.#thrown.set(failed, error);
+      });
+    this.#isListening = true;
+    const { timers } = this.#link.cluster.runtime;
+    return new Promise((resolve) => timers.soon(() => resolve(this.#thrown.get(job))));
+  }
+
   #hold(job: Job, context: JobContext): Promise<unknown> {
     const json = {
       id: job.id,
       name: headerText(job.headers, JOB_NAME_HEADER) ?? DEFAULT_NAME,
-      data: JSON.stringify(job.value),
+      data: stringifyExact(job.value),
       opts: {},
       progress: 0,
       delay: 0,
@@ -192,4 +211,11 @@ export class TicketBridge {
   #publish(event: QueueEvent): void {
     this.#session.change('publish', { event }).catch((error) => this.#link.report(error));
   }
+}
+
+/** It compares names, because the application has its own copy of BullMQ's class. */
+function isUnrecoverable(error: unknown): boolean {
+  for (let each = error; typeof each === 'object' && each !== null; each = Object.getPrototypeOf(each))
+    if ([(each as Error).name, each.constructor?.name].includes('UnrecoverableError')) return true;
+  return false;
 }

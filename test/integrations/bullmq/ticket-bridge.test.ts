@@ -1,6 +1,7 @@
 /** A BullMQ worker runs the jobs that our own API has added. */
 import { UnrecoverableError } from 'bullmq';
 import { expect, test } from 'vitest';
+import { string } from '../../../src/client/index.ts';
 import { gate, HOUR_MS, useCluster } from './support.ts';
 
 const bull = useCluster();
@@ -46,6 +47,41 @@ test('the queue retries a failed job, unless its error is unrecoverable', async 
   expect(await queue.waitForJob('job-0')).toBe(5);
   await expect(queue.waitForJob('job-1')).rejects.toThrow('no data');
   expect(attempts).toEqual([[0, 1, 2], [0]]);
+});
+
+test('a subclass of UnrecoverableError ends the retries too', async () => {
+  class NoSuchUser extends UnrecoverableError {}
+  const queue = ours('subclass');
+  await queue.add({ n: 1 }, { jobId: 'job', attempts: 3, backoff: { type: 'fixed', delayMs: 10 } });
+  bull.worker('subclass', () => Promise.reject(new NoSuchUser('no user')));
+  await expect(queue.waitForJob('job')).rejects.toThrow('no user');
+  expect(await queue.getJob('job')).toMatchObject({ state: 'failed', attempts: 1 });
+});
+
+test('a job with a 64-bit integer runs, and may report one as its progress', async () => {
+  const client = bull.cluster().client();
+  const queue = client.queue('integers');
+  const id = 2n ** 63n - 1n;
+  const ran: unknown[] = [];
+  await queue.add({ id }, { jobId: 'native' });
+  await client.producer({ value: string }).send({ topic: 'integers', value: `{"id":${id}}` });
+  bull.worker('integers', async (job) => {
+    await job.updateProgress({ id });
+    ran.push(job.data);
+  });
+  await queue.waitForJob('native');
+  await expect.poll(() => ran).toEqual([{ id: Number(id) }, { id: Number(id) }]);
+  expect(await queue.describe()).toMatchObject({ dead: 0 });
+});
+
+test('a job that fails before it reaches the processor is reported', async () => {
+  const client = bull.cluster().client();
+  const tooDeep = '['.repeat(100_000) + ']'.repeat(100_000);
+  await client.queue('invalid', { value: string }).add(tooDeep, { jobId: 'job' });
+  const errors: Error[] = [];
+  const worker = bull.worker('invalid', async () => {});
+  worker.removeAllListeners('error').on('error', (error) => errors.push(error));
+  await expect.poll(() => errors[0]?.message).toMatch(/the job job of the queue invalid has failed/);
 });
 
 test("the worker's limiter applies to them", async () => {
