@@ -101,6 +101,16 @@ groups:
         for: 5m
         annotations:
           summary: 'The oldest unfinished job of {{ $labels.group }} is more than 15 minutes old'
+      - alert: OdradekJobMemoryNearLimit
+        expr: sum by (instance) (odradek_tracked_jobs_memory_usage_ratio) > 0.8
+        for: 1m
+        annotations:
+          summary: 'The jobs on {{ $labels.instance }} use more than 80% of limits.trackedJobsBytesMax. The largest queues delete their completed jobs at 90%, and reject new jobs at 100%'
+      - alert: OdradekJobsEvicted
+        # The second term covers the first evictions, before which the series does not exist.
+        expr: sum by (instance) (increase(odradek_tracked_job_events_total{event="evicted"}[15m])) > 0 or sum by (instance) (odradek_tracked_job_events_total{event="evicted"} > 0 unless odradek_tracked_job_events_total offset 15m)
+        annotations:
+          summary: '{{ $labels.instance }} has deleted completed jobs early to free memory; its log names the queue'
       - alert: OdradekDelayedJobsStuck
         expr: odradek_delayed_records{state="blocked"} > 0 or odradek_delay_overdue_seconds > 60
         for: 5m

@@ -35,7 +35,7 @@ export const limits = z.strictObject({
   trackedJobsBytesMax: bytes(1024)
     .default(512 * 1024 * 1024)
     .describe(
-      'The memory for the tracked jobs of all status topics that a node leads: about 600 bytes per job. Near the limit, the oldest finished jobs are deleted early. At the limit, new tracked jobs are rejected.',
+      'The memory for the tracked jobs of all status topics that a node leads: about 600 bytes per job. Near the limit, the largest queues delete their own oldest completed jobs early, and at the limit their new jobs are rejected. Smaller queues may exceed the limit by 15%. Failed jobs are never deleted early.',
     ),
   subscriptionEntriesMax: count(1, 1_000_000_000)
     .default(5_000_000)

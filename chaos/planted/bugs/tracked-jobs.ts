@@ -15,7 +15,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     name: 'tracked job is not written again after a failover',
     row: 'a new leader writes the jobs that are not known to be in their queue',
     file: 'src/queues/jobs/job-machine.ts',
-    replace: 'if (job.unsent) this.#issued.push(job.unsent);',
+    replace: 'if (job.unsent) resend(job.unsent);',
     by: ';',
     scenario: 'trackedJobs',
     seedsMax: 20,

@@ -20,6 +20,10 @@ export class Inbox {
     return this.#open.size > 0;
   }
 
+  get hasCommitted(): boolean {
+    return this.#committed.size > 0;
+  }
+
   /** Applies a record. `transaction` is its producer id, or -1 outside a transaction. */
   onRecord(key: string, value: Uint8Array | null, transaction: number): void {
     if (value === null) this.#committed.delete(key);
@@ -58,10 +62,11 @@ export class Inbox {
     return this.#open.get(producerId);
   }
 
-  /** Removes and returns the committed commands, in the order of their commits. */
-  take(): Entry[] {
-    const entries = [...this.#committed];
-    this.#committed.clear();
+  /** Removes and returns the first committed commands, in the order of their commits. */
+  take(countMax: number): Entry[] {
+    const entries: Entry[] = [];
+    for (const entry of this.#committed) if (entries.push(entry) === countMax) break;
+    for (const [key] of entries) this.#committed.delete(key);
     return entries;
   }
 }

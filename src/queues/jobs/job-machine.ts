@@ -13,6 +13,7 @@ import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
 import { assert } from '../../platform/assert.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { JobStore } from './job-store.ts';
+import type { LoadSteps } from './load-steps.ts';
 import { PriorityLine } from './priority-line.ts';
 import type { FinalState, Ticket, TicketPlace, TrackedJob } from './tracked-job.ts';
 
@@ -81,17 +82,20 @@ export class JobMachine {
     return effects;
   }
 
-  /** Derives what is not stored, and hands out the tickets that the previous leader may not have written. */
-  finishLoading(): void {
-    const nowMs = this.#rules.monotonicMs();
-    for (const job of this.store.finishLoading()) {
-      job.renewedAtMs = nowMs;
+  /** Derives what is not stored, and passes the tickets that the previous leader may not have written to `resend`. */
+  *finishLoading(resend: (ticket: Ticket) => void): LoadSteps {
+    yield* this.store.finishLoading();
+    for (const job of this.store.all()) {
+      yield job.children;
       if (job.state === 'waiting-children') job.pendingChildren = this.pendingOf(job);
-      if (job.unsent) this.#issued.push(job.unsent);
+      if (job.unsent) resend(job.unsent);
       if (job.isHeld) this.line.hold(job);
       else if (job.priority >= 0 && job.state === 'waiting' && job.lease === undefined && this.hasTicket(job))
         if (job.offset >= 0 || job.unsent?.destination === job.topic) this.line.restore(job);
     }
+    // The time of the load does not count against leases.
+    const nowMs = this.#rules.monotonicMs();
+    for (const job of this.store.lists.running.walk()) job.renewedAtMs = nowMs;
     this.step(() => {});
   }
 

@@ -22,6 +22,7 @@ import { readUtf8 } from '../../protocol/utf8.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { contentRecord, jobIn, parseOptions, statusRecord } from './job-format.ts';
 import { JobList } from './job-list.ts';
+import type { LoadSteps } from './load-steps.ts';
 import { type JobState, NO_OPTIONS, type TrackedJob } from './tracked-job.ts';
 
 /** Below the feature level of job records, a failed job waits under this key until its dead letter is written. */
@@ -39,8 +40,10 @@ export class JobStore {
     Record<JobState, JobList>
   >;
   readonly unfinished = new Set<TrackedJob>();
-  /** The finished jobs without a dead letter, oldest first. One that its parent needs may be missing. */
-  readonly expirable = new Set<TrackedJob>();
+  /** The completed and cancelled jobs, oldest first. One that its parent needs may be missing. */
+  readonly evictable = new Set<TrackedJob>();
+  /** Likewise the failed jobs without a dead letter, which only their retention deletes. */
+  readonly expirableFailures = new Set<TrackedJob>();
   /** The token of the job that each recent request has changed or added. */
   readonly requests = new LruMap<string, string>(REMEMBERED_MAX);
   /** The estimated memory of all jobs. */
@@ -68,6 +71,10 @@ export class JobStore {
 
   get finishedCount(): number {
     return this.#byToken.size - this.unfinished.size;
+  }
+
+  all(): Iterable<TrackedJob> {
+    return this.#byToken.values();
   }
 
   byToken(token: string): TrackedJob | undefined {
@@ -203,7 +210,7 @@ export class JobStore {
     if (job.isContentStored) this.deleteKey(CONTENT_KEY_PREFIX + job.token);
     this.#byToken.delete(job.token);
     this.lists[job.listedAs].delete(job);
-    this.expirable.delete(job);
+    this.#expirableIn(job.listedAs).delete(job);
     this.#releaseChildren(job);
     this.bytes -= job.bytes;
     assert(this.bytes >= 0, 'a job frees the memory that it was charged');
@@ -255,10 +262,11 @@ export class JobStore {
     statuses.set(key, job);
   }
 
-  /** Builds the indexes from the loaded records, and returns all jobs. */
-  finishLoading(): Iterable<TrackedJob> {
+  /** Builds the indexes from the loaded records. */
+  *finishLoading(): LoadSteps {
     const { statuses, options } = this.#loaded;
     for (const [key, job] of statuses) {
+      yield job.children;
       const main = statuses.get(job.id);
       const isAside = key !== job.id;
       if (isAside && main?.token === job.token) {
@@ -280,12 +288,12 @@ export class JobStore {
       this.#index(job, job.listedAtMs);
     }
     for (const token of options.keys()) {
+      yield 0;
       this.beginGroup();
       if (!this.#byToken.has(token)) this.deleteKey(CONTENT_KEY_PREFIX + token);
     }
     statuses.clear();
     options.clear();
-    return this.#byToken.values();
   }
 
   #index(job: TrackedJob, nowMs: number): void {
@@ -294,17 +302,24 @@ export class JobStore {
     job.bytes = sizeBytes;
     if (listedAs === undefined) this.#byToken.set(job.token, job);
     if (listedAs !== state) {
-      if (listedAs !== undefined) this.lists[listedAs].delete(job);
+      if (listedAs !== undefined) {
+        this.lists[listedAs].delete(job);
+        this.#expirableIn(listedAs).delete(job);
+      }
       this.lists[state].add(job);
       job.listedAs = state;
       job.listedAtMs = nowMs;
     }
     if (isFinished === this.unfinished.has(job)) this.#setUnfinished(job, !isFinished);
-    if (!isFinished || job.isDead || job.unsent) this.expirable.delete(job);
+    if (!isFinished || job.isDead || job.unsent) this.#expirableIn(state).delete(job);
     else {
-      this.expirable.add(job);
+      this.#expirableIn(state).add(job);
       this.#releaseChildren(job);
     }
+  }
+
+  #expirableIn(state: JobState): Set<TrackedJob> {
+    return state === 'failed' ? this.expirableFailures : this.evictable;
   }
 
   #setUnfinished(job: TrackedJob, isUnfinished: boolean): void {
@@ -329,7 +344,7 @@ export class JobStore {
   #releaseChildren(parent: TrackedJob): void {
     if (parent.children === 0) return;
     for (const child of this.childrenOf(parent))
-      if (child.isFinished && !child.isDead && !child.unsent) this.expirable.add(child);
+      if (child.isFinished && !child.isDead && !child.unsent) this.#expirableIn(child.state).add(child);
   }
 
   #write(record: RecordContent): void {

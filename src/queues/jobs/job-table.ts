@@ -16,6 +16,7 @@ import { ClientCommands } from './client-commands.ts';
 import { isAdding } from './command-checks.ts';
 import { type Effects, JobMachine, type JobRules } from './job-machine.ts';
 import { type JobStore, REMEMBERED_MAX } from './job-store.ts';
+import type { LoadSteps } from './load-steps.ts';
 import { TicketCommands } from './ticket-commands.ts';
 import type { Ticket, TrackedJob } from './tracked-job.ts';
 import { APPLIED } from './verdicts.ts';
@@ -42,8 +43,8 @@ export class JobTable {
     return this.#machine.line.size + this.store.behind().length;
   }
 
-  finishLoading(): void {
-    this.#machine.finishLoading();
+  finishLoading(resend: (ticket: Ticket) => void): LoadSteps {
+    return this.#machine.finishLoading(resend);
   }
 
   takeEffects(): Effects {
@@ -142,34 +143,29 @@ export class JobTable {
 
   /** Deletes up to `countMax` of the jobs that finished before `beforeMs`, and returns their number. */
   expire(beforeMs: number, countMax: number): number {
+    const count = this.#expire(this.store.expirableFailures, beforeMs, countMax);
+    return count + this.#expire(this.store.evictable, beforeMs, countMax - count);
+  }
+
+  /** Frees memory by deleting the oldest completed and cancelled jobs early, and returns their number. */
+  evict(countMax: number): number {
+    return this.#expire(this.store.evictable, Number.POSITIVE_INFINITY, countMax);
+  }
+
+  #expire(jobs: Set<TrackedJob>, beforeMs: number, countMax: number): number {
     const { store } = this;
     let [visited, count] = [0, 0];
-    for (const job of store.expirable) {
+    for (const job of jobs) {
       if (job.listedAtMs >= beforeMs || visited++ === countMax) break;
       store.beginGroup();
       // The store lists it again once its parent no longer needs it.
-      if (store.isNeeded(job)) store.expirable.delete(job);
+      if (store.isNeeded(job)) jobs.delete(job);
       else {
         store.remove(job);
         count++;
       }
     }
     return count;
-  }
-
-  /** Frees memory by deleting finished jobs early, those with a dead letter last. A failed flow needs its jobs to resume. Returns their number. */
-  evict(countMax: number): number {
-    const count = this.expire(Number.POSITIVE_INFINITY, countMax);
-    if (this.store.expirable.size > 0 || count > 0) return count;
-    const dead: TrackedJob[] = [];
-    for (const job of this.store.lists.failed.walk())
-      if (!job.unsent && job.children === 0 && !this.store.isNeeded(job) && dead.push(job) === countMax)
-        break;
-    for (const job of dead) {
-      this.store.beginGroup();
-      this.store.remove(job);
-    }
-    return dead.length;
   }
 
   #dispatch(command: JobCommand, isCommitted: boolean): JobResult {

@@ -96,9 +96,14 @@ export class Relay {
     return this.#unsent.size;
   }
 
+  /** Adds a ticket that the previous leader may not have written. It waits for the next call of `enqueue`. */
+  restore(ticket: Ticket): void {
+    this.#unsent.add(ticket);
+  }
+
   /** Adds the tickets of jobs whose status is durable. */
   enqueue(tickets: readonly Ticket[]): void {
-    if (tickets.length === 0) return;
+    if (tickets.length === 0 && (this.#unsent.size === 0 || this.#timer)) return;
     for (const ticket of tickets) this.#unsent.add(ticket);
     this.#schedule(this.#startedAtMs + INTERVAL_MS - this.#host.clock.monotonicMs());
   }

@@ -56,6 +56,7 @@ import { Inbox } from './inbox.ts';
 import { parseOptions } from './job-format.ts';
 import type { Effects, JobEvent, JobRules } from './job-machine.ts';
 import { JobTable } from './job-table.ts';
+import { type LoadSteps, runSlice } from './load-steps.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { Relay, type RelayHost, type RelaySource } from './relay.ts';
@@ -71,6 +72,8 @@ const POSITION_DELAY_MS = 20;
 const NOT_STORED = Number.POSITIVE_INFINITY;
 /** The number of finished jobs that one tick deletes. */
 const EXPIRED_PER_TICK = 20_000;
+const EVICTED_PER_CALL = 2_000;
+const COMMITTED_PER_TURN = 2_000;
 /** The longest time for which a request waits for the commands of committed transactions, and its poll interval. */
 const COMMIT_WAIT_MS = { max: 2_000, poll: 2 };
 const EVENT_MESSAGES: Record<JobEvent, string | undefined> = {
@@ -92,8 +95,8 @@ export interface StatusHost extends RelayHost {
   hasLease(): boolean;
   /** Resolves once this node's image has every change that the controller had made before the call. */
   confirmImage(): Promise<void>;
-  /** Frees memory if necessary, and returns an error if there is still no room for more jobs. */
-  checkRoom(): KafkaError | undefined;
+  /** Frees memory of this log if necessary, and returns an error if it still has no room for more jobs. */
+  checkRoom(log: StatusLog): KafkaError | undefined;
   /** True if the topics of a queue may have records. */
   hasRecords(queue: string): boolean;
 }
@@ -134,6 +137,8 @@ export class StatusLog implements RelaySource {
   /** The claimable jobs: their records while the log is being loaded, and then their service. */
   #loadedClaims: LoadedClaims | undefined = new LoadedClaims();
   #claims: ClaimService | undefined;
+  /** The steps that are left to build the tables from the loaded records. No record is read meanwhile. */
+  #indexing: LoadSteps | undefined;
   /** The error for new claimable jobs in the current request. */
   #full: KafkaError | undefined;
   /** The log end offset after the last append, and at the last tick. */
@@ -188,7 +193,7 @@ export class StatusLog implements RelaySource {
     const { store } = this.table;
     const image = this.#host.image();
     const moving = this.#inbox.movingTokens();
-    const full = commands.some(isAdding) ? this.#host.checkRoom() : undefined;
+    const full = commands.some(isAdding) ? this.#host.checkRoom(this) : undefined;
     const offset = this.#log.logEndOffset;
     const starting = commands.flatMap(
       ({ type, token }) => (type === JOB_COMMAND.start && store.byToken(token)) || [],
@@ -249,9 +254,20 @@ export class StatusLog implements RelaySource {
     if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
   }
 
-  /** Deletes the oldest finished jobs before their time, and returns their number. */
-  evict(countMax: number): number {
+  /** The estimated memory of the jobs of both kinds. */
+  get bytes(): number {
+    return this.table.store.bytes + ((this.#loadedClaims ?? this.#claims?.table.store)?.maps.bytes ?? 0);
+  }
+
+  get isLoaded(): boolean {
+    return this.#isLoaded;
+  }
+
+  /** Deletes up to half of the completed jobs before their time, or else events, and returns their number. */
+  evict(): number {
     if (!this.#isWritable) return 0;
+    const completed = this.table.store.evictable.size + (this.#claims?.table.store.lists.completed.size ?? 0);
+    const countMax = Math.min(EVICTED_PER_CALL, Math.ceil(completed / 2));
     const count = this.table.evict(countMax) || (this.#claims?.table.evict(countMax) ?? 0);
     this.#flushClaims();
     this.#flush();
@@ -361,9 +377,9 @@ export class StatusLog implements RelaySource {
     return this.topic.config.jobs?.targets ?? [];
   }
 
-  /** True if the table reflects the whole log. */
+  /** True if the table reflects the whole log, with its committed commands. */
   get isCurrent(): boolean {
-    return this.#isLoaded && this.#nextOffset >= this.#log.logEndOffset;
+    return this.#isLoaded && this.#nextOffset >= this.#log.logEndOffset && !this.#inbox.hasCommitted;
   }
 
   get #isLeading(): boolean {
@@ -453,12 +469,12 @@ export class StatusLog implements RelaySource {
         logger.warn({ topic: this.topic.name, queue, id }, EVENT_MESSAGES.lease_lost as string);
       },
     };
-    const table = new ClaimTable(rules, loaded, (error) => this.#reject(rejection(error)));
+    const table = new ClaimTable(rules, loaded.maps, (error) => this.#reject(rejection(error)));
     const host = {
       isLeading: () => this.#isLeading,
       beginChange: () => {
         this.#checkWritable();
-        this.#full = this.#host.checkRoom();
+        this.#full = this.#host.checkRoom(this);
       },
       commit: (records: RecordContent[]) => this.#commit(records),
     };
@@ -572,6 +588,7 @@ export class StatusLog implements RelaySource {
   async #readNext(): Promise<void> {
     const log = this.#log;
     if (!this.#isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    if (this.#indexing) return await this.#indexNext(this.#indexing);
     if (this.#nextOffset < log.logEndOffset) {
       const { records } = await log.read(this.#nextOffset, READ_BYTES, log.logEndOffset);
       const batches = records.flatMap((run) => splitBatches(run));
@@ -585,16 +602,44 @@ export class StatusLog implements RelaySource {
     }
     if (this.#nextOffset < log.logEndOffset) {
       // Reads from memory do not yield to the event loop by themselves.
-      if (!this.#isLoaded) await new Promise<void>((resolve) => this.#host.timers.soon(resolve));
+      if (!this.#isLoaded) await this.#nextTurn();
       return;
     }
     if (this.#loadedClaims) {
-      this.table.finishLoading();
-      this.#claims = this.#openClaims(this.#loadedClaims);
-      this.#loadedClaims = undefined;
+      this.#indexing = this.#index(this.#loadedClaims);
+      return;
     }
+    const isFirst = !this.#isLoaded;
     this.#isLoaded = true;
-    this.#runInbox();
+    this.#runInbox(isFirst && this.#unconfirmed.length > 0);
+    if (this.#inbox.hasCommitted) await this.#nextTurn();
+  }
+
+  async #indexNext(steps: LoadSteps): Promise<void> {
+    try {
+      if (runSlice(steps)) this.#indexing = undefined;
+      else await this.#nextTurn();
+    } catch (error) {
+      // A generator that has thrown would seem to be done.
+      this.close();
+      throw error;
+    }
+  }
+
+  *#index(loaded: LoadedClaims): LoadSteps {
+    const claims = this.#openClaims(loaded);
+    yield* claims.table.load(loaded);
+    yield* this.table.finishLoading((ticket) => this.relay.restore(ticket));
+    // The time of the load does not count against locks and sessions.
+    claims.table.onOutage();
+    this.#claims = claims;
+    this.#loadedClaims = undefined;
+    // The loaded records may not be durable yet, so a barrier precedes the restored tickets.
+    if (this.relay.size > 0) this.#unconfirmed.push({ groups: [], issued: [], withdrawn: [] });
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.#host.timers.soon(resolve));
   }
 
   #apply(batch: Uint8Array): void {
@@ -618,13 +663,13 @@ export class StatusLog implements RelaySource {
   }
 
   /**
-   * Runs the committed commands. Their transaction cannot fail any more, so the memory limit applies only to the
+   * Runs the next committed commands. Their transaction cannot fail any more, so the memory limit applies only to the
    * ticks of schedules, which nothing else would stop.
    */
-  #runInbox(): void {
+  #runInbox(isBarrier: boolean): void {
     this.onImage();
-    const entries = this.#inbox.take();
-    const full = entries.some(([, command]) => isTick(command)) ? this.#host.checkRoom() : undefined;
+    const entries = this.#inbox.take(COMMITTED_PER_TURN);
+    const full = entries.some(([, command]) => isTick(command)) ? this.#host.checkRoom(this) : undefined;
     for (const [key, command] of entries) {
       const problem = command
         ? (checkCommand(command, this.owner, this.#hasRecords) ?? (isTick(command) ? full : undefined))
@@ -636,7 +681,7 @@ export class StatusLog implements RelaySource {
       this.#committedOffset = Number.POSITIVE_INFINITY;
     }
     // Otherwise the records stay in the table's effects until a tick or a command can append them.
-    if (this.#isWritable) this.#flush();
+    if (this.#isWritable) this.#append(isBarrier).catch(() => {});
   }
 }
 

@@ -2,6 +2,7 @@
 
 import type { JobContent, StoredJobOptions } from '../../protocol/job-tracking.ts';
 import type { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import { heapBytesOf } from './memory-budget.ts';
 
 export type JobState = (typeof JOB_STATES)[number];
 export type FinalState = Extract<JobState, 'completed' | 'failed' | 'cancelled'>;
@@ -121,7 +122,7 @@ export class TrackedJob {
 
   get sizeBytes(): number {
     const { id, error = '', progress = '', name = '', options, content } = this;
-    let bytes = JOB_BYTES + id.length + error.length + progress.length + name.length;
+    let bytes = JOB_BYTES + heapBytesOf(id) + heapBytesOf(error) + heapBytesOf(progress) + heapBytesOf(name);
     if (options !== NO_OPTIONS) bytes += 150 + (options.schedule?.length ?? 0);
     if (!content) return bytes;
     for (const { key, value } of content.headers) bytes += 150 + key.length + (value?.length ?? 0);

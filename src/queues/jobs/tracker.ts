@@ -19,14 +19,11 @@ import type { PartitionId } from '../../storage/replication/types.ts';
 import { LedTopics } from '../scheduler/led-topics.ts';
 import type { ClaimService } from './claims/claim-service.ts';
 import type { JobTable } from './job-table.ts';
+import { MemoryBudget } from './memory-budget.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
 
 const TICK_MS = 1_000;
-/** Statuses are deleted early above this fraction of the memory limit, so that new jobs still have room. */
-const EVICTION_FRACTION = 0.9;
-const EVICTION_COUNT = 2_000;
-const EVICTION_ROUNDS_MAX = 10;
 const CONFIG_KEY = 'limits.trackedJobsBytesMax';
 
 interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'hasRecords' | 'jobClock'> {
@@ -40,6 +37,7 @@ interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'ha
 export class JobTracker {
   readonly #host: JobTrackerOptions & StatusHost;
   readonly #logs: LedTopics<StatusLog>;
+  readonly #budget: MemoryBudget<StatusLog>;
 
   constructor(options: JobTrackerOptions) {
     const { clock, logger, meter = silentMeter } = options;
@@ -48,9 +46,10 @@ export class JobTracker {
       meter,
       logger: boundedLogger(logger, clock),
       jobClock: new SteadyJobClock(clock),
-      checkRoom: () => this.#checkRoom(),
+      checkRoom: (log) => this.#checkRoom(log),
       hasRecords: (queue) => this.#hasRecords(queue),
     };
+    this.#budget = new MemoryBudget(options.bytesMax);
     this.#logs = new LedTopics(this.#host, {
       tickMs: TICK_MS,
       includes: ({ config }) => Boolean(config.jobs),
@@ -130,52 +129,43 @@ export class JobTracker {
     return hasOthers || partitions.length > 1 || replicas.partition(id, 0)?.log?.logEndOffset !== 0;
   }
 
-  get #bytes(): number {
-    let bytes = 0;
-    for (const log of this.#logs.assigned.values())
-      bytes += (log?.table.store.bytes ?? 0) + (log?.claims?.table.store.maps.bytes ?? 0);
-    return bytes;
+  get #open(): StatusLog[] {
+    return [...this.#logs.assigned.values()].filter((log) => log !== undefined);
   }
 
-  #checkRoom(): KafkaError | undefined {
+  #checkRoom(log: StatusLog): KafkaError | undefined {
     const { bytesMax, nodeId } = this.#host;
-    if (this.#bytes <= bytesMax * EVICTION_FRACTION) return undefined;
-    // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
-    let rounds = 0;
-    while (this.#evict() > 0 && this.#bytes >= bytesMax && ++rounds < EVICTION_ROUNDS_MAX);
-    return this.#bytes < bytesMax
-      ? undefined
-      : new KafkaError(
-          'POLICY_VIOLATION',
-          `the unfinished tracked jobs and failed flows on node ${nodeId} have reached ${CONFIG_KEY} (${bytesMax}); add workers, redrive or purge the flows, or raise the limit`,
-        );
+    const logs = this.#open;
+    if (this.#budget.makeRoom(log, logs, () => this.#evict(log))) return undefined;
+    const { owner, bytes } = logs.reduce(
+      (largest, each) => (each.bytes > largest.bytes ? each : largest),
+      log,
+    );
+    return new KafkaError(
+      'POLICY_VIOLATION',
+      `the jobs on node ${nodeId} have reached ${CONFIG_KEY} (${bytesMax}), and the largest queue is ${owner} with ${bytes} bytes; add workers to it, retry or delete its finished jobs, or raise the limit`,
+    );
   }
 
-  /** Deletes finished jobs of the topic that has the most of those it can spare, and returns their number. */
-  #evict(): number {
+  #evict(log: StatusLog): boolean {
     const { logger, meter } = this.#host;
-    const finishedIn = ({ table, claims }: StatusLog) =>
-      table.store.finishedCount + (claims?.table.evictableCount ?? 0);
-    const logs = [...this.#logs.assigned.values()].filter((log) => log !== undefined);
-    for (const log of logs.sort((a, b) => finishedIn(b) - finishedIn(a))) {
-      const count =
-        finishedIn(log) > 0 ? log.evict(Math.min(EVICTION_COUNT, Math.ceil(finishedIn(log) / 2))) : 0;
-      if (count === 0) continue;
-      meter.counter(JOB_METRICS.events, 'evicted').add(count);
-      logger.warn(
-        { topic: log.topic.name, configKey: CONFIG_KEY },
-        'Deleting the oldest job statuses early to free memory',
-      );
-      return count;
-    }
-    return 0;
+    const count = log.evict();
+    if (count === 0) return false;
+    meter.counter(JOB_METRICS.events, 'evicted').add(count);
+    logger.warn(
+      { topic: log.topic.name, queue: log.owner, configKey: CONFIG_KEY },
+      "Deleting a queue's oldest completed jobs or events early to free memory",
+    );
+    return true;
   }
 
   #sample(sample: Sample): void {
-    if (this.#logs.assigned.size > 0) sample(JOB_METRICS.memory, this.#bytes);
-    for (const log of this.#logs.assigned.values()) {
-      if (!log) continue;
+    const logs = this.#open;
+    const bytes = logs.reduce((sum, log) => sum + log.bytes, 0);
+    if (this.#logs.assigned.size > 0) sample(JOB_METRICS.memory, bytes);
+    for (const log of logs) {
       const { topic, table, relay } = log;
+      sample(JOB_METRICS.usage, log.bytes / this.#host.bytesMax, topic.name);
       const { size = 0, lists } = log.claims?.table.store ?? {};
       const finished = lists ? lists.completed.size + lists.failed.size : 0;
       sample(JOB_METRICS.tracked, table.store.unfinished.size + size - finished, topic.name, 'unfinished');

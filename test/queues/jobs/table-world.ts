@@ -121,7 +121,7 @@ export class TableWorld {
     this.table = this.#newTable();
     for (const { key, value, headers = [] } of isCompacted ? this.compacted.values() : this.#durable)
       this.table.store.load(readUtf8(key as Uint8Array), { value, headers: [...headers], timestamp: 0 });
-    this.step(() => this.table.finishLoading());
+    this.step(() => Array.from(this.table.finishLoading((ticket) => this.unsent.add(ticket))));
     expect(this.#described()).toEqual(this.#durableJobs);
   }
 

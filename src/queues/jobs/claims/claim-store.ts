@@ -24,6 +24,7 @@ import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { utf8Bytes } from '../../../protocol/utf8.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import { pooledBytes } from '../job-format.ts';
+import type { LoadSteps } from '../load-steps.ts';
 import {
   ClaimableJob,
   type Content,
@@ -155,7 +156,7 @@ export class ClaimStore {
   readonly #changed = new Set<ClaimableJob>();
   #removals: RecordContent[] = [];
 
-  constructor(rules: ClaimRules, { maps, statuses, contents }: LoadedClaims) {
+  constructor(rules: ClaimRules, maps: StoredMaps) {
     const { topicId } = rules;
     this.rules = rules;
     this.maps = maps;
@@ -169,12 +170,20 @@ export class ClaimStore {
     this.events = new EventLog(maps, (number) => this.stamp(number));
     this.logs = new JobLogs(maps);
     this.outbox = new Outbox(maps, rules.monotonicMs);
-    const initial = { topicId, id: 0, sequence: 0, stamp: 0, starts: 0, throttledUntilMs: 0 };
-    this.counters = this.#counters.get('') ?? initial;
+    this.counters = { topicId, id: 0, sequence: 0, stamp: 0, starts: 0, throttledUntilMs: 0 };
+  }
+
+  /** Builds the store from the loaded records. It must not be used before the last step. */
+  *load({ statuses, contents }: LoadedClaims): LoadSteps {
+    const { topicId } = this.rules;
+    const { settings, deduplications, schedules, minutes, received, events, logs, outbox } = this;
+    const maps = [this.#counters, this.#links, settings, deduplications, schedules, minutes, received];
+    for (const part of [...maps, events, logs, outbox]) yield* part.load();
+    Object.assign(this.counters, this.#counters.get(''));
     // The original of a restored topic has handed out more ids, which must not name other jobs here.
     if (this.counters.topicId !== topicId) Object.assign(this.counters, { topicId, id: this.stamp(1) });
     this.counters.stamp = Math.max(this.counters.stamp, this.events.lastId);
-    this.#index(statuses, contents);
+    yield* this.#index(statuses, contents);
   }
 
   get size(): number {
@@ -345,11 +354,12 @@ export class ClaimStore {
   }
 
   /** Lists the loaded jobs, and deletes what belongs to none of them. */
-  #index(statuses: ReadonlyMap<string, string>, contents: ReadonlyMap<string, Content>): void {
+  *#index(statuses: ReadonlyMap<string, string>, contents: ReadonlyMap<string, Content>): LoadSteps {
     const byToken = new Map<string, ClaimableJob>();
     const orders = new Set([0]);
     for (const [id, json] of statuses) {
       const job = parseJob(json, contents);
+      yield json.length + (job?.value.length ?? 0);
       if (job?.id !== id || byToken.has(job.token) || orders.has(job.order)) continue;
       byToken.set(job.token, job);
       orders.add(job.order);
@@ -360,11 +370,16 @@ export class ClaimStore {
       this.lists[job.state].add(job);
       this.#charge(job);
     }
-    for (const token of contents.keys())
+    for (const token of contents.keys()) {
+      yield 0;
       if (!byToken.has(token)) this.#removals.push(tombstone(CONTENT_KEY_PREFIX + token));
-    for (const token of this.logs.tokens())
+    }
+    for (const token of this.logs.tokens()) {
+      yield this.logs.count(token);
       if (token.startsWith(CLAIMABLE_TOKEN_PREFIX) && !byToken.has(token)) this.logs.trim(token, 0);
+    }
     for (const [key, { state }] of this.#links.entries()) {
+      yield 0;
       const parent = byToken.get(key.slice(0, key.indexOf(' ')));
       if (parent) childrenOf(parent)[state].add(key.slice(parent.token.length + 1));
       else this.#links.delete(key);

@@ -21,12 +21,13 @@ import {
   FAILURE_MARK,
 } from '../../../protocol/messages/job-calls.ts';
 import { parseJson } from '../job-format.ts';
+import type { LoadSteps } from '../load-steps.ts';
 import { CHANGES, type CheckQueue } from './changes.ts';
 import { type ClaimRules, ClaimStore, JobConflict, type LoadedClaims } from './claim-store.ts';
 import { settle } from './flows.ts';
 import { QUERIES, type StoreQuery } from './queries.ts';
 import { removeJob } from './removal.ts';
-import { StoredMap } from './stored-maps.ts';
+import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 /** A session is forgotten after this long without a batch. Its client must have given up or succeeded by then. */
 const SESSION_MS = 600_000;
@@ -77,11 +78,17 @@ export class ClaimTable {
   #deduplications: ReturnType<ClaimStore['deduplications']['entries']> | undefined;
   #logs: Iterator<string> | undefined;
 
-  constructor(rules: ClaimRules, loaded: LoadedClaims, onRejected: (error: KafkaError) => void) {
-    this.store = new ClaimStore(rules, loaded);
-    this.#sessions = new StoredMap(loaded.maps, 'session', session);
+  constructor(rules: ClaimRules, maps: StoredMaps, onRejected: (error: KafkaError) => void) {
+    this.store = new ClaimStore(rules, maps);
+    this.#sessions = new StoredMap(maps, 'session', session);
     this.#onRejected = onRejected;
     this.#keptUntilMs = rules.nowMs() + SESSION_MS;
+  }
+
+  /** The table must not be used before the last step. */
+  *load(loaded: LoadedClaims): LoadSteps {
+    yield* this.store.load(loaded);
+    yield* this.#sessions.load();
   }
 
   /** Runs the first calls of a batch, for as long as the request has not cost enough, and returns their results. */
@@ -123,6 +130,7 @@ export class ClaimTable {
   sweep(): void {
     const { rules, deduplications, logs, outbox } = this.store;
     const nowMs = rules.nowMs();
+    this.store.maps.cost = 0;
     outbox.expire();
     for (const [id, { atMs }] of this.#sessions.entries()) {
       if (Math.max(atMs + SESSION_MS, this.#keptUntilMs) > nowMs || this.store.isSpent) break;
@@ -132,26 +140,22 @@ export class ClaimTable {
       if ((untilMs ?? Number.NaN) <= nowMs) deduplications.delete(id);
     });
     this.#logs = resume(this.#logs ?? logs.tokens(), (token) => {
-      if (!token.startsWith(CLAIMABLE_TOKEN_PREFIX) && !rules.tracked.byToken(token)) logs.trim(token, 0);
+      if (token.startsWith(CLAIMABLE_TOKEN_PREFIX) || rules.tracked.byToken(token)) return;
+      // The next pass visits the token again.
+      if (!this.store.isSpent) logs.trim(token, 0);
     });
   }
 
-  /** About the number of things that `evict` could delete. */
-  get evictableCount(): number {
-    const { lists, events } = this.store;
-    return lists.completed.size + lists.failed.size || Math.max(0, events.count - EVENTS_KEPT_MIN);
-  }
-
-  /** Frees memory by deleting the oldest finished jobs or else events, and returns their number. A parent may wait for a failed one. */
+  /** Frees memory by deleting the oldest completed jobs or else events, and returns their number. */
   evict(countMax: number): number {
     const { store } = this;
-    const jobs = store.lists.completed.slice(0, countMax);
-    for (const job of store.lists.failed.walk()) {
-      if (jobs.length >= countMax) break;
-      if (!job.parent || job.parent.onFailure || job.isOrphan) jobs.push(job);
-    }
-    for (const job of jobs) removeJob(store, job, { isExpiry: true });
-    return jobs.length || store.events.trim(Math.max(EVENTS_KEPT_MIN, store.events.count / 2));
+    const { completed } = store.lists;
+    if (completed.size === 0) return store.events.trim(Math.max(EVENTS_KEPT_MIN, store.events.count / 2));
+    store.maps.cost = 0;
+    let count = 0;
+    for (let job = completed.first; job && count < countMax && !store.isSpent; job = completed.first, count++)
+      removeJob(store, job, { isExpiry: true });
+    return count;
   }
 
   #change(call: EncodedCall, checkQueue: CheckQueue): { text: string; claimed?: Remembered | undefined } {

@@ -19,6 +19,7 @@ import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts'
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import { memberText, parseJson, pooledBytes } from '../job-format.ts';
+import { heapBytesOf } from '../memory-budget.ts';
 
 /** The status of a claimable job starts with this, so it is recognized without being parsed. */
 export const STATUS_START = `{"tracking":{"token":"${CLAIMABLE_TOKEN_PREFIX}`;
@@ -113,12 +114,13 @@ export class ClaimableJob {
 
   get statusBytes(): number {
     const { id, name, error = '', progress = '', result = '' } = this;
-    return JOB_BYTES + 2 * id.length + name.length + error.length + progress.length + result.length;
+    const texts = heapBytesOf(name) + heapBytesOf(error) + heapBytesOf(progress) + heapBytesOf(result);
+    return JOB_BYTES + 2 * heapBytesOf(id) + texts;
   }
 
   get contentBytes(): number {
-    let bytes = this.value.length;
-    for (const [key, value] of this.headers) bytes += 100 + key.length + value.length;
+    let bytes = heapBytesOf(this.value);
+    for (const [key, value] of this.headers) bytes += 100 + key.length + heapBytesOf(value);
     return bytes;
   }
 

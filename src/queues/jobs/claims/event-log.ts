@@ -6,6 +6,8 @@
 import { firstIndex } from '../../../platform/binary-search.ts';
 import type { QueueEvent } from '../../../protocol/job-calls.ts';
 import { parseJson } from '../job-format.ts';
+import type { LoadSteps } from '../load-steps.ts';
+import { heapBytesOf } from '../memory-budget.ts';
 import { STORED_KEY_PREFIX, type StoredMaps } from './stored-maps.ts';
 
 const PREFIX = `${STORED_KEY_PREFIX}events:`;
@@ -35,7 +37,11 @@ export class EventLog {
   constructor(maps: StoredMaps, stamp: (count: number) => number) {
     this.#maps = maps;
     this.#stamp = stamp;
-    for (const [key, text] of maps.takeLoaded(PREFIX)) {
+  }
+
+  *load(): LoadSteps {
+    for (const [key, text] of this.#maps.takeLoaded(PREFIX)) {
+      yield text.length;
       const { 0: firstId, 1: events } = Object(parseJson(text));
       if (Number.isSafeInteger(firstId) && firstId > this.lastId && Array.isArray(events))
         this.#push({ key: PREFIX + key, firstId, count: events.length, text });
@@ -113,6 +119,6 @@ export class EventLog {
   #account({ count, text }: Chunk, sign: 1 | -1): void {
     this.#count += sign * count;
     this.#bytes += sign * text.length;
-    this.#maps.bytes += sign * (text.length + CHUNK_BYTES);
+    this.#maps.bytes += sign * (heapBytesOf(text) + CHUNK_BYTES);
   }
 }

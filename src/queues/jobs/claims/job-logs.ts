@@ -1,6 +1,7 @@
 /** The log lines of jobs, by token. Each line is one record. */
 
 import * as z from 'zod';
+import type { LoadSteps } from '../load-steps.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 export class JobLogs {
@@ -10,7 +11,12 @@ export class JobLogs {
 
   constructor(maps: StoredMaps) {
     this.#lines = new StoredMap(maps, 'log', z.string());
+  }
+
+  *load(): LoadSteps {
+    yield* this.#lines.load();
     for (const [key] of this.#lines.entries()) {
+      yield 0;
       const [token = '', number] = key.split(' ');
       const span = this.#spans.get(token);
       if (span?.end === Number(number)) span.end++;

@@ -5,6 +5,7 @@
 
 import { firstIndex } from '../../../platform/binary-search.ts';
 import { type FlowMessage, flowMessage, type JobChangeResults } from '../../../protocol/job-calls.ts';
+import type { LoadSteps } from '../load-steps.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 /**
@@ -33,7 +34,12 @@ export class Outbox {
   constructor(maps: StoredMaps, monotonicMs: () => number) {
     this.#messages = new StoredMap(maps, 'message', flowMessage);
     this.#monotonicMs = monotonicMs;
+  }
+
+  *load(): LoadSteps {
+    yield* this.#messages.load();
     for (const [key] of this.#messages.entries()) {
+      yield 0;
       const [, to, stamp] = /^([\w.-]{1,200}) (\d{1,16})$/.exec(key) ?? [];
       if (to) this.#list(to, Number(stamp));
     }

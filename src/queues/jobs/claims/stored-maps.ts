@@ -2,6 +2,8 @@
 
 import type * as z from 'zod';
 import { parseJson } from '../job-format.ts';
+import type { LoadSteps } from '../load-steps.ts';
+import { heapBytesOf } from '../memory-budget.ts';
 
 export const STORED_KEY_PREFIX = 'odradek.claims.';
 /** About the heap of an entry without its texts. */
@@ -45,15 +47,21 @@ export class StoredMaps {
 export class StoredMap<Value> {
   readonly #maps: StoredMaps;
   readonly #prefix: string;
+  readonly #schema: z.ZodType<Value>;
   readonly #entries = new Map<string, { readonly value: Value; readonly bytes: number }>();
 
-  /** Takes the entries that were loaded. Any producer can write to the topic, so invalid ones are skipped. */
   constructor(maps: StoredMaps, name: string, schema: z.ZodType<Value>) {
     this.#maps = maps;
     this.#prefix = `${STORED_KEY_PREFIX}${name}:`;
-    for (const [key, text] of maps.takeLoaded(this.#prefix)) {
-      const { success, data } = schema.safeParse(parseJson(text));
-      if (success) this.remember(key, data, text.length);
+    this.#schema = schema;
+  }
+
+  /** Takes the entries that were loaded. Any producer can write to the topic, so invalid ones are skipped. */
+  *load(): LoadSteps {
+    for (const [key, text] of this.#maps.takeLoaded(this.#prefix)) {
+      const { success, data } = this.#schema.safeParse(parseJson(text));
+      if (success) this.remember(key, data, heapBytesOf(text));
+      yield text.length;
     }
   }
 
@@ -71,7 +79,7 @@ export class StoredMap<Value> {
 
   set(key: string, value: Value): void {
     const text = JSON.stringify(value);
-    this.remember(key, value, text.length);
+    this.remember(key, value, heapBytesOf(text));
     this.#maps.write(this.#prefix + key, text);
   }
 

@@ -46,7 +46,9 @@ export class ClaimWorld {
     };
     const loaded = new LoadedClaims();
     for (const [key, record] of this.log) loaded.load(key, record);
-    return new ClaimTable(rules, loaded, () => {});
+    const table = new ClaimTable(rules, loaded.maps, () => {});
+    Array.from(table.load(loaded));
+    return table;
   }
 
   /** Appends the records of the current step, and returns their number. */

@@ -1,0 +1,70 @@
+/**
+ * Shares a node's memory for jobs between its queues. It decides whether a queue must delete its own completed jobs,
+ * and whether it may add more. The queues that cause the pressure give way first, so that the others keep working.
+ */
+
+/** The fractions of the limit above which a queue deletes its completed jobs, and from which it is rejected. */
+const THRESHOLDS = {
+  /** One of the largest queues, which together hold half of the memory. */
+  large: { evict: 0.9, reject: 1 },
+  /** It would otherwise be rejected permanently beside an idle queue that keeps its completed jobs. */
+  growing: { evict: 1.05, reject: 1.1 },
+  other: { evict: Number.POSITIVE_INFINITY, reject: 1.15 },
+} as const;
+/** The queues that have grown least under the current pressure may together grow by this fraction of the limit. */
+const FREE_GROWTH = 0.05;
+const EVICTION_ROUNDS_MAX = 10;
+const TWO_BYTE_CHARACTER = /[\u0100-\uffff]/;
+
+/** V8 stores a whole text with two bytes per character if one of them needs that. */
+export const heapBytesOf = (text: string): number => text.length * (TWO_BYTE_CHARACTER.test(text) ? 2 : 1);
+
+export interface MemoryUser {
+  readonly bytes: number;
+  /** False while the queue is being loaded, which does not count as growth. */
+  readonly isLoaded: boolean;
+}
+
+export class MemoryBudget<Queue extends MemoryUser> {
+  readonly #bytesMax: number;
+  /** The size of each queue when the current pressure began, less what it has evicted since. */
+  #baselines: WeakMap<Queue, number> | undefined;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /**
+   * Returns true if `queue`, which is one of `all`, may add jobs. `evict` must delete some completed jobs of that
+   * queue, and return false if it has none.
+   */
+  makeRoom(queue: Queue, all: readonly Queue[], evict: () => boolean): boolean {
+    const usage = () => all.reduce((sum, { bytes }) => sum + bytes, 0) / this.#bytesMax;
+    if (usage() <= THRESHOLDS.large.evict) {
+      this.#baselines = undefined;
+      return true;
+    }
+    this.#baselines ??= new WeakMap();
+    const baselines = this.#baselines;
+    for (const each of all) if (each.isLoaded && !baselines.has(each)) baselines.set(each, each.bytes);
+    const growthOf = (each: Queue) => Math.max(0, each.bytes - (baselines.get(each) ?? each.bytes));
+    const thresholds = () => {
+      if (sumUpTo(queue, all, ({ bytes }) => bytes) > (usage() * this.#bytesMax) / 2) return THRESHOLDS.large;
+      const isGrowing = sumUpTo(queue, all, growthOf) > FREE_GROWTH * this.#bytesMax;
+      return isGrowing ? THRESHOLDS.growing : THRESHOLDS.other;
+    };
+    // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
+    for (let round = 0; round < EVICTION_ROUNDS_MAX; round++) {
+      const growth = growthOf(queue);
+      if (usage() <= thresholds().evict || !evict()) break;
+      baselines.set(queue, queue.bytes - growth);
+    }
+    return usage() < thresholds().reject;
+  }
+}
+
+/** Adds up a measure of one queue and of all those in which it is not greater. */
+function sumUpTo<Queue>(queue: Queue, all: readonly Queue[], measure: (queue: Queue) => number): number {
+  const own = measure(queue);
+  return all.map(measure).reduce((sum, value) => (value <= own ? sum + value : sum), 0);
+}

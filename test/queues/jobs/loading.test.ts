@@ -1,0 +1,135 @@
+/** A new owner loads its jobs in many turns of the event loop, so that it keeps its session meanwhile. */
+
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { RankedList } from '../../../src/queues/jobs/claims/ranked-list.ts';
+import { StoredMap } from '../../../src/queues/jobs/claims/stored-maps.ts';
+import { JobList } from '../../../src/queues/jobs/job-list.ts';
+import { JobStore } from '../../../src/queues/jobs/job-store.ts';
+import { JobTable } from '../../../src/queues/jobs/job-table.ts';
+import { PriorityLine } from '../../../src/queues/jobs/priority-line.ts';
+import { Relay } from '../../../src/queues/jobs/relay.ts';
+import { StatusLog } from '../../../src/queues/jobs/status-log.ts';
+import { DelayIndex } from '../../../src/queues/scheduler/delay-index.ts';
+import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { claimableQueue, idsOf } from './support.ts';
+
+const JOBS = 6_000;
+const PER_TURN_MAX = 2_500;
+
+/** Counts the calls of a method from now on: in total, and the most in one turn of the event loop. */
+function countCalls<Name extends string>(
+  { prototype }: { prototype: Record<Name, (...args: never[]) => unknown> },
+  name: Name,
+  onCall = (_total: number) => {},
+) {
+  const original = prototype[name];
+  const calls = { total: 0, inTurn: 0, perTurnMax: 0 };
+  prototype[name] = function (this: unknown, ...args) {
+    // A tick that a microtask schedules runs after all microtasks of the turn.
+    if (calls.inTurn++ === 0)
+      queueMicrotask(() => process.nextTick(() => Object.assign(calls, { inTurn: 0 })));
+    calls.perTurnMax = Math.max(calls.perTurnMax, calls.inTurn);
+    onCall(++calls.total);
+    return original.apply(this, args);
+  };
+  onTestFinished(() => {
+    prototype[name] = original;
+  });
+  return calls;
+}
+
+function expectSliced(...counted: ReturnType<typeof countCalls>[]): void {
+  for (const { total, perTurnMax } of counted) {
+    expect(total).toBeGreaterThanOrEqual(JOBS);
+    expect(perTurnMax).toBeLessThan(PER_TURN_MAX);
+  }
+}
+
+async function setUp() {
+  const t = await simulatedQueue();
+  const restart = () => {
+    t.cluster.kill(t.cluster.member(1), 'process');
+    return t.start();
+  };
+  const addJobs = async (optionsOf: (id: string) => object) => {
+    const jobs = idsOf('job', JOBS).map((id) => ({ value: 1, ...optionsOf(id) }));
+    while (jobs.length > 0) await t.run(t.queue.addMany(jobs.splice(0, 500)));
+    await t.wait(1_000);
+  };
+  return { ...t, restart, addJobs };
+}
+
+test('tracked jobs are read, indexed and lined up in slices', async () => {
+  const { queue, run, restart, addJobs } = await setUp();
+  await addJobs((jobId) => ({ jobId, priority: 5 }));
+  const counted = [
+    countCalls(JobStore, 'load'),
+    countCalls(JobList, 'add'),
+    countCalls(PriorityLine, 'hold'),
+  ];
+  await restart();
+  await run(queue.add(1, { jobId: 'next', priority: 5 }));
+  expectSliced(...counted);
+  expect(await run(queue.countJobs())).toMatchObject({ waiting: JOBS + 1 });
+});
+
+test('tickets that the previous owner has not written are resent in slices', async () => {
+  const { queue, run, wait, restart, addJobs } = await setUp();
+  const stalled = vi.spyOn(Relay.prototype, 'enqueue').mockImplementation(() => {});
+  onTestFinished(() => stalled.mockRestore());
+  await addJobs((jobId) => ({ jobId }));
+  stalled.mockRestore();
+  const counted = [countCalls(Relay, 'restore'), countCalls(JobTable, 'onWritten')];
+  await restart();
+  await wait(5_000);
+  expectSliced(...counted);
+  expect(await run(queue.describe())).toMatchObject({ waiting: JOBS });
+});
+
+test('claimable jobs and their logs are indexed in slices', async () => {
+  const t = await setUp();
+  const mail = claimableQueue(t, 'mail');
+  const ids = idsOf('job', JOBS);
+  await mail.add(ids);
+  await t.run(Promise.all(ids.map((id) => mail.session.change('log', { id, line: 'a line' }))));
+  const counted = [countCalls(RankedList, 'add'), countCalls(StoredMap, 'remember')];
+  await t.restart();
+  expect(await mail.claim()).toBe('job0');
+  expectSliced(...counted);
+});
+
+test('the jobs of a large transaction are added in slices', async () => {
+  const { queue, run, work } = await setUp();
+  const added = countCalls(JobList, 'add');
+  const jobs = idsOf('job', JOBS).map((jobId) => ({ value: 1, jobId }));
+  const { worker } = work(async (_, context) => {
+    worker.pause();
+    await context.transaction((transaction) => queue.addMany(jobs, { transaction }));
+  });
+  await run(queue.request(1, { jobId: 'first' }));
+  expect(await run(queue.countJobs())).toMatchObject({ waiting: JOBS });
+  expectSliced(added);
+});
+
+test('delayed jobs are indexed in slices', async () => {
+  const { queue, run, restart, addJobs } = await setUp();
+  await addJobs(() => ({ value: 'x'.repeat(100), delayMs: 3_600_000 }));
+  const applied = countCalls(DelayIndex, 'apply');
+  await restart();
+  await run(queue.add(1, { delayMs: 3_600_000 }));
+  expectSliced(applied);
+});
+
+test('an owner that resigns in the middle of a load stops it, and the next load has all jobs', async () => {
+  const { queue, run, restart, addJobs } = await setUp();
+  await addJobs((jobId) => ({ jobId }));
+  const reads = vi.spyOn(StatusLog.prototype, 'isCurrent', 'get');
+  onTestFinished(() => reads.mockRestore());
+  const indexed = countCalls(JobList, 'add', (total) => {
+    if (total === 1) (reads.mock.contexts.at(-1) as StatusLog).close();
+  });
+  await restart();
+  expect(await run(queue.countJobs())).toMatchObject({ waiting: JOBS });
+  expect(indexed.total).toBeGreaterThan(JOBS);
+  expect(indexed.total).toBeLessThan(JOBS + PER_TURN_MAX);
+});

@@ -1,0 +1,32 @@
+/** Queues of claimable jobs on a simulated node, beside the queue `jobs` of `simulatedQueue`. */
+
+import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
+import type { NewJob } from '../../../src/protocol/job-calls.ts';
+import type { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+
+const CLAIM = { lock: 'lock', lockMs: 30_000 };
+
+export function claimableQueue({ client, run }: Awaited<ReturnType<typeof simulatedQueue>>, name: string) {
+  const session = ClaimClient.of(client.internalCluster()).session(name, { timeoutMs: 30_000, onError() {} });
+  const jobOf = (id: string, text: string): NewJob => ({ id, name: 'n', value: `"${text}"`, addedAt: 0 });
+  const add = (ids: readonly string[], text = '') =>
+    run(session.change('add', { jobs: ids.map((id) => jobOf(id, text)) }));
+  const claim = async () => (await run(session.change('claim', CLAIM))).job?.id;
+  const finish = (id: string, state: 'completed' | 'failed') =>
+    run(session.change('finish', { id, lock: CLAIM.lock, state, result: '1' }));
+  return {
+    session,
+    add,
+    claim,
+    finish,
+    /** Adds a job to an otherwise idle queue, and finishes it. */
+    async runJob(id: string, state: 'completed' | 'failed', text = '') {
+      await add([id], text);
+      await finish((await claim()) as string, state);
+    },
+    statesOf: (ids: readonly string[]) => run(Promise.all(ids.map((id) => session.query('state', { id })))),
+  };
+}
+
+export const idsOf = (prefix: string, length: number): string[] =>
+  Array.from({ length }, (_, at) => `${prefix}${at}`);
