@@ -27,7 +27,7 @@ export interface MemoryUser {
 
 export class MemoryBudget<Queue extends MemoryUser> {
   readonly #bytesMax: number;
-  /** The size of each queue when the current pressure began, less what it has evicted since. */
+  /** The size of each queue when the current pressure began. It is minus infinity once the queue has evicted. */
   #baselines: WeakMap<Queue, number> | undefined;
 
   constructor(bytesMax: number) {
@@ -49,16 +49,16 @@ export class MemoryBudget<Queue extends MemoryUser> {
     for (const each of all) if (each.isLoaded && !baselines.has(each)) baselines.set(each, each.bytes);
     const growthOf = (each: Queue) => Math.max(0, each.bytes - (baselines.get(each) ?? each.bytes));
     const thresholds = () => {
-      if (sumUpTo(queue, all, ({ bytes }) => bytes) > (usage() * this.#bytesMax) / 2) return THRESHOLDS.large;
-      const isGrowing = sumUpTo(queue, all, growthOf) > FREE_GROWTH * this.#bytesMax;
-      return isGrowing ? THRESHOLDS.growing : THRESHOLDS.other;
+      const larger = usage() - sumUpTo(queue, all, ({ bytes }) => bytes) / this.#bytesMax;
+      if (larger < usage() / 2) return THRESHOLDS.large;
+      const hasGrown = sumUpTo(queue, all, growthOf) > FREE_GROWTH * this.#bytesMax;
+      // A failover can bring two queues together that have each filled a node.
+      const hasArrivedFull = queue.bytes > this.#bytesMax / 2 && larger < THRESHOLDS.growing.evict;
+      return hasGrown || hasArrivedFull ? THRESHOLDS.growing : THRESHOLDS.other;
     };
     // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
-    for (let round = 0; round < EVICTION_ROUNDS_MAX; round++) {
-      const growth = growthOf(queue);
-      if (usage() <= thresholds().evict || !evict()) break;
-      baselines.set(queue, queue.bytes - growth);
-    }
+    for (let round = 0; round < EVICTION_ROUNDS_MAX && usage() > thresholds().evict && evict(); round++)
+      baselines.set(queue, Number.NEGATIVE_INFINITY);
     return usage() < thresholds().reject;
   }
 }

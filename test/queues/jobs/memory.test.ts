@@ -147,6 +147,16 @@ test('a queue that never removes completed jobs keeps working, also beside an id
   expect(await idle.statesOf(idsOf('done', 150))).toEqual(before);
 });
 
+test('a queue keeps working beside an idle one after a failover, although each had filled a node', async () => {
+  const { open, restart } = await setUp(4 * BYTES_MAX);
+  const [idle, busy] = [open('idle'), open('busy')];
+  for (const id of idsOf('done', 16)) await idle.runJob(id, 'completed', TEXT.repeat(5));
+  for (const id of idsOf('done', 15)) await busy.runJob(id, 'completed', TEXT.repeat(5));
+  await restart(BYTES_MAX);
+  for (const id of idsOf('new', 15)) await busy.runJob(id, 'completed', TEXT.repeat(5));
+  expect(await idle.statesOf(idsOf('done', 16))).toEqual(all('completed', 16));
+});
+
 test('the total has a bound, however many small queues add', async () => {
   const { open } = await setUp();
   let accepted = 0;
