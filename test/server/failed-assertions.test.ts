@@ -11,6 +11,8 @@ import { type Isolation, isolate } from '../../src/platform/isolation.ts';
 import type { AnyApi } from '../../src/protocol/api.ts';
 import { AppendEntries } from '../../src/protocol/messages/append-entries.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
+import { JobTable } from '../../src/queues/jobs/job-table.ts';
+import { DueTable } from '../../src/queues/scheduler/due-table.ts';
 import { ShareWindow } from '../../src/queues/share/window.ts';
 import { FetchSessionCache } from '../../src/server/apis/fetch-sessions/cache.ts';
 import * as apis from '../../src/server/apis/handlers/index.ts';
@@ -79,6 +81,28 @@ test.each(['acquire', 'acknowledge', 'expire'])(
     expect(laterUses()).toBe(0);
   },
 );
+
+test.each([
+  { state: 'job_store', prototype: JobTable.prototype, method: 'execute', options: { jobId: 'a' } },
+  { state: 'scheduler', prototype: DueTable.prototype, method: 'add', options: { delayMs: 5000 } },
+])('the $state is reloaded, and keeps its jobs', async ({ state, prototype, method, options }) => {
+  const { client, run, wait, discarded, crashes } = await start();
+  const queue = client.queue<number>('q');
+  await run(queue.add(1, options));
+  await wait(500);
+  const laterUses = breakOnce(prototype, method);
+  const second = () => run(queue.add(2, { ...options, ...(options.jobId && { jobId: 'b' }) }));
+  await second().catch(second);
+  const done: number[] = [];
+  queue.work(({ value }) => void done.push(value));
+  await wait(60_000);
+  expect({ done: done.sort(), discarded, crashes }).toEqual({
+    done: [1, 2],
+    discarded: [state],
+    crashes: [],
+  });
+  expect(laterUses()).toBe(0);
+});
 
 test('the controller replaces its core', async () => {
   const { client, run, discarded, crashes } = await start();

@@ -8,6 +8,7 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { asError } from '../../platform/as-error.ts';
+import { discardAfter, type Isolation, isIsolated } from '../../platform/isolation.ts';
 import type { Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
@@ -99,6 +100,7 @@ export interface StatusHost extends RelayHost {
   checkRoom(log: StatusLog): KafkaError | undefined;
   /** True if the topics of a queue may have records. */
   hasRecords(queue: string): boolean;
+  isolationOf(topicId: string): Isolation;
 }
 
 export interface UpdatedJobs {
@@ -572,7 +574,8 @@ export class StatusLog implements RelaySource {
       while (!this.isCurrent) await this.#read();
     };
     read().catch((err: unknown) => {
-      if (!(err instanceof KafkaError)) this.#host.crash(asError(err));
+      discardAfter(err, this.#host.isolationOf(this.#topic.id));
+      if (!(err instanceof KafkaError || isIsolated(err))) this.#host.crash(asError(err));
       if (this.#isLeading)
         this.#host.logger.error({ topic: this.topic.name, err }, 'Cannot read a status topic');
     });

@@ -8,6 +8,7 @@
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { isolate, isolateQuietly } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter, Sample } from '../../platform/ports.ts';
@@ -26,7 +27,8 @@ import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
 const TICK_MS = 1_000;
 const CONFIG_KEY = 'limits.trackedJobsBytesMax';
 
-interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'hasRecords' | 'jobClock'> {
+interface JobTrackerOptions
+  extends Omit<StatusHost, 'meter' | 'checkRoom' | 'hasRecords' | 'jobClock' | 'isolationOf'> {
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   /** The memory for the jobs of all status topics that this node leads. */
@@ -46,6 +48,7 @@ export class JobTracker {
       meter,
       logger: boundedLogger(logger, clock),
       jobClock: new SteadyJobClock(clock),
+      isolationOf: (topicId) => this.#logs.isolationOf(topicId, 'job_store'),
       checkRoom: (log) => this.#checkRoom(log),
       hasRecords: (queue) => this.#hasRecords(queue),
     };
@@ -58,7 +61,8 @@ export class JobTracker {
       isCurrent: (log, leader) => !log.isClosed && log.leader === leader,
       close: (log) => log.close(),
       tick: () => {
-        for (const topicId of this.#logs.assigned.keys()) this.#logs.sync(topicId)?.tick();
+        for (const topicId of this.#logs.assigned.keys())
+          isolateQuietly(this.#host.isolationOf(topicId), () => this.#logs.sync(topicId)?.tick());
       },
     });
     meter.onScrape((sample) => this.#sample(sample));
@@ -76,7 +80,13 @@ export class JobTracker {
 
   /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */
   async update(topic: TopicImage, commands: readonly JobCommand[]): Promise<UpdatedJobs> {
-    return await (await this.#led(topic.id)).update(commands);
+    const log = await this.#led(topic.id);
+    return await this.isolated(topic.id, () => log.update(commands));
+  }
+
+  /** Runs code that uses the jobs of a status topic. They are reloaded from the log if an assertion fails. */
+  isolated<T>(topicId: string, run: () => T): T {
+    return isolate(this.#host.isolationOf(topicId), run);
   }
 
   /**
@@ -84,21 +94,23 @@ export class JobTracker {
    * @throws KafkaError if this node does not lead the topic, or cannot catch up in time
    */
   async settled(topicId: string): Promise<void> {
-    await (await this.#led(topicId)).settle();
+    const log = await this.#led(topicId);
+    await this.isolated(topicId, () => log.settle());
   }
 
   /** Reads the settled jobs, and returns the result once what it shows is durable. @throws KafkaError like `settled` */
   async read<T>(topicId: string, read: (table: JobTable, claims: ClaimService) => T): Promise<T> {
     const log = await this.#led(topicId);
-    await log.settle();
-    const result = read(log.table, log.claims as ClaimService);
+    await this.isolated(topicId, () => log.settle());
+    const result = this.isolated(topicId, () => read(log.table, log.claims as ClaimService));
     await log.untilDurable();
     return result;
   }
 
   /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */
   async claims(topicId: string): Promise<ClaimService> {
-    return await (await this.#led(topicId)).currentClaims();
+    const log = await this.#led(topicId);
+    return await this.isolated(topicId, () => log.currentClaims());
   }
 
   /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node has loaded the topic. */

@@ -4,7 +4,7 @@
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { InvariantError } from '../../platform/assert.ts';
+import { discardAfter, type Isolation } from '../../platform/isolation.ts';
 import type { Logger, Meter, Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
@@ -38,7 +38,7 @@ export interface DelayHost extends WriterHost {
   readonly meter: Meter;
   readonly slabs: Slabs;
   readonly checkAdd: CheckAdd;
-  readonly crash: (error: Error) => never;
+  isolationOf(topicId: string): Isolation;
 }
 
 export class DelayLog {
@@ -194,7 +194,7 @@ export class DelayLog {
       bytes += batch.length;
     }).catch((error: unknown) => {
       // The callers retry a failed read, but an inconsistent index could deliver a record twice.
-      if (error instanceof InvariantError) this.#host.crash(error);
+      discardAfter(error, this.#host.isolationOf(this.topic.id));
       throw error;
     });
     if (this.isLoaded) this.changed();

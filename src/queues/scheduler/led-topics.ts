@@ -1,7 +1,8 @@
 /** Keeps a state for each one-partition topic of a kind, for as long as this node leads it in one leader epoch. */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import type { Clock, Timer, Timers } from '../../platform/ports.ts';
+import type { Isolation } from '../../platform/isolation.ts';
+import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
 import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
@@ -11,6 +12,8 @@ interface Host {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly logger: Logger;
+  readonly meter: Meter;
   readonly jobClock: Pick<SteadyJobClock, 'reset'>;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   image(): MetadataImage;
@@ -68,6 +71,18 @@ export class LedTopics<State> {
     this.#assigned.set(topicId, state);
     this.#scheduleTick();
     return state;
+  }
+
+  /** After a failed assertion, closes the state of a topic, so that the next `sync` loads it from the log. */
+  isolationOf(topicId: string, state: Isolation['state']): Isolation {
+    const names = () => ({ topic: this.#host.image().topics.get(topicId)?.name });
+    const discard = () => {
+      const broken = this.#assigned.get(topicId);
+      if (!broken) return;
+      this.#assigned.set(topicId, undefined);
+      this.#kind.close(broken);
+    };
+    return { ports: this.#host, state, names, discard };
   }
 
   close(): void {

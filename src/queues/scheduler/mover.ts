@@ -10,7 +10,8 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { asError } from '../../platform/as-error.ts';
-import { assert, InvariantError } from '../../platform/assert.ts';
+import { assert } from '../../platform/assert.ts';
+import { discardAfter, isIsolated } from '../../platform/isolation.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
@@ -228,7 +229,8 @@ export class Mover {
         await this.#rewind(this.#rewindAfter);
       this.#progressAtMs = clock.monotonicMs();
     } catch (err) {
-      if (err instanceof InvariantError) this.#host.crash(err);
+      discardAfter(err, this.#host.isolationOf(log.topic.id));
+      if (isIsolated(err)) return;
       this.#pausedUntilMs = clock.monotonicMs() + FAILURE_PAUSE_MS;
       meter.counter(SCHEDULER_METRICS.failedMoves).add();
       if (log.isLeading)

@@ -7,6 +7,7 @@
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter, Sample } from '../../platform/ports.ts';
@@ -39,7 +40,7 @@ const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
 /** The longest time that a request waits for a job that is being moved. */
 const MOVE_WAIT_MS = 1_000;
 
-export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'jobClock'> {
+export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'jobClock' | 'isolationOf'> {
   readonly nodeId: number;
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
@@ -89,6 +90,7 @@ export class Scheduler {
       meter,
       logger: boundedLogger(logger, clock),
       jobClock: new SteadyJobClock(clock),
+      isolationOf: (topicId) => this.#topics.isolationOf(topicId, 'scheduler'),
     };
     this.#topics = new LedTopics(this.#host, {
       tickMs: TICK_MS,
@@ -97,6 +99,8 @@ export class Scheduler {
       isCurrent: ({ log }, leader) => log.leader === leader,
       close: ({ log, mover }) => {
         log.close();
+        // A discarded topic is opened again by the next tick.
+        this.#active.add(log.topic.id);
         mover.close();
       },
       tick: () => this.#tick(),
@@ -122,7 +126,7 @@ export class Scheduler {
     const partition = this.#host.replicas.partition(topicId, 0);
     if (partition?.opening) await partition.opening;
     return (
-      this.#topics.sync(topicId)?.intake.produce(batch) ??
+      isolate(this.#host.isolationOf(topicId), () => this.#topics.sync(topicId)?.intake.produce(batch)) ??
       produceRejection(partition, 0, 'NOT_LEADER_OR_FOLLOWER')
     );
   }
@@ -178,7 +182,10 @@ export class Scheduler {
     if (delayed) jobs.push(delayed);
     const pending = () => jobs.filter(({ id, offset }) => index.tables.job.get(id)?.offset === offset);
     const promoted = await log.atEnd(() => {
-      for (const { id } of pending()) index.promote(id, Math.floor(this.#host.jobClock.nowMs()));
+      for (const { id } of pending())
+        isolate(this.#host.isolationOf(topicId), () =>
+          index.promote(id, Math.floor(this.#host.jobClock.nowMs())),
+        );
       return pending().length > 0;
     });
     if (promoted && !(await log.until(() => pending().length === 0, MOVE_WAIT_MS)))

@@ -59,7 +59,7 @@ export interface BrokerContext {
   readonly schemaValidator: SchemaValidator;
   readonly compressor: BatchCompressor;
   readonly shares: ShareService;
-  readonly jobs: Pick<JobTracker, 'update' | 'read' | 'settled' | 'claims'>;
+  readonly jobs: Pick<JobTracker, 'update' | 'read' | 'settled' | 'claims' | 'isolated'>;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
   readonly keyLookups: Pick<KeyLookups, 'serve'>;

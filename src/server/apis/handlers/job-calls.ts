@@ -20,16 +20,17 @@ export const runJobCalls = serves(RunJobCalls, async (context, { topic, batches 
     ]);
     throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', context.access.explain(from, 'write', 'topic', other));
   };
-  return await (await claimsOf(context, topic)).change(batches, checkQueue);
+  return await withClaims(context, topic, (claims) => claims.change(batches, checkQueue));
 });
 
 export const queryJobs = serves(QueryJobs, async (context, request, from) => {
   const { topic, calls, waitMs } = request;
   const stamp = context.access.stampOf(from);
-  const claims = await claimsOf(context, topic);
   const waits = closeCallbacks(from.caller);
   try {
-    const results = await claims.query(calls, waitMs, (end) => waits.set(request, end));
+    const results = await withClaims(context, topic, (claims) =>
+      claims.query(calls, waitMs, (end) => waits.set(request, end)),
+    );
     const [denial] = revocationOf(QueryJobs, context, request, from, stamp)?.rejected ?? [];
     if (denial) throw denial.error;
     return { results };
@@ -38,10 +39,16 @@ export const queryJobs = serves(QueryJobs, async (context, request, from) => {
   }
 });
 
-async function claimsOf({ image, catchUp, jobs }: BrokerContext, name: string): Promise<ClaimService> {
+async function withClaims<T>(
+  { image, catchUp, jobs }: BrokerContext,
+  name: string,
+  use: (claims: ClaimService) => Promise<T>,
+): Promise<T> {
   // The client may just have created the topic, or have seen the level rise.
   if (!image().topicByName(name) || image().featureLevel < FEATURE_LEVEL.claimableJobs)
     await catchUp.confirm();
   requireLevel(image(), FEATURE_LEVEL.claimableJobs, 'BullMQ and the logs of jobs require');
-  return await jobs.claims(statusTopicOf(image(), name).id);
+  const { id } = statusTopicOf(image(), name);
+  const claims = await jobs.claims(id);
+  return await jobs.isolated(id, () => use(claims));
 }

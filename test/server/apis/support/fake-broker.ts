@@ -192,6 +192,7 @@ export function resetWorld(): void {
       update: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       read: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       settled: () => Promise.reject(new Error('the fake broker tracks no jobs')),
+      isolated: (_, run) => run(),
       claims: () => Promise.reject(new Error('the fake broker tracks no jobs')),
     },
     scheduler: {
