@@ -13,6 +13,8 @@ const THRESHOLDS = {
 } as const;
 /** The queues that have grown least under the current pressure may together grow by this fraction of the limit. */
 const FREE_GROWTH = 0.05;
+/** A queue with a smaller share of completed jobs is a backlog, which its workers or an operator will reduce. */
+const BACKLOG_COMPLETED_SHARE = 0.25;
 const EVICTION_ROUNDS_MAX = 10;
 const TWO_BYTE_CHARACTER = /[\u0100-\uffff]/;
 
@@ -23,6 +25,8 @@ export interface MemoryUser {
   readonly bytes: number;
   /** False while the queue is being loaded, which does not count as growth. */
   readonly isLoaded: boolean;
+  /** The fraction of the queue's jobs that are completed. */
+  readonly completedShare: number;
 }
 
 export class MemoryBudget<Queue extends MemoryUser> {
@@ -56,8 +60,12 @@ export class MemoryBudget<Queue extends MemoryUser> {
       const hasArrivedFull = queue.bytes > this.#bytesMax / 2 && larger < THRESHOLDS.growing.evict;
       return hasGrown || hasArrivedFull ? THRESHOLDS.growing : THRESHOLDS.other;
     };
+    // Another queue's backlog is never a reason to delete jobs.
+    const largest = all.reduce((a, b) => (b.bytes > a.bytes ? b : a), queue);
+    const isBesideBacklog = largest !== queue && largest.completedShare < BACKLOG_COMPLETED_SHARE;
     // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
-    for (let round = 0; round < EVICTION_ROUNDS_MAX && usage() > thresholds().evict && evict(); round++)
+    const rounds = isBesideBacklog ? 0 : EVICTION_ROUNDS_MAX;
+    for (let round = 0; round < rounds && usage() > thresholds().evict && evict(); round++)
       baselines.set(queue, Number.NEGATIVE_INFINITY);
     return usage() < thresholds().reject;
   }

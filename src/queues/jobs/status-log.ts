@@ -268,12 +268,22 @@ export class StatusLog implements RelaySource {
   /** Deletes up to half of the completed jobs before their time, or else events, and returns their number. */
   evict(): number {
     if (!this.#isWritable) return 0;
-    const completed = this.table.store.evictable.size + (this.#claims?.table.store.lists.completed.size ?? 0);
-    const countMax = Math.min(EVICTED_PER_CALL, Math.ceil(completed / 2));
+    const countMax = Math.min(EVICTED_PER_CALL, Math.ceil(this.#completedCount / 2));
     const count = this.table.evict(countMax) || (this.#claims?.table.evict(countMax) ?? 0);
     this.#flushClaims();
     this.#flush();
     return count;
+  }
+
+  get completedShare(): number {
+    const { unfinished, finishedCount } = this.table.store;
+    return (
+      this.#completedCount / (unfinished.size + finishedCount + (this.#claims?.table.store.size ?? 0) || 1)
+    );
+  }
+
+  get #completedCount(): number {
+    return this.table.store.evictable.size + (this.#claims?.table.store.lists.completed.size ?? 0);
   }
 
   /** The claimable jobs, once the log is loaded. */

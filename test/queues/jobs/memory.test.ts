@@ -57,6 +57,17 @@ test.each([
   expect(await mail.statesOf(idsOf('done', 15))).toEqual(all('completed', 15));
 });
 
+test('a busy neighbour of a backlog is rejected before it loses a completed job', async () => {
+  const { open } = await setUp();
+  const [mail, video] = [open('mail'), open('video')];
+  await untilRejected((id) => video.add([id], TEXT));
+  const { count, message } = await untilRejected((id) => mail.runJob(id, 'completed', TEXT));
+  expect(count).toBeGreaterThan(5);
+  expect(message).toContain('the largest queue is video');
+  expect(await mail.statesOf(idsOf('fill', count))).toEqual(all('completed', count));
+  await open('quiet').add(['job']);
+});
+
 test('a backlog does not delete the completed jobs of a larger queue', async () => {
   const { open } = await setUp();
   const [mail, video] = [open('mail'), open('video')];
