@@ -116,9 +116,14 @@ interface StoredData {
   readonly capture?: { readonly stateTopic: string; readonly topics: readonly string[] };
   /** A paused queue with job records in every state, and its topics, since format 14. */
   readonly records?: { readonly name: string; readonly topics: readonly string[] };
+  /** A queue with BullMQ jobs in every state, and its topics, since the second fixture of format 14. */
+  readonly bullmq?: { readonly name: string; readonly topics: readonly string[] };
   /** Base64 file contents by path, such as `node-1/node.json`. */
   readonly files: Readonly<Record<string, string>>;
 }
+
+const CODEC_MASK = 7;
+const LZ4 = 3;
 
 const directory = import.meta.dirname;
 /** The fixtures from the oldest to the newest. */
@@ -251,6 +256,7 @@ export function testOpening(name: string): void {
       ...(data.capture?.topics ?? []),
       ...(data.tracked?.topics ?? []),
       ...(data.records?.topics ?? []),
+      ...(data.bullmq?.topics ?? []),
       ...(data.corrupt ? [data.corrupt.topic] : []),
       ...(data.indexed ? [data.indexed.topic] : []),
       ...(data.http ? [data.http.topic, '__event_cursors', '__idempotency_keys'] : []),
@@ -497,6 +503,49 @@ export function testFeatures(name: string): void {
       const firstAttempts = [2, 3, 5, 8, 10, 11, 12, 13, 10, 20, 30].map((value) => `${value}#1`);
       expect(runs.toSorted()).toEqual([...firstAttempts, '4#2'].sort());
       expect(runs.indexOf('20#1')).toBeLessThan(runs.indexOf('30#1'));
+    });
+  const { bullmq } = data;
+  if (bullmq)
+    test('BullMQ jobs keep their states, data and logs, and the unfinished ones run', async () => {
+      const { world, client } = await reopened(data);
+      const mails = client.queue<number, number>(bullmq.name);
+      const stored = {
+        completed: { state: 'completed', name: 'mail', value: 1, result: 10 },
+        failed: { state: 'failed', value: 2, error: 'hopeless' },
+        active: { value: 3, progress: 50 },
+        waiting: { state: 'waiting', value: 4 },
+        prioritized: { state: 'waiting', value: 5 },
+        delayed: { state: 'delayed', value: 6 },
+        parent: { state: 'waiting-children', value: 7 },
+        child: { state: 'waiting', value: 8 },
+      };
+      for (const [id, job] of Object.entries(stored))
+        expect(await world.settle(mails.getJob(id)), id).toMatchObject(job);
+      expect(await world.settle(mails.getJobLogs('active'))).toEqual(['started']);
+      const { jobs: delayed } = await world.settle(mails.listJobs({ state: 'delayed' }));
+      expect(delayed.map(({ value }) => value).sort()).toEqual([6, 9]);
+
+      expect(await world.settle(mails.promote('delayed'))).toBe(true);
+      const values: number[] = [];
+      mails.work(({ value }) => values.push(value));
+      // The job 3 runs again once the lock of its killed worker has expired.
+      await world.run(world.nowMs + 100_000);
+      expect(values.toSorted()).toEqual([3, 4, 5, 6, 7, 8]);
+      expect(values.indexOf(8)).toBeLessThan(values.indexOf(7));
+    });
+  if (data.topics.some(({ name }) => name === 'compressed'))
+    test('a topic with compression.type=lz4 still compresses new records', async () => {
+      const { world, cluster, client, image } = await reopened(data);
+      const value = 'x'.repeat(1000);
+      await world.settle(client.producer({ compression: 'none' }).send({ topic: 'compressed', value }));
+      const { id, partitions } = image()?.topicByName('compressed') ?? raise();
+      const { disk } = cluster.member(partitions[0]?.leader ?? raise()).machine;
+      const batches = [...disk.files().keys()]
+        .filter((path) => path.includes(id) && path.endsWith('.log'))
+        .flatMap((path) => splitBatches(disk.peek(path) ?? raise()));
+      expect(batches.map((batch) => readBatchHeader(batch).attributes & CODEC_MASK)).toEqual(
+        Array(41).fill(LZ4),
+      );
     });
   if (restored && corrupt)
     test('a restored topic keeps its origin, and a gap remains until its loss is accepted', async () => {

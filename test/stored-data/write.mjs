@@ -1,6 +1,6 @@
 /**
  * Creates a fixture for `stored-data.test.ts`: the data directories of a small cluster, and the results that
- * a client should read. Run it after `make build` in a clean checkout of the release that changes a format:
+ * a client should read. Run it after `make build` in a clean checkout of the release that writes the data:
  *
  *     POSTGRES_URL=... node test/stored-data/write.mjs test/stored-data/format-N.json.gz [BASE_PORT]
  *
@@ -14,6 +14,7 @@
  * - key indexes, producer ids that belong to principals, an idempotency key and the checkpoint of an event id
  * - tracked jobs and a flow in a paused queue, a restored topic, a corrupt range, and watermarks behind a repartition
  * - job records in every state, with options, held priorities, a waiting rerun, an open flow and a tracked schedule
+ * - a topic that the nodes compress, and BullMQ jobs in every state with a flow, a log and a schedule
  * - records that are only in the journal, and the journal's durable size
  * - the states of a PostgreSQL source with an excluded column, through a change of its key
  * - a metadata snapshot followed by more entries
@@ -27,8 +28,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
+import * as bull from 'bullmq';
 import { Kafka } from 'kafkajs';
 import pg from 'pg';
+import { odradekBackend } from '../../dist/bullmq/index.js';
 import { Odradek, UnrecoverableError } from '../../dist/client/node.js';
 import { SchemaRegistry } from '../../dist/schema/index.js';
 import { source } from '../../dist/sources/index.js';
@@ -65,6 +68,7 @@ await admin.createTopics([
   { name: 'os', partitions: 1, configs: { ...forever, flush: 'os', 'message.timestamp.type': 'LogAppendTime' } },
   { name: 'tiered', configs: { ...forever, 'segment.bytes': '1024', 'remote.storage.enable': 'true', 'local.retention.bytes': '0' } },
   { name: 'checkpointed', configs: forever },
+  { name: 'compressed', partitions: 1, configs: { ...forever, 'compression.type': 'lz4' } },
   { name: 'journaled', partitions: 3, configs: forever },
   { name: 'visits', configs: forever },
   { name: 'visits-per-day', configs: forever },
@@ -89,7 +93,7 @@ for (const compression of ['none', 'gzip', 'snappy', 'lz4', 'zstd']) {
   await producer.close();
 }
 const producer = client.producer({ lingerMs: 0 });
-for (const topic of ['segments', 'trimmed', 'os', 'gone']) {
+for (const topic of ['segments', 'trimmed', 'os', 'compressed', 'gone']) {
   for (let i = 0; i < 40; i++) await producer.send({ topic, value: `${topic} ${i} ${'x'.repeat(100)}`, partition: 0 });
 }
 await admin.deleteTopics(['gone']);
@@ -255,7 +259,7 @@ const [{ partitions: placed }] = await admin.describeTopics(['moving']);
 const to = (placed[0].replicas[0] % 3) + 1;
 await admin.alterPartitionReassignments([{ topic: 'moving', partition: 0, replicas: [to] }]);
 
-const names = ['codecs', 'segments', 'trimmed', 'os', 'moving', 'tiered', 'checkpointed'];
+const names = ['codecs', 'segments', 'trimmed', 'os', 'moving', 'tiered', 'checkpointed', 'compressed'];
 const topics = [];
 for (const topic of await admin.describeTopics(names)) await remember(topic);
 async function remember({ name, topicId, partitions }) {
@@ -342,6 +346,28 @@ await exports.updateJob('updated', { value: 11 });
 for (const priority of [30, 20, 10]) await exports.add(priority, { jobId: `priority ${priority}`, priority });
 records.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(records.name));
 
+// The worker stays busy with the job `active`, so that the later jobs stay as they are.
+const bullmq = { name: 'mails' };
+const connection = { connection: {} };
+bull.setDefaultBackendFactory(odradekBackend(client));
+const mails = new bull.Queue(bullmq.name, connection);
+new bull.Worker(bullmq.name, async (job) => {
+  if (job.id === 'failed') throw new Error('hopeless');
+  if (job.id !== 'active') return job.data * 10;
+  await job.log('started');
+  await job.updateProgress(50);
+  await new Promise(() => {});
+}, connection).on('error', () => {});
+for (const [at, jobId] of ['completed', 'failed', 'active'].entries()) await mails.add('mail', at + 1, { jobId });
+while ((await mails.getJob('active')).progress !== 50) await sleep(100);
+await mails.add('mail', 4, { jobId: 'waiting', attempts: 3 });
+await mails.add('mail', 5, { jobId: 'prioritized', priority: 7 });
+await mails.add('mail', 6, { jobId: 'delayed', delay: 3_600_000, deduplication: { id: 'once' } });
+const mailOf = (jobId, data) => ({ name: 'mail', queueName: bullmq.name, data, opts: { jobId } });
+await new bull.FlowProducer(connection).add({ ...mailOf('parent', 7), children: [mailOf('child', 8)] });
+await mails.upsertJobScheduler('leap-day', { pattern: '0 0 29 2 *' }, { name: 'mail', data: 9 });
+bullmq.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(bullmq.name));
+
 // The flow has one finished and one waiting child when the queue is paused.
 const tracked = { name: 'reports', flow: 'merge', finished: 'finished', waiting: 'waiting' };
 const reports = client.queue(tracked.name);
@@ -414,6 +440,6 @@ const filesIn = (root, prefix) =>
     .map((path) => [prefix + path.slice(root.length + 1), readFileSync(path, 'base64')]);
 const files = Object.fromEntries([1, 2, 3].flatMap((id) => filesIn(join(dir, `node-${id}/data`), `node-${id}/`)));
 const objects = Object.fromEntries(filesIn(join(dir, 'tier'), ''));
-writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, records, restored, corrupt, clicks, capture, objects, files }), { level: 9 }));
+writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, records, bullmq, restored, corrupt, clicks, capture, objects, files }), { level: 9 }));
 rmSync(dir, { recursive: true });
 process.exit(0);
