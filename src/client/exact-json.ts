@@ -3,6 +3,8 @@
  * and a second pass runs only for the values that they would alter.
  */
 
+import { hasFallbackToJson } from '../platform/text/json-safe.ts';
+
 /** The original text of the rounded numbers in an object or array, by field. */
 export type Digits = Readonly<Record<string, string>>;
 
@@ -153,7 +155,9 @@ export function stringifyExact(value: unknown, onLoss?: OnLoss): string {
   const print = (marker: string): string => {
     // An element is reported under the name of its array, which says more than an index.
     const arrayNames = new Map<unknown, string>();
-    return JSON.stringify(value, function (this: Record<string, unknown>, key, field: unknown) {
+    return JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
+      const given = this[key];
+      const field = hasFallbackToJson(given) ? given : converted;
       const text = typeof field === 'number' ? digits?.get(this)?.[key] : undefined;
       if (typeof field === 'bigint' || (typeof text === 'string' && Number(text) === field)) {
         hasLongNumbers = true;
@@ -163,7 +167,6 @@ export function stringifyExact(value: unknown, onLoss?: OnLoss): string {
       if (marker || !onLoss) return field;
       const name = arrayNames.get(this) ?? key;
       if (Array.isArray(field)) arrayNames.set(field, name);
-      const given = this[key];
       const problem = problemOf(given, field);
       if (problem)
         onLoss(

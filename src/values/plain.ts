@@ -1,5 +1,6 @@
 /** Converts between the value model and plain JavaScript objects. */
 
+import { hasFallbackToJson } from '../platform/text/json-safe.ts';
 import { ValueError } from './errors.ts';
 import { Decimal, NumberLiteral } from './numbers.ts';
 import { DEPTH_MAX, isFields, isList, type Value } from './value.ts';
@@ -30,7 +31,8 @@ export function fromPlain(given: unknown, path = '', depth = 0): Value | undefin
   if (depth > DEPTH_MAX)
     throw new ValueError('', `the value is circular or nested deeper than ${DEPTH_MAX} levels`);
   const { toJSON } = (given ?? {}) as { readonly toJSON?: unknown };
-  const value: unknown = typeof toJSON === 'function' ? toJSON.call(given) : unboxed(given);
+  const value: unknown =
+    typeof toJSON === 'function' && !hasFallbackToJson(given) ? toJSON.call(given) : unboxed(given);
   if (typeof value === 'number' && !Number.isFinite(value))
     throw new ValueError(path, `JSON has no number ${value}`);
   // Adding zero turns -0 into 0.

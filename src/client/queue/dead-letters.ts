@@ -1,5 +1,6 @@
 /** The dead letters of one queue, with deserialized values. The work is done in `admin/queues/`. */
 
+import { jsonSafe } from '../../platform/text/json-safe.ts';
 import type { Admin } from '../admin/admin.ts';
 import type {
   DeadLetter,
@@ -44,7 +45,7 @@ export class DeadLetters<V> {
       value: await this.#deserialize(letter).catch(() => undefined),
       rawValue: letter.value,
     }));
-    return { letters: await Promise.all(jobs), next };
+    return { letters: (await Promise.all(jobs)).map(jsonSafe), next };
   }
 
   /** Moves dead letters back into the queue, each exactly once. See `Admin.redriveDeadLetters`. */

@@ -1,5 +1,6 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
+import { jsonSafe } from '../../platform/text/json-safe.ts';
 import { DELAY_HEADER, DELAY_HEADER_PREFIX } from '../../protocol/delay-headers.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import {
@@ -17,14 +18,14 @@ import { PRIORITIES } from './names.ts';
 
 export async function* listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
   for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'jobs'))
-    yield await jobOf(context, entry);
+    yield jsonSafe(await jobOf(context, entry));
 }
 
 export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
   for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'schedules')) {
     const job = await jobOf(context, entry);
     const options = textOf(entry, DELAY_HEADER.track);
-    yield {
+    yield jsonSafe({
       ...job,
       id: job.id.startsWith(SCHEDULE_PREFIX) ? job.id.slice(SCHEDULE_PREFIX.length) : job.id,
       cron: textOf(entry, DELAY_HEADER.cron) ?? '',
@@ -32,7 +33,7 @@ export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerato
       everyMs: Number(textOf(entry, DELAY_HEADER.everyMs)) || null,
       skipIfUnfinished: (textOf(entry, DELAY_HEADER.skip) ?? 'false') !== 'false',
       ...(options !== undefined && { track: true, options: JSON.parse(options) }),
-    };
+    });
   }
 }
 

@@ -1,6 +1,7 @@
 /** Reads, lists, changes and cleans the records of a queue's tracked jobs. */
 
 import { asError } from '../../platform/as-error.ts';
+import { jsonSafe } from '../../platform/text/json-safe.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { JOB_NAME_HEADER, type JobContent } from '../../protocol/job-tracking.ts';
@@ -253,12 +254,12 @@ export class JobRecords<V, R> {
       ...content?.options,
       priority: priority ?? PRIORITIES.find((role) => names[role] === topic) ?? 'normal',
     };
-    return {
+    return jsonSafe({
       ...status,
       ...(content && (await this.#decoded(stored.queue, content))),
       options,
       tracked: true,
-    };
+    });
   }
 
   async #decoded(
@@ -289,7 +290,7 @@ export class JobRecords<V, R> {
       ));
     if (job) {
       const { state, attempts, timestamp: addedAt } = job;
-      return {
+      return jsonSafe({
         id,
         queue: name,
         state,
@@ -298,7 +299,7 @@ export class JobRecords<V, R> {
         ...(await this.#decoded(name, job)),
         options: { priority },
         tracked: false,
-      };
+      });
     }
     if (isChildToken(id))
       cluster.warnOnce(

@@ -1,5 +1,6 @@
 /** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
 
+import { jsonSafe } from '../../platform/text/json-safe.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { commandRecord } from '../../protocol/job-tracking.ts';
@@ -241,17 +242,17 @@ export class TrackedJobs<R> {
 
   /** Returns the public form of a status. The result stays in bytes if the serde of another queue has written it. */
   async decode({ tracking: _, serializedResult, ...status }: StoredStatus): Promise<JobStatus<R>> {
-    if (!serializedResult) return status as JobStatus<R>;
+    if (!serializedResult) return jsonSafe(status as JobStatus<R>);
     const { name, topics, result: serde } = this.#queue;
     try {
       const value = fromBase64(serializedResult.value);
-      if (status.queue !== name) return { ...status, result: value as R };
+      if (status.queue !== name) return jsonSafe({ ...status, result: value as R });
       const headers = serializedResult.headers.map(([key, text]) => ({
         key,
         value: text === null ? null : fromBase64(text),
       }));
       await serde.prepareFor?.(value, topics.replies, headers);
-      return { ...status, result: serde.deserialize(value, topics.replies, headers) };
+      return jsonSafe({ ...status, result: serde.deserialize(value, topics.replies, headers) });
     } catch (cause) {
       const message = `the result of the job ${status.id} of ${name} cannot be deserialized: ${errorText(cause)}`;
       throw new ClientError('SERIALIZATION_FAILED', message, { cause });

@@ -1,5 +1,6 @@
 /** Finds and cancels single jobs wherever they are, and pauses and drains whole queues. */
 
+import { jsonSafe } from '../../../platform/text/json-safe.ts';
 import {
   DELAY_HEADER_PREFIX,
   JOB_ID_HEADER,
@@ -75,7 +76,7 @@ export async function findJob(calls: AdminCalls, queue: string, id: string): Pro
   return {
     id,
     state,
-    status,
+    status: jsonSafe(status),
     ...(job && { job }),
     ...(dueAt !== undefined && { delayedUntil: dueAt }),
     ...(deadLetter && { deadLetter }),
