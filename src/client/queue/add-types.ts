@@ -7,6 +7,7 @@ import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Abortable } from '../waiting.ts';
 import type { WriteTimeout } from '../write-deadline.ts';
 import type { Backoff, JobPriority } from './types.ts';
+import type { UncheckedPriority } from './unchecked-types.ts';
 
 /** The option `deduplication` of a job. */
 export interface Deduplication {
@@ -16,8 +17,8 @@ export interface Deduplication {
   readonly ms?: number | undefined;
 }
 
-/** The options of one job. */
-export interface JobOptions {
+/** The options of one job. The calls that add jobs check `priority` with `Priority` set to `JobPriority | number`. */
+export interface JobOptions<Priority = UncheckedPriority> {
   /** The name that the handler gets as `job.name`, of at most 256 characters. It does not track the job. */
   readonly name?: string | undefined;
   /** Ignores further jobs with the same id for a time. It does not track the job, so `getJob` requires `jobId` instead. */
@@ -33,7 +34,7 @@ export interface JobOptions {
    * The priority. Default `normal`. An integer from 0 up tracks the job, and excludes `key`. Such jobs run after those
    * with `high` and `normal`, the lowest number first. Numbers require feature level 18.
    */
-  readonly priority?: JobPriority | number | undefined;
+  readonly priority?: Priority | undefined;
   /** The number of attempts for this job, instead of the queue's. It tracks the job. Requires feature level 18. */
   readonly attempts?: number | undefined;
   /** The backoff for this job, instead of the queue's. It tracks the job. Requires feature level 18. */
@@ -73,10 +74,10 @@ export interface QueueWriteOptions extends Abortable {
 export interface QueueAddOptions extends QueueWriteOptions, WriteTimeout {}
 
 /** The options of `queue.add`. */
-export interface AddOptions extends JobOptions, QueueAddOptions {}
+export interface AddOptions<Priority = UncheckedPriority> extends JobOptions<Priority>, QueueAddOptions {}
 
 /** A job for `queue.addMany`. */
-export interface NewJob<V> extends JobOptions {
+export interface NewJob<V, Priority = UncheckedPriority> extends JobOptions<Priority> {
   /** The job's data. */
   readonly value: V;
 }
@@ -108,8 +109,8 @@ export class AddManyError extends ClientError {
 }
 
 /** The options of `queue.schedule`. */
-export interface ScheduleOptions
-  extends Pick<JobOptions, 'name' | 'key' | 'headers' | 'priority' | 'attempts' | 'backoff'>,
+export interface ScheduleOptions<Priority = UncheckedPriority>
+  extends Pick<JobOptions<Priority>, 'name' | 'key' | 'headers' | 'priority' | 'attempts' | 'backoff'>,
     QueueAddOptions {
   /**
    * Tracks the job of each tick under the id `<schedule id>@<tick>`. `attempts`, `backoff` and a numeric `priority`

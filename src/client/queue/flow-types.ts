@@ -1,6 +1,7 @@
 /** The public types of flows. */
 
 import type { JobOptions, QueueAddOptions } from './add-types.ts';
+import type { UncheckedPriority } from './unchecked-types.ts';
 
 /** The options of a parent in a flow. They require feature level 18. */
 export interface FlowOptions {
@@ -16,8 +17,11 @@ export interface FlowOptions {
 }
 
 /** A job of a flow below its root. */
-export interface FlowChild
-  extends Pick<JobOptions, 'key' | 'priority' | 'headers' | 'delayMs' | 'at' | 'attempts' | 'backoff'>,
+export interface FlowChild<Priority = UncheckedPriority>
+  extends Pick<
+      JobOptions<Priority>,
+      'key' | 'priority' | 'headers' | 'delayMs' | 'at' | 'attempts' | 'backoff'
+    >,
     FlowOptions {
   /** The job's data. It is serialized by the serde of its queue. */
   readonly value: unknown;
@@ -28,11 +32,13 @@ export interface FlowChild
   /** A label for the job's status and for error messages. */
   readonly name?: string | undefined;
   /** The jobs that must complete before this one enters its queue. */
-  readonly children?: readonly FlowChild[] | undefined;
+  readonly children?: readonly FlowChild<Priority>[] | undefined;
 }
 
 /** The root of a flow, for `queue.addFlow`. */
-export interface Flow<V> extends Omit<FlowChild, 'queue' | 'jobId'>, Pick<JobOptions, 'jobId' | 'replace'> {
+export interface Flow<V, Priority = UncheckedPriority>
+  extends Omit<FlowChild<Priority>, 'queue' | 'jobId'>,
+    Pick<JobOptions, 'jobId' | 'replace'> {
   /** The job's data. */
   readonly value: V;
 }

@@ -61,7 +61,7 @@ const TRACKED_CONTENT = {
     (name: string) => typeof name === 'string' && name.length <= 256,
   ),
 };
-const JOB: Rules<JobOptions> = {
+const JOB: Rules<JobOptions<JobPriority | number>> = {
   ...TRACKED_CONTENT,
   rerun: ofType('boolean'),
   deduplication: checkedLater,
@@ -209,7 +209,10 @@ export const needsTracking = (job: JobOptions): boolean =>
   typeof job.priority === 'number';
 
 /** Returns the topic of a job, and its numeric priority or -1. */
-export function placeOf({ priority = 'normal', key }: JobOptions): { role: JobPriority; priority: number } {
+export function placeOf({ priority = 'normal', key }: JobOptions<JobPriority | number>): {
+  role: JobPriority;
+  priority: number;
+} {
   if (typeof priority !== 'number') return { role: priority, priority: -1 };
   // Only a few of these jobs are in the queue at a time, so one that waits for its key would stop the others.
   if (key !== undefined) throw invalidJob('a job with a key cannot have a numeric priority');

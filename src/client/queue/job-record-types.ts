@@ -72,7 +72,7 @@ export interface CleanedJobs {
 }
 
 /** The changes of `queue.updateJob`. `delayMs` counts from the call. */
-export interface JobChanges<V> extends Pick<JobOptions, 'delayMs' | 'at' | 'priority'> {
+export interface JobChanges<V> extends Pick<JobOptions<JobPriority | number>, 'delayMs' | 'at' | 'priority'> {
   /** The new data, which the job's next attempt receives. */
   readonly value?: V | undefined;
 }

@@ -38,12 +38,15 @@ import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
 import type { Subscribe } from './tracked-jobs.ts';
 import type {
+  JobContext,
   JobHandler,
+  JobPriority,
   QueueOptions,
   QueueSettings,
   RequestOptions,
   WaitForJobOptions,
   WorkerCloseOptions,
+  WorkerJobContext,
   WorkerOptions,
 } from './types.ts';
 import { Worker } from './worker.ts';
@@ -93,7 +96,7 @@ export class Queue<V = unknown, R = unknown> {
    * Adds a job, and resolves once all in-sync replicas have stored it. The value comes first: unlike in BullMQ, the
    * job's name is an option.
    */
-  add(value: V, options?: AddOptions): Promise<AddedJob>;
+  add(value: V, options?: AddOptions<JobPriority | number>): Promise<AddedJob>;
   add(value: V, options: AddOptions = {}, third?: unknown): Promise<AddedJob> {
     return this.#add([value, options] as const, options, ({ adder }, args, deadline) =>
       adder.add(...args, deadline, third),
@@ -105,7 +108,10 @@ export class Queue<V = unknown, R = unknown> {
    *
    * @throws AddManyError if any job fails; its `results` has the outcome of each job
    */
-  addMany(jobs: readonly NewJob<V>[], options: QueueAddOptions = {}): Promise<AddedJob[]> {
+  addMany(
+    jobs: readonly NewJob<V, JobPriority | number>[],
+    options: QueueAddOptions = {},
+  ): Promise<AddedJob[]> {
     return this.#add(jobs, options, ({ adder }, kept, deadline) => adder.addMany(kept, options, deadline));
   }
 
@@ -113,7 +119,7 @@ export class Queue<V = unknown, R = unknown> {
    * Adds a tree of tracked jobs atomically. A job enters its queue once all of its children have completed, and by
    * default fails if one of them fails or is cancelled. This queue keeps the statuses of all of them.
    */
-  addFlow(flow: Flow<V>, options: QueueAddOptions = {}): Promise<AddedFlow> {
+  addFlow(flow: Flow<V, JobPriority | number>, options: QueueAddOptions = {}): Promise<AddedFlow> {
     return this.#add(flow, options, (engine, kept, deadline) => engine.addFlow(kept, options, deadline));
   }
 
@@ -125,7 +131,7 @@ export class Queue<V = unknown, R = unknown> {
    */
   addChildren(
     id: string,
-    children: readonly FlowChild[],
+    children: readonly FlowChild<JobPriority | number>[],
     options: AddChildrenOptions = {},
   ): Promise<FlowIds[]> {
     return this.#add(children, options, (engine, kept, deadline) =>
@@ -137,8 +143,16 @@ export class Queue<V = unknown, R = unknown> {
    * Returns a job with its status, value and options, or undefined. It includes every change before the call.
    * A job that is not tracked is found only while it is in the queue, and only if it has neither a delay nor `deduplication`.
    */
-  getJob<P = unknown>(id: string): Promise<JobRecord<V, R, P> | undefined> {
-    return this.#call(id, ({ records }) => records.get(id) as Promise<JobRecord<V, R, P> | undefined>);
+  getJob<P = unknown, Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
+    id: string,
+  ): Promise<NoInfer<Found> | undefined>;
+  /** The signature that a stub or a mock must satisfy: it may return only a status. Calls use the first signature. */
+  getJob<P = unknown, _Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
+    id: string,
+  ): Promise<(JobStatus<R, P> & Partial<JobRecord<V, R, P>>) | undefined>;
+  // TypeScript erases the type parameters of overloads when it checks a stub, so `Found` accepts any result there.
+  getJob(id: string): Promise<JobRecord<V, R> | undefined> {
+    return this.#call(id, ({ records }) => records.get(id));
   }
 
   /** Returns the lines that handlers have logged for a tracked job, oldest first. Requires feature level 21. */
@@ -213,7 +227,7 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /** Creates or replaces the schedule `id`, which adds a job with this value at each tick of a cron expression. */
-  schedule(id: string, value: V, options: ScheduleOptions): Promise<void> {
+  schedule(id: string, value: V, options: ScheduleOptions<JobPriority | number>): Promise<void> {
     return this.#add([id, value, options] as const, options, ({ adder }, args, deadline) =>
       adder.schedule(...args, deadline),
     );
@@ -251,6 +265,10 @@ export class Queue<V = unknown, R = unknown> {
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
+  work<Context extends JobContext = WorkerJobContext>(
+    handler: JobHandler<V, R, Context>,
+    options?: WorkerOptions,
+  ): Worker<V, R>;
   work(handler: JobHandler<V, R>, options: WorkerOptions = {}): Worker<V, R> {
     if (this.#state !== 'open') throw closedError('queue');
     if (typeof handler !== 'function')

@@ -6,6 +6,7 @@ import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
 import type { Abortable } from '../waiting.ts';
 import type { JobStatus } from './job-status.ts';
+import type { Omissible } from './unchecked-types.ts';
 
 /** The priority of a job. A worker starts waiting jobs of a higher priority first. */
 export type JobPriority = 'high' | 'normal' | 'low';
@@ -112,8 +113,8 @@ export interface Job<V = unknown> {
   readonly offset: number;
 }
 
-/** The second argument of a job handler. */
-export interface JobContext {
+/** The second argument of a job handler, as a worker passes it. */
+export interface WorkerJobContext {
   /**
    * Fires when the handler should stop. Its reason is a `ClientError` with the code `TIMED_OUT`, `LOCK_LOST`,
    * `JOB_CANCELLED` or `CLOSED`.
@@ -152,8 +153,18 @@ export interface JobContext {
   readonly children: <R = unknown>() => Promise<JobStatus<R>[]>;
 }
 
+/**
+ * A `WorkerJobContext` that may lack `log`, `update` and `waitForChildren`, as one that a test builds. Handlers can call
+ * these methods without a check, but the types of their arguments are checked only on a `WorkerJobContext`.
+ */
+export type JobContext = Omit<WorkerJobContext, 'log' | 'update' | 'waitForChildren'> &
+  Omissible<Pick<WorkerJobContext, 'log' | 'update' | 'waitForChildren'>>;
+
 /** Runs a job. Returning acknowledges the job, and throwing fails the attempt. */
-export type JobHandler<V = unknown, R = unknown> = (job: Job<V>, context: JobContext) => R | Promise<R>;
+export type JobHandler<V = unknown, R = unknown, Context extends JobContext = JobContext> = (
+  job: Job<V>,
+  context: Context,
+) => R | Promise<R>;
 
 /** The events of a worker. Each call of the handler leads to one of `completed`, `failed`, `postponed` and `lost`. */
 export type WorkerEvents<V = unknown, R = unknown> = {
