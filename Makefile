@@ -1,7 +1,7 @@
 # `make help` lists the main targets.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
-.PHONY: help build demo cluster live shop test test-all layer check format docs clean sim sim-long matrix chaos model table jobs fuzz planted \
+.PHONY: help build demo cluster live shop test test-all layer check format docs surface clean sim sim-long matrix chaos model table jobs fuzz planted \
 	compat bench compare figures failover profile
 
 # Bundles a TypeScript program that is not part of the package. The output is dist/$(1).js, or $(2) if given.
@@ -58,6 +58,9 @@ format: node_modules/.installed ## Format the code and apply safe lint fixes
 docs: build ## Regenerate the reference pages and tables in docs/
 	@$(call bundle,docs/generate/main,dist/docs/generate.js)
 	@node dist/docs/generate.js
+
+surface: build ## Record additions to the public API in its snapshot (ACCEPT_BREAKS=1 also records removals and changes)
+	@UPDATE_SURFACE=1 npx --no-install vitest run test/releases/surface/
 
 clean: ## Remove dist/ and node_modules/
 	rm -rf dist node_modules coverage

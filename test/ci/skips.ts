@@ -62,11 +62,16 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     definedIn: 'test/matrix/row.ts',
     reason: 'a shallow clone lacks the previous release',
   })),
-  ...['examples', 'surface', 'tests', 'tracked-jobs'].map((name) => ({
+  ...['connectors', 'examples', 'json', 'tests', 'tracked-jobs', 'types'].map((name) => ({
     file: `test/releases/${name}.long.test.ts`,
     name: '',
     reason: 'a shallow clone lacks the earlier releases',
   })),
+  {
+    file: 'test/package/examples.long.test.ts',
+    name: 'since the release',
+    reason: 'a shallow clone lacks the earlier releases',
+  },
 ];
 
 /** Returns why a test may be skipped, or undefined if it must run. */

@@ -56,14 +56,12 @@ export async function node(cwd: string, ...args: string[]): Promise<string> {
   return stdout + stderr;
 }
 
-export const buildForNode = (dir: string): Promise<string> => node(dir, 'esbuild.config.mjs', 'node');
-
 /** Returns the directory of a release whose `bin/odradek` runs. It is built once, and kept with the dependencies. */
 export async function builtRelease(commit: string): Promise<string> {
   const dir = join(ROOT, `node_modules/.cache/odradek/built-${commit}`);
   if (existsSync(dir)) return dir;
   const source = checkOut(commit);
-  await buildForNode(source);
+  await node(source, 'esbuild.config.mjs', 'node');
   const copy = `${dir}.${process.pid}`;
   for (const name of ['bin', 'dist', 'package.json'])
     cpSync(join(source, name), join(copy, name), { recursive: true });
@@ -101,16 +99,15 @@ export function installToday(dir: string): void {
   writeFileSync(join(dir, 'package.json'), JSON.stringify({ name: 'application', type: 'module', exports }));
 }
 
-/** Returns the ids of the contents of a release's files, by path. */
-function blobsOf(commit: string): Map<string, string> {
-  const format = '--format=%(objectname) %(path)';
-  const lines = execFileSync('git', ['ls-tree', '-r', format, commit], { cwd: ROOT, maxBuffer: 2 ** 26 });
-  return new Map(Array.from(`${lines}`.matchAll(/^(\w+) (.*)$/gm), ([, id = '', path = '']) => [path, id]));
+/** Returns the paths that differ between two commits, or between one commit and the working tree. */
+function changedPaths(...commits: string[]): Set<string> {
+  const args = ['diff', '--name-only', '--no-renames', '-z', ...commits];
+  return new Set(execFileSync('git', args, { cwd: ROOT, encoding: 'utf8', maxBuffer: 2 ** 26 }).split('\0'));
 }
 
-/** Returns a test of whether a newer release has the same files, so that running them again would show nothing. */
+/** Returns a test of whether today or a newer release has the same files, so that running them again would show nothing. */
 export function sameAsNewer(commit: string): (files: readonly string[]) => boolean {
-  const own = blobsOf(commit);
-  const newer = RELEASES.slice(0, RELEASES.indexOf(commit)).map(blobsOf);
-  return (files) => newer.some((blobs) => files.every((file) => blobs.get(file) === own.get(file)));
+  const newer = RELEASES.slice(0, RELEASES.indexOf(commit)).map((release) => changedPaths(commit, release));
+  const changes = [changedPaths(commit), ...newer];
+  return (files) => changes.some((changed) => !files.some((file) => changed.has(file)));
 }

@@ -1,6 +1,6 @@
-/** Runs the examples of each release, unchanged, against today's package. Each verifies its own result. */
+/** Runs the example tests of each release, unchanged, against today's package. test/package runs the other examples. */
 
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { TEST_TIMEOUT_MS } from '../patience.ts';
@@ -10,17 +10,6 @@ import { RELEASES } from './releases.ts';
 const TESTING = 'docs/examples/testing';
 
 for (const release of RELEASES) {
-  test.runIf(hasCommit(release))(`the self-contained examples of ${release} run`, SLOW, async () => {
-    const dir = checkOut(release);
-    installToday(dir);
-    const index = readFileSync(join(dir, 'docs/examples/README.md'), 'utf8');
-    const section = index.split(/^## /m).find((text) => text.startsWith('Self-contained')) ?? '';
-    const examples = section.match(/(?<=`node )\S+(?=`)/g) ?? [];
-    expect(examples.length).toBeGreaterThanOrEqual(5);
-    const isSame = sameAsNewer(release);
-    for (const example of examples) if (!isSame([example])) await node(dir, example);
-  });
-
   test.runIf(hasCommit(release))(
     `the tests of ${release} for node:test, Vitest and Jest pass`,
     SLOW,

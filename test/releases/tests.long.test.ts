@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { JsonTestResults } from 'vitest/reporters';
 import { PATIENCE, TEST_TIMEOUT_MS } from '../patience.ts';
 import {
-  buildForNode,
+  builtRelease,
   checkOut,
   exportedValues,
   hasCommit,
@@ -58,8 +58,7 @@ for (const release of RELEASES)
     SLOW,
     async () => {
       const dir = checkOut(release);
-      await buildForNode(dir);
-      const exports = await exportedValues(dir);
+      const exports = await exportedValues(await builtRelease(release));
       const all = publicTests(dir, exports);
       // A change of the layout must not empty the selection unnoticed.
       for (const part of PARTS) expect(all.map(({ file }) => file).join()).toContain(`/${part}`);
