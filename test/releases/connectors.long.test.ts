@@ -8,12 +8,12 @@ import { parse } from 'yaml';
 import { withConfigFile } from '../../src/cli/connector.ts';
 import { checkOut, hasCommit, node, ROOT, SLOW } from './checkout.ts';
 import { commandLines, DATABASE_URL, programConfigs, yamlConfigs } from './connector-configs.ts';
-import { RELEASES } from './releases.ts';
+import { CHANGED_DEFAULTS, RELEASES } from './releases.ts';
 
 const SINK = { topics: 't', group: 'g' };
 /** The required keys of each kind of connector. A page may show only the keys that it explains. */
 const REQUIRED: Readonly<Record<string, object>> = {
-  source: { kind: 'postgres', name: 'n', url: DATABASE_URL, tables: ['t'] },
+  source: { name: 'n', url: DATABASE_URL, tables: ['t'] },
   mirror: {},
   postgres: { ...SINK, url: DATABASE_URL },
   opensearch: { ...SINK, url: 'http://127.0.0.1:9200' },
@@ -27,6 +27,13 @@ interface Case {
   /** A key of `REQUIRED`, or `command`. */
   readonly kind: string;
   readonly input: object;
+}
+
+/** Adds the keys that a page has left out. `redeliverAfter` applies only to an outbox with a table. */
+function completed(kind: string, given: { readonly outbox?: object }): object {
+  const isPartial = given.outbox && 'redeliverAfter' in given.outbox;
+  const outbox = isPartial ? { table: 'odradek.outbox', topics: ['t'], ...given.outbox } : given.outbox;
+  return { ...REQUIRED[kind], ...given, outbox, kind: kind === 'source' ? 'postgres' : undefined };
 }
 
 /** Returns a program that prints the settings or the error of each case. It starts no connector. */
@@ -102,19 +109,20 @@ for (const release of RELEASES)
       configs.push({ file, content: await readYaml(dir, content) });
     const cases: Case[] = [
       ...configs.flatMap(({ file, content }) =>
-        Object.entries(REQUIRED).map(([kind, required]) => ({
-          file,
-          kind,
-          input: { ...required, ...content, kind: kind === 'source' ? 'postgres' : undefined },
-        })),
+        Object.keys(REQUIRED).map((kind) => ({ file, kind, input: completed(kind, content) })),
       ),
       ...commandLines(dir).map(({ file, content }) => ({ file, kind: 'command', input: content })),
     ];
     const before = await resultsOf(dir, dir, cases);
     const today = await resultsOf(dir, ROOT, cases);
     const accepted = cases.filter((_, at) => before[at].settings);
-    for (const [at, each] of cases.entries())
-      if (before[at].settings) expect.soft(today[at], JSON.stringify(each)).toMatchObject(before[at]);
+    const changed = CHANGED_DEFAULTS.filter((each) => each.release === release).map(({ key }) => key);
+    for (const [at, each] of cases.entries()) {
+      const { settings } = before[at];
+      if (!settings) continue;
+      const kept = Object.entries(settings).filter(([key]) => key in each.input || !changed.includes(key));
+      expect.soft(today[at], JSON.stringify(each)).toMatchObject({ settings: Object.fromEntries(kept) });
+    }
 
     // A config that no connector of its own release accepts would be skipped unnoticed.
     const kindCount = Object.keys(REQUIRED).length;

@@ -24,3 +24,23 @@ export const CORRECTIONS: readonly Correction[] = [
     reason: 'earlier programs read such fractions, so they are rounded with a warning unless onLoss is throw',
   },
 ];
+
+/** A default of a connector that differs from that of a release, although its configs behave as they did. */
+interface ChangedDefault {
+  readonly release: string;
+  readonly key: string;
+  readonly reason: string;
+}
+
+export const CHANGED_DEFAULTS: readonly ChangedDefault[] = [
+  {
+    release: 'b49bbf1d',
+    key: 'onRejectedRow',
+    reason: 'a source whose state that release has written takes its default from the state',
+  },
+  {
+    release: '3e067593',
+    key: 'forcePathStyle',
+    reason: 'without the key, a sink tries path-style URLs and then the virtual-hosted ones of that release',
+  },
+];

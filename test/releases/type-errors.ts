@@ -41,6 +41,7 @@ export async function typeErrors(
     noEmit: true,
     skipLibCheck: true,
     target: 'esnext',
+    lib: ['esnext'],
     module: 'nodenext',
     jsx: 'react-jsx',
     types: ['node'],

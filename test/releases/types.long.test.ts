@@ -18,6 +18,7 @@ const VARIABLES = `
   const client: import('odradek').Odradek;
   const admin: ReturnType<typeof client.admin>;
   const queue: ReturnType<typeof client.queue>;
+  const emails: typeof queue, webhooks: typeof queue, videos: typeof queue, imports: typeof queue;
   const producer: import('odradek').Producer;
   const consumer: import('odradek').Consumer;
   const app: ReturnType<typeof import('odradek/streams').streams>;`;
