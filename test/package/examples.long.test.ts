@@ -11,17 +11,18 @@ import {
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { startCluster } from '../../src/testing/index.ts';
+import type * as testing from '../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { checkOut, hasCommit, sameAsNewer } from '../releases/checkout.ts';
 import { RELEASES } from '../releases/releases.ts';
 import { packBuild, projectWith, root, run, userEnv } from './support.ts';
 
-vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
+vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
 let project = '';
 
@@ -68,6 +69,7 @@ const RUNNERS: Readonly<Record<string, (example: string) => Promise<unknown>>> =
     await expectPages(await serve(example, { POSTGRES: postgres.url }));
   },
   'mqtt-gateway.mjs': async (example) => {
+    const { startCluster }: typeof testing = createRequire(`${project}/`)('odradek/testing');
     const cluster = await startCluster({ storage: 'memory' });
     onTestFinished(() => cluster.stop());
     await serve(example, { BOOTSTRAP: cluster.bootstrap, PORT: '0' });
