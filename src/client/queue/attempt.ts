@@ -23,7 +23,7 @@ import { PRIORITIES } from './names.ts';
 import { headerText, lenientText, type Reply } from './replies.ts';
 import { progressText, type TrackedRun, type Verdict } from './tracked-run.ts';
 import type { TransactionPool } from './transaction-pool.ts';
-import type { Job, JobContext, JobHandler, JobPriority, WorkerEvents } from './types.ts';
+import type { Job, JobContext, JobHandler, JobPriority, WorkerEvents, WorkerJobContext } from './types.ts';
 import { unsupported } from './unsupported.ts';
 
 export interface AttemptHost<V, R> {
@@ -93,7 +93,7 @@ export function startJobSpan(tracer: ConsumerTracer, delivery: Delivery): Proces
 }
 
 /** Creates its members on first use, because an AbortController costs more than the rest of a short job. */
-class LazyContext<V, R> implements JobContext {
+class LazyContext<V, R> implements WorkerJobContext {
   readonly #attempt: Attempt<V, R>;
 
   constructor(attempt: Attempt<V, R>) {
@@ -112,7 +112,7 @@ class LazyContext<V, R> implements JobContext {
     return (value) => this.#attempt.progress(value);
   }
 
-  get log(): JobContext['log'] {
+  get log(): WorkerJobContext['log'] {
     return (line) => this.#attempt.log(line);
   }
 
@@ -120,11 +120,11 @@ class LazyContext<V, R> implements JobContext {
     return (delayMs) => this.#attempt.postpone(delayMs);
   }
 
-  get update(): JobContext['update'] {
+  get update(): WorkerJobContext['update'] {
     return (value) => this.#attempt.update(value);
   }
 
-  get waitForChildren(): JobContext['waitForChildren'] {
+  get waitForChildren(): WorkerJobContext['waitForChildren'] {
     return () => this.#attempt.waitForChildren();
   }
 
