@@ -46,10 +46,13 @@ function asPublicTest(dir: string, file: string, exports: Exports): PublicTest |
   return sources.size > 0 ? { file, files: [...files], sources: [...sources] } : undefined;
 }
 
-/** Returns the quick tests that use the public API and nothing else. Those of other Kafka clients are left out. */
+/** The tests of other Kafka clients, and the test that a release's generated reference matches its declarations. */
+const NOT_PROGRAMS = /^compat\/|^docs\/client-reference\./;
+
+/** Returns the quick tests that use the public API and nothing else. */
 export function publicTests(dir: string, exports: Exports): PublicTest[] {
   return readdirSync(join(dir, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => /(?<!\.long)\.test\.ts$/.test(name) && !name.startsWith('compat/'))
+    .filter((name) => /(?<!\.long)\.test\.ts$/.test(name) && !NOT_PROGRAMS.test(name))
     .sort()
     .flatMap((name) => asPublicTest(dir, `test/${name}`, exports) ?? []);
 }
