@@ -34,8 +34,9 @@ beforeAll(async () => {
 
 /** Installs, for one test, the packages that the comment at the top of an example requires. */
 function installRequired(example: string): void {
-  const header = readFileSync(example, 'utf8').split(/^import /m, 1)[0];
-  for (const name of /`npm install (.*?)`/.exec(header)?.[1].split(' ') ?? []) {
+  const requirements = /Requires .*/.exec(readFileSync(example, 'utf8'))?.[0] ?? '';
+  const lists = Array.from(requirements.matchAll(/`(?:npm install )?(.*?)`/g), ([, names]) => names);
+  for (const name of lists.flatMap((names) => names.split(' '))) {
     const path = join(project, 'node_modules', name);
     if (existsSync(path)) continue;
     symlinkSync(join(root, 'node_modules', name), path);

@@ -5,7 +5,7 @@
  *
  * Stop the queue's producers and workers on both sides first. No job in Redis is changed. The Odradek queue
  * QUEUE-copied lists what has been copied, so another run copies only the rest, even if the copies have run since.
- * Exits with 1 if it has left jobs behind. Requires `npm install bullmq ioredis`.
+ * Exits with 1 if it has left jobs behind. Requires `bullmq` and `ioredis`.
  */
 import { Queue, UnrecoverableError, Worker } from 'bullmq';
 import { odradekBackend } from 'odradek/bullmq';

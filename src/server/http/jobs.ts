@@ -91,7 +91,7 @@ export async function addJobs(call: Call, { writer, schemas }: Services): Promis
 
 function jobOf(given: Value, encoder: Encoder | undefined, expansion: Expansion) {
   const members = new Members(given, JOB_FIELDS);
-  const options: JobOptions & { readonly priority: JobPriority | undefined } = {
+  const options: JobOptions<JobPriority> = {
     id: members.text('id'),
     key: members.text('key'),
     priority: members.text('priority') as JobPriority | undefined,
