@@ -22,6 +22,10 @@ groups:
         for: 5m
         annotations:
           summary: '{{ $labels.instance }} is down or not ready. Another failure may make its partitions unavailable'
+      - alert: OdradekAssertionFailed
+        expr: increase(odradek_failed_assertions_total[1h]) > 0 or (odradek_failed_assertions_total > 0 unless odradek_failed_assertions_total offset 1h)
+        annotations:
+          summary: '{{ $labels.instance }} has reloaded its {{ $labels.state }} state after a failed assertion; report the stack trace in its log'
       - alert: OdradekNodeDegraded
         expr: odradek_controller_broker_degraded > 0
         for: 2m
@@ -136,6 +140,10 @@ groups:
         for: 5m
         annotations:
           summary: 'Rows of the outbox table of {{ $labels.source }} wait for more than a minute'
+      - alert: OdradekOutboxUnread
+        expr: increase(odradek_source_unread_messages_total[15m]) > 0 or (odradek_source_unread_messages_total > 0 unless odradek_source_unread_messages_total offset 15m)
+        annotations:
+          summary: 'Source {{ $labels.source }} saw outbox messages that no source delivers; its log names the prefix'
       - alert: OdradekSourceDeadLetters
         expr: sum by (source) (increase(odradek_source_dead_letters_total[15m])) > 0
         annotations:

@@ -62,7 +62,18 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     definedIn: 'test/matrix/row.ts',
     reason: 'a shallow clone lacks the previous release',
   })),
-  ...['connectors', 'examples', 'json', 'tests', 'tracked-jobs', 'types'].map((name) => ({
+  ...[
+    'compression',
+    'connectors',
+    'examples',
+    'json',
+    'key-index',
+    'placeholders',
+    'sources',
+    'tests',
+    'tracked-jobs',
+    'types',
+  ].map((name) => ({
     file: `test/releases/${name}.long.test.ts`,
     name: '',
     reason: 'a shallow clone lacks the earlier releases',

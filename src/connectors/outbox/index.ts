@@ -11,6 +11,7 @@ import type { HeadersInput } from '../../client/producer/record.ts';
 import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { JobOptions } from '../../client/queue/add-types.ts';
 import { deduplicationOf } from '../../client/queue/job-options.ts';
+import type { JobPriority } from '../../client/queue/types.ts';
 import { string, tagOf, text } from '../../client/serde.ts';
 import type { Tracing } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -69,7 +70,7 @@ export interface Outbox {
    * Adds a job if the transaction commits. The queue must be in the source's `outbox.queues`.
    * @throws ClientError `INVALID_RECORD`, `INVALID_CONFIG` for `requireTransaction` or `requireSource`, or the error of the database driver
    */
-  add(queue: string, value: unknown, options?: JobOptions): Promise<void>;
+  add(queue: string, value: unknown, options?: JobOptions<JobPriority | number>): Promise<void>;
 }
 
 type Content = Pick<OutboxRecord, 'value' | 'headers'>;
