@@ -83,24 +83,13 @@ const plainStringWidth = {
   },
 };
 
-const RULES_FOR_NODES = /^ {2}(?:access|distinct): (?:\[\n[\s\S]*?\n {2}\]|.*),$/gm;
-
-/**
- * Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. It also replaces
- * `FEATURE_LEVEL.name` with its number, because esbuild would keep the whole table for the few that a page needs. The
- * `access` and `distinct` rules of the APIs are omitted, because only nodes read them.
- */
+/** Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. */
 const browserFiles = {
   name: 'browser-files',
   setup({ onLoad }) {
-    const rows = readFileSync('src/protocol/feature-levels.ts', 'utf8').matchAll(/^ {2}(\w+): (\d+),/gm);
-    const levels = new Map(Array.from(rows, ([, name, level]) => [name, level]));
-    onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, async ({ path }) => {
+    onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, ({ path }) => {
       const own = path.replace(/(\.browser)?\.ts$/, '.browser.ts');
-      const source = readFileSync(existsSync(own) ? own : path, 'utf8');
-      const contents = source.replace(/\bFEATURE_LEVEL\.(\w+)/g, (text, name) => levels.get(name) ?? text);
-      const isMessage = /[\\/]protocol[\\/]messages[\\/]/.test(path);
-      return { contents: isMessage ? contents.replace(RULES_FOR_NODES, '') : contents, loader: 'ts' };
+      return existsSync(own) ? { contents: readFileSync(own, 'utf8'), loader: 'ts' } : undefined;
     });
   },
 };

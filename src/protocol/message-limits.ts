@@ -13,7 +13,6 @@ export interface MessageLimits {
   readonly responseBytesMax: number;
 }
 
-/** With `**` in it, a page's bundle would keep this unused constant. */
 export const MESSAGE_LIMITS: MessageLimits = { requestEntriesMax: 200_000, responseBytesMax: 104_857_600 };
 
 /**
