@@ -71,6 +71,13 @@ export const SOURCE_METRICS = {
     help: 'Rejected outbox messages and rows that were sent to the dead-letter topic',
     worry: 'it grows',
   },
+  unreadMessages: {
+    name: 'odradek_source_unread_messages_total',
+    type: 'counter',
+    labels: ['source'],
+    help: 'Outbox messages in the WAL whose prefix no source of the database delivers',
+    worry: 'it grows',
+  },
   snapshotRows: {
     name: 'odradek_source_snapshot_rows',
     type: 'gauge',

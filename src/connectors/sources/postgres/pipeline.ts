@@ -16,6 +16,7 @@ import { readStorageDigest, readVisibility, type Visibility } from './catalog.ts
 import type { Confirmations } from './confirmations.ts';
 import type { Connection } from './connection.ts';
 import { Encoders } from './encoders.ts';
+import { SkippedMessages } from './outbox-prefix.ts';
 import {
   type Begin,
   type Change,
@@ -76,6 +77,7 @@ export class Pipeline {
   readonly #reads: TableReads;
   readonly #rows: RowWriter;
   readonly #replay: Replay;
+  readonly #skipped: SkippedMessages;
   /** The position in the store. */
   readonly #position: Position;
   /** The position up to which the stream has been handed to the writer. */
@@ -108,6 +110,7 @@ export class Pipeline {
     this.#session = session;
     this.#writer = writer;
     this.#outbox = outbox;
+    this.#skipped = new SkippedMessages(context, database);
     this.#position = store.position;
     progress.limit();
     this.#encoders = new Encoders(context, database, tables, (xid) => this.#untilVisible(xid));
@@ -309,7 +312,7 @@ export class Pipeline {
 
   async #onMessage(message: LogicalMessage, { xid }: Begin): Promise<void> {
     this.#window ??= this.#reads.onMessage(message);
-    if (message.prefix !== this.#context.settings.outbox?.prefix) return;
+    if (message.prefix !== this.#context.settings.outbox?.prefix) return this.#skipped.onMessage(message);
     // A worker must find the rows that were committed with its job.
     await this.#untilVisible(xid);
     await this.#outbox.deliver(this.#writer, lsnText(message.lsn), message.content);

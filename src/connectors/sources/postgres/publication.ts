@@ -8,6 +8,7 @@ import { GENERATED_COLUMNS_VERSION, type Server } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import { guardStatements, isHarmful } from './guard.ts';
 import { readGuard } from './guard-check.ts';
+import { declarePrefix } from './outbox-prefix.ts';
 import type { Table } from './row-key.ts';
 
 export const LOCK_TIMEOUT_MS = 20;
@@ -58,6 +59,7 @@ export async function setUpPublication(
     logger.info({ trigger: settings.slot }, 'Creating the event trigger that keeps migrations from failing');
   // One message is one transaction.
   if (sql || guard.length > 0) await database.rows([sql ?? '', ...guard].join(';'));
+  await declarePrefix({ settings, logger }, database);
   if (!mayReplaceGuard(server) || !(await readGuard(database, settings)).isOutdated) return;
   logger.info({ trigger: settings.slot }, 'Replacing the outdated guard');
   await database.rows(guardStatements(settings).join(';')).catch((error: unknown) => {
