@@ -9,6 +9,7 @@ import { ClientError } from '../../client/errors.ts';
 import type { Driver } from './drivers.ts';
 import { WAL_STATES } from './readers.ts';
 import {
+  ABORT,
   ASSIGN_XID,
   READ_XID,
   type Report,
@@ -18,7 +19,7 @@ import {
   type WalWrite,
   walStatement,
 } from './statements.ts';
-import { NO_REPORT, Throttle, unreadProblem, warn, warnOfNoReport } from './warnings.ts';
+import { NO_REPORT, Throttle, unreadProblem, warn } from './warnings.ts';
 
 /** Reading `pg_locks` briefly blocks the server's lock manager, so only a sample of the messages does it. */
 const claimChecks = new Throttle(1_000);
@@ -109,10 +110,16 @@ export class Emitter {
       );
   }
 
-  #onNoReport(result: unknown): void {
-    if (this.#options.requireSource) throw new ClientError('INVALID_CONFIG', `outbox: ${NO_REPORT}`);
+  async #onNoReport(result: unknown): Promise<void> {
+    const { requireSource } = this.#options;
+    if (requireSource) {
+      // The message may have been written, so the transaction must not commit after a rejected call.
+      await Promise.allSettled([this.#driver.run(ABORT, '')]);
+      throw new ClientError('INVALID_CONFIG', `outbox: ${NO_REPORT}`);
+    }
     // The statement always returns a row, so an empty result comes from a test double.
-    if (Object(result).rows?.length !== 0) warnOfNoReport();
+    if (requireSource === undefined && Object(result).rows?.length !== 0)
+      warn('', `${NO_REPORT}, or set requireSource: false`);
   }
 
   async #isStillIn(xid: number | null): Promise<boolean> {
@@ -133,7 +140,7 @@ export class Emitter {
     const driver = this.#driver;
     // A function that has only ever received an INSERT may reject rows, as `none` of pg-promise does.
     const mayReturnRows = !driver.isCustom || isGuarded || xid !== undefined;
-    const checksClaim = mayReturnRows && claimChecks.pass(table) > 0;
+    const checksClaim = mayReturnRows && this.#options.requireSource !== false && claimChecks.pass(table) > 0;
     const report = reportIn(await driver.run(tableStatement({ table, isGuarded, checksClaim, xid }), base64));
     if (report?.isClaimed === false)
       warn(

@@ -38,7 +38,8 @@ export interface OutboxOptions {
   readonly requireTransaction?: boolean;
   /**
    * True rejects a message that no source would read from the write-ahead log, which aborts the transaction. By
-   * default, the call succeeds and prints a warning. A message in a table waits for its source, and is never rejected.
+   * default, the call succeeds and prints a warning. False skips the check, which saves the server about 1 ms per
+   * message. A message in a table waits for its source, and is never rejected.
    */
   readonly requireSource?: boolean;
   /** `openTelemetry()` from `odradek/otel`. Consumers and workers then continue the caller's trace. */
@@ -105,7 +106,7 @@ export function outbox(transaction: OutboxTransaction, options: OutboxOptions = 
     prefix,
     mayUseTable: options.prefix === undefined,
     requireTransaction: table === undefined ? requireTransaction : (requireTransaction ?? true),
-    requireSource: requireSource ?? false,
+    requireSource,
   });
   const tracer = tracing?.forClient('odradek-outbox');
 

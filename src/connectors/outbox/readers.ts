@@ -17,7 +17,9 @@ export const DECLARATION_START = 'Odradek source; ';
 export const declarationOf = (prefix: string | undefined): string =>
   DECLARATION_START + (prefix === undefined ? 'no outbox' : `outbox prefix: ${prefix}`);
 
-const DATABASE_ID = '(SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())';
+/** Shared servers often hide `pg_database`, so this takes the directory of a catalog's file, which is named by that id. */
+const DATABASE_ID = `(SELECT pg_catalog.reverse(pg_catalog.split_part(
+  pg_catalog.reverse(pg_catalog.pg_relation_filepath('pg_catalog.pg_class')), '/', 2))::pg_catalog.oid)`;
 
 /**
  * Evaluates to the rank of the best slot's state. A slot without a declaration, such as Debezium's, may read any

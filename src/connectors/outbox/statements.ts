@@ -23,7 +23,8 @@ export interface WalWrite {
   /** Must match `PREFIX_PATTERN`. */
   readonly prefix: string;
   readonly mayUseTable: boolean;
-  readonly requireSource: boolean;
+  /** If undefined, a message without a reader causes a warning. If false, no catalog is read. */
+  readonly requireSource: boolean | undefined;
 }
 
 const XID = 'pg_catalog.txid_current_if_assigned()';
@@ -43,7 +44,8 @@ const reportOf = (...fields: string[]): string =>
 const failWith = (reason: string): string =>
   `pg_catalog.current_setting(pg_catalog.concat('odradek.', 'outbox_rejects_', ${reason}))`;
 
-/** Both ignore their parameter. */
+/** These ignore their parameter. */
+export const ABORT = `SELECT ${failWith("'unreported'")} WHERE $1::text IS NOT NULL`;
 export const ASSIGN_XID = 'SELECT pg_catalog.txid_current()::text WHERE $1::text IS NOT NULL';
 export const READ_XID = `SELECT ${reportOf()} WHERE $1::text IS NOT NULL`;
 
@@ -56,6 +58,10 @@ const bytesOf = (isGuarded: boolean): string =>
 
 /** Writes the message to the WAL, unless no source would read it there and one table can take it instead. */
 export function walStatement({ prefix, mayUseTable, requireSource }: WalWrite, isGuarded: boolean): string {
+  if (requireSource === false)
+    return `WITH m AS MATERIALIZED (SELECT ${bytesOf(isGuarded)} AS bytes, ${XID} IS NOT NULL AS had_xid),
+written AS MATERIALIZED (SELECT had_xid, pg_catalog.pg_logical_emit_message(true, '${prefix}', bytes)::text FROM m)
+SELECT ${reportOf("'hadXid', had_xid")} FROM written`;
   const isUnread = `rank <> ${rankOf('read')}`;
   const tables = mayUseTable ? `CASE WHEN ${isUnread} THEN ${WRITABLE_TABLES} END` : 'NULL::text[]';
   // MATERIALIZED fixes the order of the side effects.

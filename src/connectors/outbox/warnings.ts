@@ -34,12 +34,15 @@ const warnings = new Throttle(WARNING_INTERVAL_MS);
 
 export function warn(database: string, message: string): void {
   const count = warnings.pass(`${database} ${message}`);
-  if (count > 0) consoleLogger.warn({ database, count }, `outbox: ${message}`);
+  if (count > 0) consoleLogger.warn({ ...(database && { database }), count }, `outbox: ${message}`);
 }
 
 const CAUSES: Record<Exclude<WalState, 'read'>, readonly [cause: string, remedy: string]> = {
   creating: ['the replication slot is still being created', 'End the write transactions that it waits for'],
-  lost: ['PostgreSQL has invalidated the replication slot', 'Start the source, so that it replaces the slot'],
+  lost: [
+    'PostgreSQL has invalidated the replication slot',
+    'Start the source, after --resync if it has onSlotLost: stop',
+  ],
   skipped: [
     'each source of this database has no outbox, or another outbox.prefix',
     'Configure a source with this prefix and restart it',
@@ -60,12 +63,4 @@ export function unreadProblem(
 }
 
 export const NO_REPORT =
-  "the query function does not return the statement's rows, so it is unknown whether a source reads the message. Return the result of the driver";
-
-let hasWarnedOfNoReport = false;
-
-/** Warns only once, because nothing indicates a loss. */
-export function warnOfNoReport(): void {
-  if (!hasWarnedOfNoReport) consoleLogger.warn({}, `outbox: ${NO_REPORT}`);
-  hasWarnedOfNoReport = true;
-}
+  "the query function does not return the statement's rows, so the message is lost unnoticed if no source reads the write-ahead log. Return the result of the driver";

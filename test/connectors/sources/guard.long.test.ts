@@ -40,6 +40,7 @@ const REAL = [
   `SELECT '\\', 1 AS a$$, $$'$$; /* ' */ ${ALTER}; -- '\n${UNLOG}; ${ALTER}`,
   `${ALTER}; COMMIT; ${UNLOG}`,
   `BEGIN; ${ALTER}; ${ALTER}; ROLLBACK; ${UNLOG}`,
+  `BEGIN; SAVEPOINT a; ROLLBACK TO a; ${ALTER}; ${ALTER}; ${UNLOG}; COMMIT`,
   `DO $$ BEGIN ${ALTER}; ALTER TABLE "t"\nSET UNLOGGED; END $$`,
   `${ALTER}; DO $$ BEGIN EXECUTE '${ALTER}; ${UNLOG}'; END $$; ${ALTER}`,
   `${ALTER}; DO $$ BEGIN EXECUTE '${ALTER}; ${ALTER} -- unlogged'; END $$; ${UNLOG}`,
@@ -185,6 +186,14 @@ describe.skipIf(!hasPostgres)('the guard (needs PostgreSQL)', () => {
       `ALTER TABLE t DROP CONSTRAINT t_pkey; UPDATE t SET n = 1; ALTER TABLE t ADD PRIMARY KEY (id); ${UNLOG}`,
     );
     expect(warnings).toEqual([]);
+  });
+
+  test('the check fails for a disabled guard that the config does not mention', async () => {
+    const { f } = await guarded();
+    await f.sql(`ALTER EVENT TRIGGER ${f.slot} DISABLE`);
+    await expect(checkSource(f.config)).rejects.toMatchObject(
+      failure('DATABASE_NOT_READY', 'The guard cannot act'),
+    );
   });
 
   test('--remove drops a disabled guard too', async () => {

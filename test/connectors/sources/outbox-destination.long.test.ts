@@ -1,7 +1,7 @@
 /** An outbox message is delivered, or its caller is told. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type OutboxOptions, outbox } from '../../../src/connectors/outbox/index.ts';
-import type { SourceConfig } from '../../../src/connectors/sources/index.ts';
+import { checkSource, type SourceConfig } from '../../../src/connectors/sources/index.ts';
 import { migrationOf } from '../../../src/connectors/sources/table-outbox/schema.ts';
 import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';
 import { useWarnings } from './outbox-warnings.ts';
@@ -220,6 +220,40 @@ describe.skipIf(!hasPostgres)('the destination of an outbox message (needs Postg
     expect(await rowsOf(f, 'odradek.outbox')).toBe(2);
   });
 
+  test('a role needs no access to pg_database, and to no catalog with requireSource: false', async () => {
+    const f = await fixture(TABLE, { table: 'outbox' }, ['t']);
+    await f.follow();
+    await f.sql(
+      `CREATE ROLE ${f.name}; GRANT INSERT ON outbox TO ${f.name}; REVOKE SELECT ON pg_database FROM PUBLIC`,
+    );
+    await commit(f, STRICT, f.name);
+    await f.caughtUp();
+    await expectDelivered(f);
+    await commit(f, { table: 'outbox' }, f.name);
+    await f.sql('REVOKE SELECT ON pg_description, pg_publication, pg_locks FROM PUBLIC');
+    warnings.advance(60_000);
+    for (const table of [{}, { table: 'outbox' }])
+      await commit(f, { ...table, requireSource: false }, f.name);
+    await delivered(f);
+    await f.caughtUp();
+    expect(await readTopic(f.client, `${f.name}.jobs`)).toHaveLength(4);
+    expect(warnings.take()).toEqual([]);
+  });
+
+  test('a source that does not own its publication has the administrator declare its prefix', async () => {
+    const f = await fixture('', undefined, ['t']);
+    await f.sql(`CREATE ROLE ${f.name} LOGIN REPLICATION; GRANT SELECT ON t TO ${f.name}`);
+    f.config = { ...f.config, url: f.url.replace('postgres@', `${f.name}@`) };
+    const { message } = await checkSource(f.config).catch((error) => error);
+    await f.sql(message.match(/^ {4}.*/gm).join('\n'));
+    await f.follow();
+    await expectTold(f, 'no outbox, or another outbox.prefix');
+    await f.stop();
+    await f.sql(`COMMENT ON PUBLICATION ${f.slot} IS NULL`);
+    await f.start();
+    await f.logged('does not tell outbox()');
+  });
+
   test('a read-only transaction is not aborted by an insert', async () => {
     const f = await fixture(TABLE, {});
     const db = await f.connect();
@@ -253,7 +287,7 @@ describe.skipIf(!hasPostgres)('the destination of an outbox message (needs Postg
     expect(await f.sql("SELECT message::json ->> 'value' FROM outbox")).toEqual(['COMMIT']);
   });
 
-  test('a query function that returns no rows is reported once, and cannot meet requireSource', async () => {
+  test('a query function that returns no rows is reported, and cannot meet requireSource', async () => {
     const f = await fixture('', {});
     await f.start();
     const db = await f.connect();
@@ -264,10 +298,11 @@ describe.skipIf(!hasPostgres)('the destination of an outbox message (needs Postg
     await outbox({ query }).add(`${f.name}.jobs`, 'é');
     await db.query('COMMIT; BEGIN');
     expect(query).toHaveBeenCalledTimes(2);
-    expect(warnings.take()).toEqual([expect.stringContaining('does not return')]);
+    expect(warnings.take()).toEqual(Array(2).fill(expect.stringContaining('does not return')));
     await expect(outbox({ query }, STRICT).add('jobs', 1)).rejects.toMatchObject(
       failure('INVALID_CONFIG', 'does not return'),
     );
+    expect((await db.query('COMMIT')).command).toBe('ROLLBACK');
     await f.caughtUp();
     await expectDelivered(f);
   });

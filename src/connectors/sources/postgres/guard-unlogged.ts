@@ -77,7 +77,9 @@ BEGIN
     stamp := extract(epoch FROM statement_timestamp()) || ' ' || octet_length(batch);
     targets := nullif(current_setting(setting, true), '')::text[];
     IF targets[1] = stamp THEN targets := targets[2:];
+    ELSIF targets[1] = stamp || ' all' THEN targets := targets[2:]; rolls_back := true;
     ELSE ${PARSE}
+      IF rolls_back THEN PERFORM set_config(setting, ((stamp || ' all') || array_remove(targets, NULL))::text, false); END IF;
     END IF;
     IF rolls_back IS NOT TRUE THEN
       PERFORM set_config(setting, CASE WHEN cardinality(targets) > 1 THEN (stamp || targets[2:])::text ELSE '' END, false);

@@ -2,9 +2,10 @@
 
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { ValueError } from '../../../values/errors.ts';
-import { PREFIX_PATTERN, parseMessage } from '../../outbox/message.ts';
+import { DEFAULT_PREFIX, PREFIX_PATTERN, parseMessage } from '../../outbox/message.ts';
 import { DECLARATION_START, declarationOf, rankOf, walRankOf } from '../../outbox/readers.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
+import type { Settings } from '../settings.ts';
 import type { SourceContext } from '../writer.ts';
 import type { Connection } from './connection.ts';
 import type { LogicalMessage } from './pgoutput.ts';
@@ -12,6 +13,12 @@ import type { LogicalMessage } from './pgoutput.ts';
 const CHECK_INTERVAL_MS = 60_000;
 /** Any role can emit any prefix, so this bounds the queries and the log lines of one interval. */
 const PREFIXES_MAX = 20;
+
+export const declarationStatement = ({ slot, outbox }: Settings): string =>
+  `COMMENT ON PUBLICATION ${slot} IS '${declarationOf(outbox?.prefix)}'`;
+
+/** True if `outbox()` would wrongly assume that a slot without a declaration delivers its default prefix. */
+export const needsDeclaration = ({ outbox }: Settings): boolean => outbox?.prefix !== DEFAULT_PREFIX;
 
 /** Leaves a comment that an administrator wrote. `outbox()` then assumes that the slot delivers every prefix. */
 export async function declarePrefix(
@@ -25,12 +32,12 @@ export async function declarePrefix(
     [settings.slot],
   );
   if (comment === declaration || (comment && !comment.startsWith(DECLARATION_START))) return;
-  const sql = `COMMENT ON PUBLICATION ${settings.slot} IS '${declaration}'`;
+  const sql = declarationStatement(settings);
   if (isOwned === 't') await database.rows(sql);
-  else if (comment)
+  else if (comment || needsDeclaration(settings))
     logger.warn(
       { sql },
-      "The publication's comment is outdated and misleads outbox(). Run this as its owner",
+      "The publication's comment does not tell outbox() which messages this source delivers. Run this as its owner",
     );
 }
 

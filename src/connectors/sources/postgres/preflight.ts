@@ -7,6 +7,7 @@ import type { Server } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import { guardStatements } from './guard.ts';
 import { readGuard } from './guard-check.ts';
+import { declarationStatement, needsDeclaration } from './outbox-prefix.ts';
 import { configOf } from './plan.ts';
 import {
   createsGuard,
@@ -33,7 +34,7 @@ export function checkServer(server: Server, settings: Settings): void {
   checkRole(server);
   const problems = [...serverProblems(server, settings)];
   const sql = setupStatement(server, settings);
-  if (sql && !maySetUp(server)) problems.push(publicationProblem(server, [sql]));
+  if (sql && !maySetUp(server)) problems.push(publicationProblem(server, settings, [sql]));
   reject(problems);
 }
 
@@ -85,8 +86,7 @@ export async function preflight(
   const guard = await readGuard(database, settings, parts);
   const isReplaced = createsGuard(server, settings) || (guard.isOutdated && mayReplaceGuard(server));
   if (guard.isOutdated) warnings.push(outdatedGuard(isReplaced, settings));
-  // A disabled guard is treated as a missing one.
-  if (server.hasGuard && settings.guard !== false && !isReplaced)
+  if (guard.exists && settings.guard !== false && !isReplaced)
     (purpose === 'check' ? problems : warnings).push(...guard.faults);
 
   const setup = setupStatement(server, settings);
@@ -110,7 +110,7 @@ export async function preflight(
           verb === 'ADD' && tables.some((table) => table.oid === oid && isStrict(table.settings)),
       );
     const statements = [...(setup ? [setup] : []), ...changes.map((change) => statementOf(settings, change))];
-    (isFatal ? problems : warnings).push(publicationProblem(server, statements));
+    (isFatal ? problems : warnings).push(publicationProblem(server, settings, statements));
   }
   reject(problems);
   return [...new Set(warnings)];
@@ -129,10 +129,15 @@ function reject(problems: readonly string[]): void {
     );
 }
 
-const publicationProblem = ({ role }: Server, statements: readonly string[]): string =>
+const publicationProblem = (
+  { role, publication }: Server,
+  settings: Settings,
+  statements: readonly string[],
+): string =>
   withSql(
     `The role ${role} may not set up the publication. Run this last, as an administrator`,
     ...statements,
+    ...(!publication && needsDeclaration(settings) ? [declarationStatement(settings)] : []),
   );
 
 function* serverProblems(server: Server, { tables }: Settings): Generator<string> {
