@@ -60,9 +60,9 @@ export class MemoryBudget<Queue extends MemoryUser> {
       const hasArrivedFull = queue.bytes > this.#bytesMax / 2 && larger < THRESHOLDS.growing.evict;
       return hasGrown || hasArrivedFull ? THRESHOLDS.growing : THRESHOLDS.other;
     };
-    // Another queue's backlog is never a reason to delete jobs.
-    const largest = all.reduce((a, b) => (b.bytes > a.bytes ? b : a), queue);
-    const isBesideBacklog = largest !== queue && largest.completedShare < BACKLOG_COMPLETED_SHARE;
+    // The backlogs of other queues are no reason to delete jobs.
+    const backlogs = all.filter((each) => each !== queue && each.completedShare < BACKLOG_COMPLETED_SHARE);
+    const isBesideBacklog = backlogs.reduce((sum, { bytes }) => sum + bytes, 0) > this.#bytesMax / 2;
     // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
     const rounds = isBesideBacklog ? 0 : EVICTION_ROUNDS_MAX;
     for (let round = 0; round < rounds && usage() > thresholds().evict && evict(); round++)

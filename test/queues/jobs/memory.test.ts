@@ -68,6 +68,14 @@ test('a busy neighbour of a backlog is rejected before it loses a completed job'
   await open('quiet').add(['job']);
 });
 
+test('queues that keep their completed jobs go on beside a small backlog, even if it is the largest queue', async () => {
+  const { open } = await setUp();
+  await open('video').add(idsOf('job', 35), TEXT);
+  const queues = idsOf('queue', 3).map(open);
+  for (const id of idsOf('done', 40)) for (const queue of queues) await queue.runJob(id, 'completed', TEXT);
+  expect(await queues[0]?.statesOf(['done0', 'done39'])).toEqual([null, 'completed']);
+});
+
 test('a backlog does not delete the completed jobs of a larger queue', async () => {
   const { open } = await setUp();
   const [mail, video] = [open('mail'), open('video')];
