@@ -77,3 +77,17 @@ export function isolateQuietly<T>(isolation: Isolation, run: () => T): T | undef
     return undefined;
   }
 }
+
+/** Runs a call from a core into a replica or its log. Reloading the core would not replace those, so the node exits. */
+export function outsideIsolation<T>(crash: (error: Error) => never, run: () => T): T {
+  const fail = (error: unknown): never => {
+    if (isFatal(error)) crash(error);
+    throw error;
+  };
+  try {
+    const result = run();
+    return isPromise(result) ? (result.catch(fail) as T) : result;
+  } catch (error) {
+    return fail(error);
+  }
+}

@@ -151,6 +151,20 @@ test('the node exits if the state cannot be reloaded', async () => {
   expect(crashes).toMatchObject([{ name: 'InvariantError' }]);
 });
 
+test.each([{ jobId: 'a' }, { delayMs: 60_000 }])(
+  'the node exits if a replica fails under a job with %o, although the jobs could be reloaded',
+  async (options) => {
+    const { client, run, wait, crashes } = await start();
+    const queue = client.queue('q');
+    await run(queue.add(1, options));
+    await wait(1000);
+    breakOnce(PartitionLeader.prototype, 'produce');
+    void queue.add(2, { ...options, ...('jobId' in options && { jobId: 'b' }) }).catch(() => {});
+    await wait(1000);
+    expect(crashes).toMatchObject([{ name: 'InvariantError' }]);
+  },
+);
+
 test('a failure in a decoder fails only its request', async () => {
   const { rpc, run, discarded, crashes } = await start();
   const fetch = () => run(rpc.call(Fetch, { ...fetchOf('t', 0), topics: [] }));

@@ -8,7 +8,7 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { asError } from '../../platform/as-error.ts';
-import { discardAfter, type Isolation, isIsolated } from '../../platform/isolation.ts';
+import { discardAfter, type Isolation, isIsolated, outsideIsolation } from '../../platform/isolation.ts';
 import type { Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
@@ -562,7 +562,9 @@ export class StatusLog implements RelaySource {
     const baseOffset = this.#log.logEndOffset;
     const count = groups.reduce((sum, group) => sum + group.length, 0);
     const batches = batchesOf(groups.splice(0), Math.floor(this.#host.clock.wallMs()));
-    const pending = this.#isLeading ? this.leader.produce(batches, -1, WRITE_TIMEOUT_MS, {}) : undefined;
+    const pending = this.#isLeading
+      ? outsideIsolation(this.#host.crash, () => this.leader.produce(batches, -1, WRITE_TIMEOUT_MS, {}))
+      : undefined;
     if (pending) this.#lastAppend = { endOffset: baseOffset + count, pending };
     // The table must not be used once it has records that the log lacks.
     if (this.#log.logEndOffset !== baseOffset + count) this.close();
@@ -603,7 +605,9 @@ export class StatusLog implements RelaySource {
     if (!this.#isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
     if (this.#indexing) return await this.#indexNext(this.#indexing);
     if (this.#nextOffset < log.logEndOffset) {
-      const { records } = await log.read(this.#nextOffset, READ_BYTES, log.logEndOffset);
+      const { records } = await outsideIsolation(this.#host.crash, () =>
+        log.read(this.#nextOffset, READ_BYTES, log.logEndOffset),
+      );
       const batches = records.flatMap((run) => splitBatches(run));
       if (batches.length === 0)
         throw new KafkaError('KAFKA_STORAGE_ERROR', `offset ${this.#nextOffset} cannot be read`);

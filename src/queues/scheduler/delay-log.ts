@@ -4,7 +4,7 @@
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { discardAfter, type Isolation } from '../../platform/isolation.ts';
+import { discardAfter, type Isolation, outsideIsolation } from '../../platform/isolation.ts';
 import type { Logger, Meter, Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
@@ -38,6 +38,7 @@ export interface DelayHost extends WriterHost {
   readonly meter: Meter;
   readonly slabs: Slabs;
   readonly checkAdd: CheckAdd;
+  readonly crash: (error: Error) => never;
   isolationOf(topicId: string): Isolation;
 }
 
@@ -206,7 +207,9 @@ export class DelayLog {
   /** Reads at least one batch. `visit` must not keep a view of the bytes, because their buffer is reused. */
   async #visit(offset: number, bytesMax: number, visit: (batch: Uint8Array) => void): Promise<void> {
     this.#checkLeading();
-    const { records } = await this.#log.read(offset, bytesMax, this.endOffset);
+    const { records } = await outsideIsolation(this.#host.crash, () =>
+      this.#log.read(offset, bytesMax, this.endOffset),
+    );
     const batches = records.flatMap((run) => splitBatches(run));
     if (batches.length === 0) throw new KafkaError('KAFKA_STORAGE_ERROR', `offset ${offset} cannot be read`);
     for (const batch of batches) {

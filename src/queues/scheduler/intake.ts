@@ -1,6 +1,7 @@
 /** Handles the batches that producers send to a delay topic, in order. `admission.ts` makes the decisions. */
 
 import { asError } from '../../platform/as-error.ts';
+import { outsideIsolation } from '../../platform/isolation.ts';
 import { type CompressionId, hasCompressor, loadCompressor } from '../../protocol/compression.ts';
 import type { Decompressor } from '../../protocol/decompression.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors.ts';
@@ -173,14 +174,15 @@ export class Intake {
     const { skipped, substitutes } = admit(candidates, context);
     // A transaction must not commit without a rejected record, so there the whole batch fails.
     const rejection = batch.readsSkipped && transaction < 0 ? undefined : rejectionOf(skipped);
-    const produced =
+    const produced = outsideIsolation(this.#host.crash, () =>
       rejection || substitutes.size === 0
         ? batch.append(batch.bytes, {
             appendTimeMs: nowMs,
             decompressor: () => body,
             ...(rejection && { rejection }),
           })
-        : batch.append(rebuilt(parsed, substitutes, nowMs), { appendTimeMs: nowMs, decompressor: undefined });
+        : batch.append(rebuilt(parsed, substitutes, nowMs), { appendTimeMs: nowMs, decompressor: undefined }),
+    );
     const isWritten = this.#log.endOffset > endOffset;
     if (isWritten || rejection) this.#report(skipped);
     this.#log.follow();

@@ -11,7 +11,7 @@ import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts'
 import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
-import { discardAfter, isIsolated } from '../../platform/isolation.ts';
+import { discardAfter, isIsolated, outsideIsolation } from '../../platform/isolation.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
@@ -388,11 +388,13 @@ export class Mover {
     const appendTimeMs = Math.floor(clock.wallMs() - jobClock.unconfirmedMs);
     const batches = transactionalBatches(records, topic, { ...producer, baseSequence }, appendTimeMs);
     const verification = { entry: undefined, hasOwnEpoch: true };
-    const produced = await leader.produce(
-      Array.from(batches, ({ bytes }) => bytes),
-      -1,
-      CLAIM_TIMEOUT_MS,
-      { verification, appendTimeMs },
+    const produced = await outsideIsolation(this.#host.crash, () =>
+      leader.produce(
+        Array.from(batches, ({ bytes }) => bytes),
+        -1,
+        CLAIM_TIMEOUT_MS,
+        { verification, appendTimeMs },
+      ),
     );
     if (produced.errorCode !== ERROR_CODE.NONE) throw errorFor(produced.errorCode, produced.errorMessage);
   }
