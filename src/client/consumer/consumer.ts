@@ -75,7 +75,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #tracer: ConsumerTracer | undefined;
   #closing: Promise<void> | undefined;
   #isRunning = false;
-  #hasClosed = false;
+  #closedAtMs: number | undefined;
 
   /** @internal Use `client.consumer()`. */
   constructor(cluster: Cluster, options: ConsumerOptions<K, V>, tracer?: ConsumerTracer) {
@@ -477,7 +477,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * loops often await it.
    */
   async closeAfterRecord({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number }): Promise<void> {
-    if (!this.#loop.isInBody) return this.close({ timeoutMs });
+    if (!this.#loop.isInBody || this.isFinished) return this.close({ timeoutMs });
     const { runtime } = this.#cluster;
     const sinceMs = this.#nowMs();
     await atMostUntil(runtime, sinceMs + timeoutMs * RUNNING_SHARE, this.#loop.endAfterRecord());
@@ -489,9 +489,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     await this.close({ timeoutMs: Math.max(0, sinceMs + timeoutMs - this.#nowMs()) });
   }
 
-  /** @internal True once `close` has completed and no loop is processing a record. */
+  /** @internal True once `close` has completed, and a loop has finished its record or seems to be abandoned. */
   get isFinished(): boolean {
-    return this.#hasClosed && !this.#loop.isInBody;
+    if (this.#closedAtMs === undefined) return false;
+    return !this.#loop.isInBody || this.#nowMs() - this.#closedAtMs > CLOSE_TIMEOUT_MS;
   }
 
   async #close(timeoutMs: number): Promise<void> {
@@ -502,7 +503,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       this.#fetcher.push.pump();
       for (const stop of this.#stopListening) stop();
       this.#workAlarm.clear();
-      this.#hasClosed = true;
+      this.#closedAtMs = this.#nowMs();
     }
   }
 
