@@ -72,7 +72,8 @@ function kindOf(dataDir: string): DirectoryKind {
     orNone(() => [JSON.parse(readFileSync(join(dataDir, name, 'node.json'), 'utf8')).expandsVariables]),
   );
   if (marks.length === 0) return 'empty';
-  return marks.every(Boolean) ? 'expanded' : 'literal';
+  if (!marks.every(Boolean)) return 'literal';
+  return marks.includes('clusterSecret') ? 'secretExpanded' : 'expanded';
 }
 
 function read(file: string): string {

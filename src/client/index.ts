@@ -146,6 +146,8 @@ export interface ClientPorts {
   readonly runningTime?: RunningTime | undefined;
   /** @internal Replaces the name by which the client introduces its software to the nodes. */
   readonly softwareName?: string | undefined;
+  /** @internal Replaces the option `sasl` on the connections to one address. */
+  readonly loginFor?: ((url: string) => ClientAuthenticator) | undefined;
   /** The source of random numbers and bytes. */
   readonly random: Random;
   /** Receives log messages. Without it, only warnings are printed, to the console. */
@@ -213,7 +215,7 @@ export class OdradekClient {
         url,
         clientId,
         softwareName: ports.softwareName,
-        login,
+        login: ports.loginFor?.(url) ?? login,
         onDisconnected,
         mayIdle,
         ...requested,

@@ -7,8 +7,8 @@ import type { Placeholders } from './config.ts';
 import { ConfigError } from './config-check.ts';
 import { configKey } from './config-keys.ts';
 
-/** Whether a directory holds no node, one that may still depend on literal placeholders, or one that does not. */
-export type DirectoryKind = 'empty' | 'literal' | 'expanded';
+/** Whether a directory holds a node, and whether that may depend on all placeholders, all but the secret's, or none. */
+export type DirectoryKind = 'empty' | 'literal' | 'secretExpanded' | 'expanded';
 
 /** The value of a key in the file that refers to variables. */
 export interface VariableSetting {
@@ -43,21 +43,25 @@ export function placeholdersOf({ settings, dataDir, kindOf, invalidKeys }: Facts
       `both ${literalOf(DATA_DIR)} and ${dataDir} hold a node's data; move the one that is not current elsewhere`,
     );
   const location = literalKind === 'empty' ? [] : [DATA_DIR];
-  const others = settings.filter(({ name }) => name !== DATA_DIR);
-  const all = [...location, ...others.map(({ name }) => name)];
   const kind = literalKind === 'empty' ? kindAt(dataDir) : literalKind;
+  const others = settings.filter(
+    ({ name }) => name !== DATA_DIR && (name !== CLUSTER_SECRET || kind === 'literal'),
+  );
+  const all = [...location, ...others.map(({ name }) => name)];
   // If the literal file is invalid, no node has run with it.
-  if (kind !== 'literal' || invalidKeys(all).length > 0) return { literalKeys: location, isSettled: true };
+  if (kind === 'empty' || kind === 'expanded' || invalidKeys(all).length > 0)
+    return { literalKeys: location, settles: true };
 
   const needed = others.filter(({ name, value }) => value === undefined || name === TIER_URL);
   const first = [...location, ...needed.map(({ name }) => name)];
   const invalid = invalidKeys(first);
   const second = all.filter((name) => first.includes(name) || invalid.includes(name));
   const literalKeys = invalidKeys(second).length > 0 ? all : second;
-  const clusterSecret = literalKeys.includes(CLUSTER_SECRET) ? undefined : literalOf(CLUSTER_SECRET);
+  if (literalKeys.includes(CLUSTER_SECRET)) return { literalKeys };
+  const clusterSecret = all.includes(CLUSTER_SECRET) ? literalOf(CLUSTER_SECRET) : undefined;
   return {
     literalKeys,
-    isSettled: literalKeys.length === location.length,
+    settles: literalKeys.length === location.length || 'clusterSecret',
     ...(typeof clusterSecret === 'string' && { clusterSecret }),
   };
 }

@@ -388,14 +388,17 @@ export type NodeConfig = z.output<typeof configSchema> & {
   readonly placeholders?: Placeholders;
 };
 
+/** True stands for all variables of the file. */
+export type ExpandedVariables = true | 'clusterSecret';
+
 /** The uses that a node still has for placeholders in its file, which earlier releases took literally. */
 export interface Placeholders {
   /** The keys whose value is the text of a placeholder. */
   readonly literalKeys: readonly string[];
   /** The placeholder that other nodes may still have as their cluster secret. */
   readonly clusterSecret?: string;
-  /** True if later starts may require every variable, once `clusterSecret` is no longer needed. */
-  readonly isSettled: boolean;
+  /** The variables that later starts require, once `clusterSecret` is no longer needed. */
+  readonly settles?: ExpandedVariables;
 }
 
 /** The configuration as a caller writes it: keys with a default may be left out. */

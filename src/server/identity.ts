@@ -1,6 +1,7 @@
 import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import { makeDirectory } from '../storage/log/file-helpers.ts';
+import type { ExpandedVariables } from './config.ts';
 import type { ClusterLocation } from './relocation.ts';
 
 /**
@@ -20,8 +21,8 @@ export interface Identity {
    * `clusterId`, but older releases did not write them.
    */
   readonly location?: ClusterLocation;
-  /** Set once the node no longer depends on the literal text of placeholders in its config file. */
-  readonly expandsVariables?: true;
+  /** Set once the node no longer depends on the literal text of these placeholders in its config file. */
+  readonly expandsVariables?: ExpandedVariables;
 }
 
 /** The data directory belongs to another node or its identity file is corrupt, so starting on it is unsafe. */
@@ -116,6 +117,6 @@ function checked(value: unknown, path: string, nodeId: number | undefined): Iden
     directoryId,
     ...(typeof clusterId === 'string' && { clusterId }),
     ...(location && { location }),
-    ...(identity.expandsVariables && { expandsVariables: true }),
+    ...(identity.expandsVariables && { expandsVariables: identity.expandsVariables }),
   };
 }

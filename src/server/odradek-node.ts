@@ -100,6 +100,8 @@ export class OdradekNode {
   readonly httpAccess: HttpAccess;
   /** Validates the schema ids of produced records. The schema registry attaches to it at startup. */
   readonly schemaValidator: SchemaValidator;
+  /** Set if the node has started while the cluster secret may still be the text of its placeholder. */
+  readonly placeholderSecret: PlaceholderSecret | undefined;
   readonly #platform: NodePlatform;
   readonly #logger: Logger;
   readonly #incarnationId: string;
@@ -107,7 +109,6 @@ export class OdradekNode {
   /** True when the data directory belonged to a cluster before this start. */
   readonly #wasMember: boolean;
   readonly #storedAddresses: StoredAddresses;
-  readonly #placeholderSecret: PlaceholderSecret | undefined;
   readonly #peers: Peers;
   readonly #prober: PeerProber;
   readonly #diskHealth: DiskHealth;
@@ -170,7 +171,7 @@ export class OdradekNode {
       logger: platform.logger,
       image: () => this.store.image,
     });
-    this.#placeholderSecret = this.#createPlaceholderSecret();
+    this.placeholderSecret = this.#createPlaceholderSecret();
     this.#peers = this.#createPeers();
     this.raft = this.#createRaft();
     const image = () => this.store.image;
@@ -249,7 +250,7 @@ export class OdradekNode {
       prober: this.#prober,
       catchUp: this.#catchUp,
       storedAddresses: this.#storedAddresses,
-      formerSecret: this.#placeholderSecret,
+      formerSecret: this.placeholderSecret,
     });
     this.subscribers = context.subscribers;
     this.#server = apiServer(context, {
@@ -288,7 +289,7 @@ export class OdradekNode {
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },
       { onApplied: (before, after) => this.#reconfigure(before, after) },
       this.#prober,
-      this.#placeholderSecret ?? {},
+      this.placeholderSecret ?? {},
       // The broker registers only when all services run, and its heartbeats end first.
       this.#lifecycle,
     ];
@@ -344,7 +345,7 @@ export class OdradekNode {
    * @throws Error if a port cannot be bound
    */
   async start(): Promise<{ readonly joined: Promise<void> }> {
-    if (!this.#placeholderSecret) await this.#requireVariables();
+    if (!this.placeholderSecret) await this.#requireVariables();
     await this.#listeners.open({
       onHttp: this.#onHttp,
       clusterAddresses: () => addressesIn(this.store.image),
@@ -438,11 +439,12 @@ export class OdradekNode {
     return saveIdentity(this.#platform.disk, this.config.dataDir, identity);
   }
 
-  /** Records that placeholders in the config file may no longer be taken literally, unless one still is. */
+  /** Records which placeholders in the config file may no longer be taken literally. */
   async #requireVariables(): Promise<void> {
-    if (!this.config.placeholders?.isSettled || this.#identity.expandsVariables) return;
+    const expandsVariables = this.config.placeholders?.settles;
+    if (!expandsVariables || this.#identity.expandsVariables === expandsVariables) return;
     // A full disk must not keep the node from starting, and the next start tries again.
-    await this.#saveIdentity({ ...this.#identity, expandsVariables: true }).catch((error: unknown) =>
+    await this.#saveIdentity({ ...this.#identity, expandsVariables }).catch((error: unknown) =>
       this.#logger.warn({ error }, 'Could not update node.json'),
     );
   }
@@ -476,7 +478,7 @@ export class OdradekNode {
     return new Peers({
       clientId: `node-${this.config.nodeId}`,
       scheme: tls.certFile === undefined || tls.mode === 'allowed' ? 'ws' : 'wss',
-      login: (id) => this.#placeholderSecret?.loginFor(id) ?? login,
+      login: (id) => this.placeholderSecret?.loginFor(id) ?? login,
       catalogueVersion: this.config.catalogueVersion,
       configured: this.config.voters,
       voters: () => this.raft.voters,
@@ -691,7 +693,7 @@ export class OdradekNode {
     sample(SERVER_METRICS.fenced, this.#lifecycle.fenced ? 1 : 0);
     sample(
       SERVER_METRICS.placeholders,
-      (this.config.placeholders?.literalKeys.length ?? 0) + (this.#placeholderSecret?.isAccepted() ? 1 : 0),
+      (this.config.placeholders?.literalKeys.length ?? 0) + (this.placeholderSecret?.isAccepted() ? 1 : 0),
     );
     this.#prober.sample(sample);
     sampleGroupLag(this.store.image, this.replicas, sample);

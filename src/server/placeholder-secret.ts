@@ -42,7 +42,7 @@ export class PlaceholderSecret implements NodeService {
   readonly #logins: Readonly<Record<'secret' | 'placeholder', ClientAuthenticator>>;
   readonly #checks = new Map<number, Check>();
   /** The peers to which the next connection presents the secret instead of the placeholder. */
-  readonly #getsSecret = new Set<number>();
+  readonly #getsSecret = new Set<number | string>();
   #isAccepted = true;
   #isClosed = false;
   #reported = '';
@@ -63,8 +63,8 @@ export class PlaceholderSecret implements NodeService {
     return this.#isAccepted;
   }
 
-  /** Returns the SASL client for a peer. After a rejection, the next connection presents the other value. */
-  loginFor(id: number): ClientAuthenticator {
+  /** Returns the SASL client for a peer's id or URL. After a rejection, the next connection presents the other value. */
+  loginFor(id: number | string): ClientAuthenticator {
     const { secret, placeholder } = this.#logins;
     return async (call, serves) => {
       const usesSecret = !this.#isAccepted || this.#getsSecret.has(id);

@@ -55,11 +55,19 @@ test.runIf(hasCommit(RELEASE))(
     await client.admin().createTopic({ name: 't', partitions: 1 });
     const producer = client.producer();
     let written = 0;
+    let subjects = 0;
+    const register = (id: number) =>
+      fetch(`http://${addressOf(id)}/registry/subjects/s${subjects++}/versions`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ schema: '"string"' }),
+      }).then(({ status }) => status);
     const restart = async (id: number, env?: Record<string, string>) => {
       await nodes.get(id)?.end('SIGTERM');
       const node = launch(id, ROOT, env);
       await untilInSync();
       expect((await producer.send({ topic: 't', value: 'v' })).offset).toBe(written++);
+      for (const each of IDS) await expect.poll(() => register(each)).toBe(200);
       return node.output;
     };
 

@@ -23,7 +23,7 @@ test.each(['empty', 'expanded'] as const)('a node whose directory is %s uses the
     port: 7100,
     security: { clusterSecret: SECRET, superUsers: ['User:a', 'User:b'], acls: true },
   });
-  expect(placeholders).toEqual({ literalKeys: [], isSettled: true });
+  expect(placeholders).toEqual({ literalKeys: [], settles: true });
 
   expect(() => resolve(WITH_SECRET, {}, { d: kind })).toThrow(
     /^n.yaml:2: the config refers to the environment variable CLUSTER_SECRET, which is not set$/,
@@ -65,7 +65,7 @@ test('an upgraded node uses the variable, and still accepts the placeholder as a
     { d: 'literal' },
   );
   expect(config.security.clusterSecret).toBe(SECRET);
-  expect(placeholders).toEqual({ literalKeys: [], clusterSecret: '${CLUSTER_SECRET}', isSettled: true });
+  expect(placeholders).toEqual({ literalKeys: [], clusterSecret: '${CLUSTER_SECRET}', settles: true });
   expect(warnings.join()).toContain('until every node has');
   expect(writtenConfig({ ...config, placeholders }).join()).not.toContain('CLUSTER_SECRET');
 });
@@ -74,14 +74,26 @@ test.each([{}, { CLUSTER_SECRET: 'short' }])('an upgraded node starts with the v
   const text = `${WITH_SECRET}\nrack: \${RACK}`;
   const { config, placeholders, warnings } = resolve(text, { ...env, RACK: 'a' }, { d: 'literal' });
   expect(config).toMatchObject({ rack: 'a', security: { clusterSecret: '${CLUSTER_SECRET}' } });
-  expect(placeholders).toEqual({ literalKeys: ['security.clusterSecret'], isSettled: false });
+  expect(placeholders).toEqual({ literalKeys: ['security.clusterSecret'] });
   expect(warnings).toEqual([expect.stringContaining('security.clusterSecret is the text of a placeholder')]);
+});
+
+test('a placeholder that stays does not bring back that of the secret', () => {
+  const text = `${WITH_SECRET}\nrack: \${RACK}`;
+  const env = { CLUSTER_SECRET: SECRET };
+  const kept = { literalKeys: ['rack'], settles: 'clusterSecret' };
+  expect(resolve(text, env, { d: 'literal' }).placeholders).toEqual({
+    ...kept,
+    clusterSecret: '${CLUSTER_SECRET}',
+  });
+  expect(resolve(text, env, { d: 'secretExpanded' }).placeholders).toEqual(kept);
+  expect(() => resolve(text, {}, { d: 'secretExpanded' })).toThrow('CLUSTER_SECRET, which is not set');
 });
 
 test('a file that no earlier release could have run with gets no exception', () => {
   const text = `${WITH_SECRET}\nport: \${PORT}`;
   const env = { CLUSTER_SECRET: SECRET, PORT: '7001' };
-  expect(resolve(text, env, { d: 'literal' }).placeholders).toEqual({ literalKeys: [], isSettled: true });
+  expect(resolve(text, env, { d: 'literal' }).placeholders).toEqual({ literalKeys: [], settles: true });
   expect(() => resolve(text, { PORT: '7001' }, { d: 'literal' })).toThrow('CLUSTER_SECRET');
 });
 

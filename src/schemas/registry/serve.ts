@@ -9,6 +9,7 @@ import { addressText } from '../../platform/text/address.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
 import type { HttpRouter } from '../../transport/http-router.ts';
 import type { HttpListenOptions } from '../../transport/rpc-server.ts';
+import type { ClientAuthenticator } from '../../transport/sasl-client.ts';
 import type { Registry } from './registry.ts';
 import type { IsRegistered } from './topic-subjects.ts';
 
@@ -38,6 +39,8 @@ export interface RegistryHost {
   /** The port on which the node serves clients. */
   readonly port: number;
   readonly http: HttpRouter;
+  /** Set while other nodes may require the placeholder of the cluster secret. */
+  readonly placeholderSecret?: { loginFor(url: string): ClientAuthenticator } | undefined;
   hasTopic(name: string): Promise<boolean>;
   listenForHttp(options: HttpListenOptions): Promise<Listener>;
   /** Authorizes callers by their ACLs on the `_schemas` topic. */
@@ -130,7 +133,7 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   return listen(node, handleRequest);
 }
 
-async function create({ config, port, platform }: RegistryHost): Promise<Registry> {
+async function create({ config, port, platform, placeholderSecret }: RegistryHost): Promise<Registry> {
   const [{ OdradekClient }, { Registry }] = await Promise.all([
     import('../../client/index.ts'),
     import('./registry.ts'),
@@ -145,7 +148,11 @@ async function create({ config, port, platform }: RegistryHost): Promise<Registr
     password === undefined
       ? {}
       : { sasl: { username: CLIENT_ID, password, mechanism: CLUSTER_SECRET } as const };
-  const client = new OdradekClient({ bootstrap: url, clientId: CLIENT_ID, ...sasl }, { dialer, ...ports });
+  const loginFor = placeholderSecret?.loginFor.bind(placeholderSecret);
+  const client = new OdradekClient(
+    { bootstrap: url, clientId: CLIENT_ID, ...sasl },
+    { dialer, loginFor, ...ports },
+  );
   const { regexSizeMax, httpDecodedBytesMax } = config.limits;
   return new Registry(
     client,
