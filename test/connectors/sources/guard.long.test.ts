@@ -170,6 +170,7 @@ describe.skipIf(!hasPostgres)('the guard (needs PostgreSQL)', () => {
     ['a trigger is disabled', ({ name }) => `ALTER EVENT TRIGGER "odradek-${name}" DISABLE`],
     ['a trigger fires only on replicas', ({ slot }) => `ALTER EVENT TRIGGER ${slot} ENABLE REPLICA`],
     ['a trigger is dropped', ({ name }) => `DROP EVENT TRIGGER "odradek-${name}"`],
+    ['it runs as the caller', ({ slot }) => `ALTER FUNCTION odradek_guards.${slot} SECURITY INVOKER`],
     ['its publication is dropped', ({ name }) => `DROP PUBLICATION "odradek-${name}"`],
   ])('the check fails if %s, a start warns, and the advice helps', async (_, damage) => {
     const { f, owner, warnings } = await guarded();
@@ -188,12 +189,13 @@ describe.skipIf(!hasPostgres)('the guard (needs PostgreSQL)', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('the check fails for a disabled guard that the config does not mention', async () => {
+  test("a superuser's check fails for a disabled guard, although a start may replace it", async () => {
     const { f } = await guarded();
     await f.sql(`ALTER EVENT TRIGGER ${f.slot} DISABLE`);
-    await expect(checkSource(f.config)).rejects.toMatchObject(
-      failure('DATABASE_NOT_READY', 'The guard cannot act'),
-    );
+    for (const guard of [undefined, true])
+      await expect(checkSource({ ...f.config, guard })).rejects.toMatchObject(
+        failure('DATABASE_NOT_READY', 'The guard cannot act'),
+      );
   });
 
   test('--remove drops a disabled guard too', async () => {

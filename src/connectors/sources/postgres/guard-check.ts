@@ -87,6 +87,11 @@ function* faultsOf(found: Installed, settings: Settings): Generator<string> {
       'The guard cannot act, because a part of it was dropped. Run this as an administrator',
       ...guardStatements(settings),
     );
+  else if (triggers.some(({ name, isDefiner }) => name === slot && !isDefiner))
+    yield withSql(
+      "The guard cannot act, because its function no longer runs with its owner's privileges. Run this as an administrator",
+      ...guardStatements(settings),
+    );
   const disabled = triggers.filter(({ isEnabled }) => !isEnabled);
   if (disabled.length > 0)
     yield withSql(

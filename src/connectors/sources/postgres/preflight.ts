@@ -86,7 +86,8 @@ export async function preflight(
   const guard = await readGuard(database, settings, parts);
   const isReplaced = createsGuard(server, settings) || (guard.isOutdated && mayReplaceGuard(server));
   if (guard.isOutdated) warnings.push(outdatedGuard(isReplaced, settings));
-  if (guard.exists && settings.guard !== false && !isReplaced)
+  // The check fails even if a start would replace the guard, because a running source does not.
+  if (settings.guard !== false && (purpose === 'check' || !isReplaced))
     (purpose === 'check' ? problems : warnings).push(...guard.faults);
 
   const setup = setupStatement(server, settings);
