@@ -38,8 +38,8 @@ export function parseYaml(written: string): ConfigYaml {
   throw new ConfigTextError(`invalid YAML: ${error.message}${hint}`, lineAt(position));
 }
 
-/** Matches `${NAME}`, and `${NAME:-default}` and `${NAME:?message}` as in a shell or Docker Compose. */
-const VARIABLE = /\$\{(\w+)(?::([-?])([^}]*))?\}/g;
+/** Matches `${NAME}`, and `${NAME:-default}` and `${NAME:?message}` as in a shell or Docker Compose. A default can name another variable. */
+const VARIABLE = /\$\{(\w+)(?:(:?[-?])((?:[^$}]|\$(?!\{)|\$\{[^}]*\})*))?\}/g;
 
 /**
  * Replaces the variables in every string of a parsed value, which keeps secrets out of the file. The value of a
@@ -50,12 +50,12 @@ export function withVariables<T>(value: T, env: Environment): T {
   if (typeof value === 'string')
     return value.replace(VARIABLE, (_, name: string, operator: string | undefined, text: string) => {
       const found = Object.hasOwn(env, name) ? env[name] : undefined;
-      if (operator === '-') return found || text;
-      if (found === undefined || (operator && found === ''))
-        throw new ConfigTextError(
-          `the config refers to the environment variable ${name}, which is not set${text ? ` (${text})` : ''}`,
-        );
-      return found;
+      // With a colon, an empty variable counts as unset.
+      if (found !== undefined && (found !== '' || !operator?.startsWith(':'))) return found;
+      if (operator?.endsWith('-')) return withVariables(text, env);
+      throw new ConfigTextError(
+        `the config refers to the environment variable ${name}, which is not set${text ? ` (${text})` : ''}`,
+      );
     }) as T;
   if (Array.isArray(value)) return value.map((each) => withVariables(each, env)) as T;
   if (typeof value !== 'object' || value === null) return value;
