@@ -15,6 +15,8 @@ const THRESHOLDS = {
 const FREE_GROWTH = 0.05;
 /** A queue with a smaller share of completed jobs is a backlog, which its workers or an operator will reduce. */
 const BACKLOG_COMPLETED_SHARE = 0.25;
+/** Backlogs above this fraction of the limit are rejected first, and no other queue deletes jobs beside them. */
+const LARGE_BACKLOG = 0.25;
 const EVICTION_ROUNDS_MAX = 10;
 const TWO_BYTE_CHARACTER = /[\u0100-\uffff]/;
 
@@ -52,17 +54,20 @@ export class MemoryBudget<Queue extends MemoryUser> {
     const baselines = this.#baselines;
     for (const each of all) if (each.isLoaded && !baselines.has(each)) baselines.set(each, each.bytes);
     const growthOf = (each: Queue) => Math.max(0, each.bytes - (baselines.get(each) ?? each.bytes));
+    const isBacklog = ({ completedShare }: Queue) => completedShare < BACKLOG_COMPLETED_SHARE;
+    const isLarge = (backlogs: readonly Queue[]) =>
+      backlogs.reduce((sum, { bytes }) => sum + bytes, 0) > LARGE_BACKLOG * this.#bytesMax;
+    const isBesideBacklog = isLarge(all.filter((each) => each !== queue && isBacklog(each)));
     const thresholds = () => {
+      if (isBacklog(queue) && isLarge([queue])) return THRESHOLDS.large;
       const larger = usage() - sumUpTo(queue, all, ({ bytes }) => bytes) / this.#bytesMax;
-      if (larger < usage() / 2) return THRESHOLDS.large;
+      if (larger < usage() / 2)
+        return isBesideBacklog && !isBacklog(queue) ? THRESHOLDS.growing : THRESHOLDS.large;
       const hasGrown = sumUpTo(queue, all, growthOf) > FREE_GROWTH * this.#bytesMax;
       // A failover can bring two queues together that have each filled a node.
       const hasArrivedFull = queue.bytes > this.#bytesMax / 2 && larger < THRESHOLDS.growing.evict;
       return hasGrown || hasArrivedFull ? THRESHOLDS.growing : THRESHOLDS.other;
     };
-    // The backlogs of other queues are no reason to delete jobs.
-    const backlogs = all.filter((each) => each !== queue && each.completedShare < BACKLOG_COMPLETED_SHARE);
-    const isBesideBacklog = backlogs.reduce((sum, { bytes }) => sum + bytes, 0) > this.#bytesMax / 2;
     // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
     const rounds = isBesideBacklog ? 0 : EVICTION_ROUNDS_MAX;
     for (let round = 0; round < rounds && usage() > thresholds().evict && evict(); round++)

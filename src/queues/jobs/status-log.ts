@@ -268,7 +268,7 @@ export class StatusLog implements RelaySource {
   /** Deletes up to half of the completed jobs before their time, or else events, and returns their number. */
   evict(): number {
     if (!this.#isWritable) return 0;
-    const countMax = Math.min(EVICTED_PER_CALL, Math.ceil(this.#completedCount / 2));
+    const countMax = Math.min(EVICTED_PER_CALL, Math.ceil(this.#completedCount / 8));
     const count = this.table.evict(countMax) || (this.#claims?.table.evict(countMax) ?? 0);
     this.#flushClaims();
     this.#flush();

@@ -70,18 +70,19 @@ test('a busy neighbour of a backlog is rejected before it loses a completed job'
 
 test('queues that keep their completed jobs go on beside a small backlog, even if it is the largest queue', async () => {
   const { open } = await setUp();
-  await open('video').add(idsOf('job', 35), TEXT);
-  const queues = idsOf('queue', 3).map(open);
-  for (const id of idsOf('done', 40)) for (const queue of queues) await queue.runJob(id, 'completed', TEXT);
-  expect(await queues[0]?.statesOf(['done0', 'done39'])).toEqual([null, 'completed']);
+  await open('video').add(idsOf('job', 20), TEXT);
+  const queues = idsOf('queue', 5).map(open);
+  for (const id of idsOf('done', 25)) for (const queue of queues) await queue.runJob(id, 'completed', TEXT);
+  expect(await queues[0]?.statesOf(['done0', 'done24'])).toEqual([null, 'completed']);
 });
 
 test('a backlog does not delete the completed jobs of a larger queue', async () => {
   const { open } = await setUp();
   const [mail, video] = [open('mail'), open('video')];
-  for (const id of idsOf('done', 70)) await mail.runJob(id, 'completed', TEXT);
+  for (const id of idsOf('done', 55)) await mail.runJob(id, 'completed', TEXT);
   await untilRejected((id) => video.add([id], TEXT));
-  expect(await mail.statesOf(idsOf('done', 70))).toEqual(all('completed', 70));
+  await mail.runJob('new', 'completed');
+  expect(await mail.statesOf(idsOf('done', 55))).toEqual(all('completed', 55));
 });
 
 test('a backlog leaves the results and the adds of a tracked neighbour alone', async () => {
