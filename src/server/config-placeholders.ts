@@ -11,7 +11,7 @@ import { configKey } from './config-keys.ts';
 export type DirectoryKind = 'empty' | 'literal' | 'secretExpanded' | 'expanded';
 
 /** The value of a key in the file that refers to variables. */
-export interface VariableSetting {
+interface VariableSetting {
   readonly name: string;
   /** The value with its placeholders. */
   readonly literal: unknown;
