@@ -26,6 +26,8 @@ export class Membership {
   readonly #alarm: Alarm;
   #epoch: number = MEMBER_EPOCH.join;
   #failures = 0;
+  /** The number of cluster resets that the client had seen when it sent its last successful heartbeat. */
+  #resets = 0;
   #inFlight: Promise<void> | undefined;
   #sentAtMs = Number.NEGATIVE_INFINITY;
   #isWanted = false;
@@ -65,7 +67,9 @@ export class Membership {
     this.#sentAtMs = cluster.runtime.realTime.clock.monotonicMs();
     this.#isWanted = false;
     try {
+      const { resets } = cluster.metadata.history;
       const response = await this.#send(this.#epoch);
+      this.#resets = resets;
       this.#failures = 0;
       this.#epoch = response.memberEpoch;
       const hadLeases = this.#host.hasLeases;
@@ -91,9 +95,11 @@ export class Membership {
 
   async #send(memberEpoch: number): Promise<ShareGroupHeartbeatResponse> {
     const { cluster, groupId, memberId, renewsLocks: wantsLeases } = this.#host;
-    // Repeating the topics requests the assignment, which a lost response may have contained.
+    // Repeating the topics requests the assignment, which a lost response may have contained. After a restore or a
+    // switch back, the cluster may know this member in the same epoch, but with other topic ids.
+    const mayBeOutdated = this.#failures > 0 || this.#resets !== cluster.metadata.history.resets;
     const subscribedTopicNames =
-      memberEpoch === MEMBER_EPOCH.join || this.#failures > 0 ? [...this.#topics] : null;
+      memberEpoch === MEMBER_EPOCH.join || mayBeOutdated ? [...this.#topics] : null;
     const request = { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames, wantsLeases };
     const response = await cluster.coordinators.send(
       groupId,
