@@ -11,6 +11,7 @@ import {
 import { isNewer, newestFirst } from './newest-record.ts';
 import { readBatchHeader, splitBatches } from './record-batch.ts';
 import { decodeRecords, type RecordData } from './record-decoder.ts';
+import { verifiedLookup } from './verify-fetched.ts';
 
 const PAGE_BYTES = 2 ** 20;
 /** Bounds the requests in flight when many partitions need further pages. */
@@ -158,7 +159,7 @@ class Search {
     if (this.#topicId !== undefined) request.topicId = this.#topicId;
     for (let failures = 1; ; failures++) {
       try {
-        return await this.#lookup.send(request);
+        return verifiedLookup(topic, await this.#lookup.send(request));
       } catch (error) {
         await this.#lookup.onFailure(error, failures);
       }

@@ -21,6 +21,7 @@ import {
   listOffsetsRequest,
   type PartitionRead,
 } from '../../protocol/read-requests.ts';
+import { verifiedLookup } from '../../protocol/verify-fetched.ts';
 import type { MetadataImage } from './image.ts';
 
 export type Produced = ProduceResponse['responses'][number]['partitionResponses'][number];
@@ -91,7 +92,7 @@ export class LeaderClient {
     return present(responses[0]?.partitionResponses[0]);
   }
 
-  /** Reads partitions of one leader as a consumer without a fetch session. */
+  /** Reads partitions of one leader as a consumer without a fetch session. The caller must verify the batches. */
   async fetch(
     leaderId: number,
     reads: readonly PartitionRead[],
@@ -135,7 +136,8 @@ export class LeaderClient {
   /** Reads partitions of one leader by key. Each partition must name the leader epoch that this node knows. */
   async lookupKeys(leaderId: number, request: LookupKeysRequest): Promise<LookupKeysResponse> {
     if (leaderId < 0) throw new KafkaError('LEADER_NOT_AVAILABLE');
-    return await this.#options.send(leaderId, LookupKeys, request, this.#options.timeoutMs);
+    const response = await this.#options.send(leaderId, LookupKeys, request, this.#options.timeoutMs);
+    return verifiedLookup(request.topic, response);
   }
 
   /** Repeats `attempt` while it fails with an error that a failover or a reconnection can resolve. */

@@ -1,7 +1,6 @@
 /** Sends the requests of one backup to the cluster, and retries them across failovers. */
 
 import type { Cluster } from '../../client/cluster/cluster.ts';
-import { verifyFetched } from '../../client/cluster/verify-fetched.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { levelMessage } from '../../protocol/feature-levels.ts';
@@ -13,6 +12,7 @@ import {
   ReadBackupRecords,
   RenewBackup,
 } from '../../protocol/messages/backups.ts';
+import { verifyFetched } from '../../protocol/verify-fetched.ts';
 import { BackupError } from './errors.ts';
 
 /** The time for which a request to the cluster is retried before the backup fails. */

@@ -9,6 +9,7 @@ import { backoffMs, sleep } from '../../platform/time/retry.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { LOOKUP_RECORDS_MAX } from '../../protocol/messages/lookup-keys.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
+import { verifyFetched } from '../../protocol/verify-fetched.ts';
 import type { Batch } from './batches.ts';
 import { HttpError, httpErrorOf } from './errors.ts';
 import type { HttpApiHost } from './host.ts';
@@ -55,6 +56,7 @@ export class Leaders {
     return this.#retry(topicId, 0, async () => {
       const response = await leaders.fetch(leaders.leaderOf(topicId, 0), reads, options);
       const result = response.responses[0]?.partitions[0];
+      verifyFetched(result?.records ?? [], `${topicId}-0`);
       if (result && (result.errorCode === ERROR_CODE.NONE || result.logStartOffset > offset)) return result;
       throw errorFor(result?.errorCode ?? response.errorCode);
     });

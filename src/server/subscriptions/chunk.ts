@@ -87,6 +87,8 @@ export class FeedChunk<Reader> {
       const isVisible = !aborted.has(header) && (header.attributes & ATTRIBUTE.control) === 0;
       if (lastOffsetOf(header) < from.offset) continue;
       try {
+        // Filtered batches get a new checksum and HTTP responses have none, so readers could not detect corruption.
+        if (isVisible) verifyBatch(bytes);
         const shown = isVisible && (view ? view(bytes) : bytes);
         const scannedBytes = shown && index ? this.#scan(shown, index) : bytes.length;
         this.scannedBytes += view ? Math.max(scannedBytes, bytes.length) : scannedBytes;
@@ -160,8 +162,7 @@ export class FeedChunk<Reader> {
 
   /** Looks up each key of a batch once, and returns the batch's decompressed size. */
   #scan(bytes: Uint8Array, index: FilterIndex<Reader>): number {
-    // Filtered batches get a new checksum, which must not hide corruption.
-    const header = verifyBatch(bytes);
+    const header = readBatchHeader(bytes);
     const cursor = new RecordCursor(bytes, header);
     const decompressed = cursor.bytes;
     const textAt = latin1Reader(decompressed);

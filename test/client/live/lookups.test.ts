@@ -179,3 +179,16 @@ test('an older node rejects lookups and the last records, and still serves table
     failure('UNSUPPORTED_VERSION', /last.*14/),
   );
 });
+
+test('a record that was corrupted in transit is looked up again', async () => {
+  const { page, write, run } = await simulatedLive(1);
+  await write('a', 'payload');
+  const { live, wire } = page();
+  let responses = 0;
+  wire.tamper = (message) => {
+    if (message.includes('payload') && responses++ % 2 === 0) message.write('X', message.indexOf('payload'));
+  };
+  expect(await run(live.get('t', 'a'))).toMatchObject({ value: 'payload' });
+  expect(await run(live.getLast('t', 'a', 2))).toMatchObject([{ value: 'payload' }]);
+  expect(responses).toBe(4);
+});

@@ -7,7 +7,9 @@ import {
   type SendToNode,
 } from '../../../src/cluster/metadata/leader-client.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
+import type { LookupKeysRequest } from '../../../src/protocol/messages/lookup-keys.ts';
 import type { ProduceRequest } from '../../../src/protocol/messages/produce.ts';
+import { batchOf } from '../../protocol/support/records.ts';
 import { topicRecords } from '../coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
@@ -89,4 +91,13 @@ test('a caller that gives up during the backoff makes no further attempt', async
   };
   const outcome = await setUp().failing(DISCONNECTED, { isFinal: () => isClosed, onRetry });
   expect(outcome).toEqual({ thrown: DISCONNECTED, attemptsMs: [0] });
+});
+
+test('a lookup does not return records that were corrupted in transit', async () => {
+  const batch = batchOf([{ timestamp: 0, key: null, value: Uint8Array.of(1) }]);
+  const batches = [batch.with(-2, 0), batch];
+  const { world, client } = setUp(() => ({ partitions: [{ partition: 0, records: [batches.shift()] }] }));
+  const read = () => client.lookupKeys(1, { topic: 't' } as LookupKeysRequest);
+  const response = await world.settle(client.retry(read, { forMs: 1000, isFinal: () => false }));
+  expect(response.partitions[0]?.records).toEqual([batch]);
 });

@@ -263,8 +263,7 @@ test(
   ),
 );
 
-test(
-  'a filter reads a corrupt batch again, and never gives it a new checksum',
+test.each(['with', 'without'])('a batch that was corrupted in transit is read again %s a filter', (kind) =>
   simulated(async ({ cluster, subscribe, send, sleep }) => {
     const { replicas } = cluster.member(1).node as OdradekNode;
     const fetch = replicas.fetch.bind(replicas);
@@ -275,14 +274,14 @@ test(
         fetched.records = fetched.records.map((batch) => (corruptionsLeft-- > 0 ? batch.with(-2, 0) : batch));
       return response;
     });
-    const reader = await subscribe({ keys: keysOf('k') });
+    const reader = await subscribe(kind === 'with' ? { keys: keysOf('k') } : {});
     await send('k', 'first');
     await sleep(1000);
     corruptionsLeft = 100;
     await send('k', 'second');
     await sleep(1000);
     expect([reader.values, reader.errors]).toEqual([['first'], ['CORRUPT_MESSAGE']]);
-  }),
+  })(),
 );
 
 test(

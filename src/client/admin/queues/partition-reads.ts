@@ -16,9 +16,9 @@ import {
   splitBatches,
 } from '../../../protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../protocol/record-decoder.ts';
+import { verifyFetched } from '../../../protocol/verify-fetched.ts';
 import { continues } from '../../cluster/lineage.ts';
 import type { PartitionMetadata } from '../../cluster/metadata-cache.ts';
-import { verifyFetched } from '../../cluster/verify-fetched.ts';
 import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../consumer/offset-resolver.ts';
 import { ISOLATION } from '../../consumer/options.ts';
 import type { TopicPartition } from '../../topic-partition.ts';

@@ -1,5 +1,6 @@
-import { KafkaError } from '../../protocol/errors.ts';
-import { splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
+import { KafkaError } from './errors.ts';
+import type { LookupKeysResponse } from './messages/lookup-keys.ts';
+import { splitBatches, verifyBatch } from './record-batch.ts';
 
 /**
  * Verifies the whole batches that a response contains, because its own checksum does not cover their records.
@@ -11,4 +12,10 @@ export function verifyFetched(records: readonly Uint8Array[], partition: string)
   } catch (cause) {
     throw new KafkaError('CORRUPT_MESSAGE', `a batch of ${partition} is corrupt`, { cause });
   }
+}
+
+/** Applies `verifyFetched` to each page of a lookup, and returns the response. */
+export function verifiedLookup(topic: string, response: LookupKeysResponse): LookupKeysResponse {
+  for (const { partition, records } of response.partitions) verifyFetched(records, `${topic}-${partition}`);
+  return response;
 }
