@@ -8,7 +8,6 @@ import {
   string,
   type TransactionalProducer,
 } from '../../src/client/index.ts';
-import { clusterResetError } from '../../src/client/producer/transaction-requests.ts';
 import type { Outcome, Send } from '../checker/history.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import type { ClientMachine } from './client-machine.ts';
@@ -135,9 +134,7 @@ export class Copier extends MemberProcess {
     const end = async () => {
       const unfilled = await this.#fill(producer, records, sends).then(() => undefined, clientErrorOf);
       const error = unfilled ?? (await commit(producer));
-      // A commit that a quorum recovery interrupts fails, although the old coordinator may have completed it.
-      const isInterrupted = error?.message.endsWith(clusterResetError().message);
-      isAborted = unfilled !== undefined || (error?.code === 'TRANSACTION_FAILED' && !isInterrupted);
+      isAborted = unfilled !== undefined || error?.code === 'TRANSACTION_FAILED';
       return error;
     };
     const ended = end();

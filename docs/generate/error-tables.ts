@@ -34,6 +34,8 @@ const CLIENT_MEANING: Readonly<Record<ClientErrorCode, string>> = {
   TRANSACTION_FAILED: 'An operation in the transaction failed, so the transaction cannot be committed.',
   TRANSACTION_FENCED:
     'Another producer took over this transactionalId, or the transaction exceeded transactionTimeoutMs.',
+  TRANSACTION_OUTCOME_UNKNOWN:
+    'The cluster was recovered, restored or replaced before it confirmed a commit, which may have taken effect.',
   TRANSACTION_UNFINISHED: 'The coordinator did not respond within maxBlockMs, so the outcome is unknown.',
 };
 

@@ -25,6 +25,7 @@ export type ClientErrorCode =
   | 'TOKEN_UNAVAILABLE'
   | 'TRANSACTION_FAILED'
   | 'TRANSACTION_FENCED'
+  | 'TRANSACTION_OUTCOME_UNKNOWN'
   | 'TRANSACTION_UNFINISHED';
 
 /** The suggested remedy for each error code, exposed as `ClientError.advice`. */
@@ -64,6 +65,8 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
     'See the cause. Abort the transaction and retry it; transaction() aborts automatically.',
   TRANSACTION_FENCED:
     'Close this producer, create a new one and resume from the committed offsets. Give each running instance its own transactionalId.',
+  TRANSACTION_OUTCOME_UNKNOWN:
+    'Call abort(), as transaction() does; it cannot undo a commit. Then resume from the committed offsets, or check the output before you retry.',
   TRANSACTION_UNFINISHED:
     'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
 };

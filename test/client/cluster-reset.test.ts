@@ -3,9 +3,10 @@
  * addresses.
  */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { ClusterNode } from '../../chaos/cluster/sim-cluster.ts';
 import { type Producer, string } from '../../src/client/index.ts';
+import { KafkaError } from '../../src/protocol/errors.ts';
 import { makeDirectory } from '../../src/storage/log/file-helpers.ts';
 import { simulated } from './support/simulated.ts';
 
@@ -162,6 +163,38 @@ test.each(['restored', 'replaced'])('a transactional producer continues in a %s 
   await write('b');
   await write('c');
   expect(await stored()).toEqual(how === 'restored' ? ['a', 'b', 'c'] : ['b', 'c']);
+});
+
+test.each([
+  ['is still waiting', 600_000],
+  ['has timed out', 1_000],
+])('a commit that %s during a restore reports its outcome as unknown', async (state, maxBlockMs) => {
+  const { world, app, backUp, stored, run, wait } = await setUp(1);
+  const producer = app.client.producer({ transactionalId: 'tx', maxBlockMs });
+  await run(producer.begin());
+  await run(send(producer, 'committed'));
+  world.network.cutOneWay('n1', 'app');
+  const commit = () => producer.commit().catch(({ code }) => code);
+  let outcome = commit();
+  await wait(2_000);
+  const restore = await backUp();
+  // The application must see a process that the backup does not know, but must not repeat its commit there.
+  const requests = vi.spyOn(app.client.internalCluster().coordinators, 'send');
+  requests.mockRejectedValue(new KafkaError('BROKER_NOT_AVAILABLE'));
+  await wait(30_000);
+  world.network.heal();
+  await run(send(app.client.producer(), 'lost'));
+  await restore();
+  requests.mockRestore();
+  if (state === 'has timed out') {
+    expect(await outcome).toBe('TRANSACTION_UNFINISHED');
+    await wait(5_000);
+    outcome = commit();
+  }
+  expect(await run(outcome)).toBe('TRANSACTION_OUTCOME_UNKNOWN');
+  await run(producer.abort());
+  await run(producer.transaction(() => send(producer, 'next')));
+  expect(await stored()).toEqual(['committed', 'next']);
 });
 
 test('an idle transactional producer is not fenced by a restore', async () => {

@@ -166,3 +166,18 @@ test('client and coordinator agree on what was committed, and every error indica
     { numRuns: 1_000 },
   );
 });
+
+test('a confirmation that arrives after a cluster reset counts, and the next transaction gets a new id', () => {
+  const core = new TransactionCore('tx');
+  core.begin();
+  core.done('initialize', { producerId: 1, producerEpoch: 0 });
+  core.next();
+  core.add();
+  core.commit();
+  core.done('flush', undefined);
+  core.onClusterReset(new Error('reset'));
+  core.done('commit', { producerId: 1, producerEpoch: 1 });
+  expect(core.next()).toBeUndefined();
+  core.begin();
+  expect(core.next()).toBe('initialize');
+});

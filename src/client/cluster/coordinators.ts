@@ -34,7 +34,7 @@ export class Coordinators {
 
   /**
    * Sends a request to a group's coordinator. `errorOf` extracts the error code of the response, which shows
-   * whether the coordinator has moved.
+   * whether the coordinator has moved. `onFound` is called once the coordinator is known, before the request is sent.
    */
   async send<Request, Response>(
     groupId: string,
@@ -42,10 +42,12 @@ export class Coordinators {
     request: Request,
     errorOf: (response: Response) => number,
     timeoutMs = this.#nodes.limits.requestTimeoutMs,
+    onFound?: () => void,
   ): Promise<Response> {
     const { resets } = this.#nodes.metadata.history;
     const nodeId = await this.#nodeIdOf(groupId);
     if (this.#nodes.metadata.history.resets !== resets) throw notSentError();
+    onFound?.();
     const watch = this.#watch(groupId, nodeId);
     try {
       const response = await Promise.race([

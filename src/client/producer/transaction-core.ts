@@ -58,6 +58,8 @@ export class TransactionCore {
   #cause: unknown;
   /** True if the producer id and epoch were issued before the cluster was restored or replaced. */
   #isStale = false;
+  /** True if a commit request may have taken effect, and no response has shown whether it did. */
+  #mayHaveCommitted = false;
 
   constructor(transactionalId: string) {
     this.#transactionalId = transactionalId;
@@ -139,7 +141,15 @@ export class TransactionCore {
     }
     this.#producer = producer;
     this.#hasContent = false;
-    this.#isStale = false;
+    this.#mayHaveCommitted = false;
+    if (step === 'initialize') this.#isStale = false;
+    // The confirmation counts even if the client has learned of a reset while it was in flight.
+    if (step === 'commit' && this.#isStale) this.#phase = 'idle';
+  }
+
+  /** Records a failed attempt of a step that may have taken effect nevertheless. */
+  unconfirmed(step: TransactionStep): void {
+    this.#mayHaveCommitted ||= step === 'commit';
   }
 
   /**
@@ -168,6 +178,7 @@ export class TransactionCore {
       const message = `${this.#name}: the ${step} was not confirmed by the coordinator`;
       return new ClientError('TRANSACTION_UNFINISHED', message, { cause: error, retriable: true });
     }
+    this.#mayHaveCommitted = false;
     const isAbortable = error.code === 'TRANSACTION_ABORTABLE' || error.code === 'INVALID_TXN_STATE';
     this.#phase = step === 'commit' && isAbortable ? 'failed' : 'fenced';
     // The response has no message, and the standard text of this code suggests a fault of the caller.
@@ -197,6 +208,8 @@ export class TransactionCore {
   #illegal(): ClientError {
     const cause = this.#cause;
     const why = cause instanceof Error ? `: ${cause.message}` : '';
+    if (this.#phase === 'failed' && this.#mayHaveCommitted)
+      return new ClientError('TRANSACTION_OUTCOME_UNKNOWN', `${this.#name} may have committed${why}`);
     if (this.#phase === 'failed')
       return new ClientError('TRANSACTION_FAILED', `${this.#name} must be aborted${why}`, { cause });
     if (this.#phase === 'fenced')

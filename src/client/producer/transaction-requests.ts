@@ -2,7 +2,7 @@
 
 import type { Api } from '../../protocol/api.ts';
 import { failureIn } from '../../protocol/denials.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import {
@@ -47,12 +47,12 @@ export class TransactionRequests {
 
   /**
    * Commits or aborts the transaction and returns the id and epoch for the next one. The request is
-   * idempotent.
+   * idempotent. `onUnconfirmed` is called for each failed attempt that may have taken effect.
    */
-  end(producer: ProducerIdentity, committed: boolean): Promise<ProducerIdentity> {
+  end(producer: ProducerIdentity, committed: boolean, onUnconfirmed: () => void): Promise<ProducerIdentity> {
     const { producerId, producerEpoch } = producer;
     const request = { transactionalId: this.#transactionalId, producerId, producerEpoch, committed };
-    return this.#send(EndTxn, request, errorCodeOf);
+    return this.#send(EndTxn, request, errorCodeOf, onUnconfirmed);
   }
 
   /** Sends TxnOffsetCommit, which implicitly adds the group to the transaction (KIP-890). */
@@ -89,6 +89,7 @@ export class TransactionRequests {
     api: Api<Request, Response>,
     request: Request,
     errorOf: (response: Response) => number,
+    onUnconfirmed?: () => void,
   ): Promise<Response> {
     const { coordinators, metadata, runtime } = this.#cluster;
     const { maxBlockMs, requestTimeoutMs } = this.#limits;
@@ -100,15 +101,34 @@ export class TransactionRequests {
       if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
       const leftMs = Math.max(1, deadlineMs - runtime.clock.monotonicMs());
       const timeoutMs = Math.min(requestTimeoutMs, leftMs);
-      const response = await coordinators.send(this.#transactionalId, api, request, errorOf, timeoutMs);
-      check(failureIn(response, errorOf(response)));
-      return response;
+      let isFound = false;
+      try {
+        const response = await coordinators.send(
+          this.#transactionalId,
+          api,
+          request,
+          errorOf,
+          timeoutMs,
+          () => {
+            isFound = true;
+          },
+        );
+        check(failureIn(response, errorOf(response)));
+        return response;
+      } catch (error) {
+        if (isFound && mayHaveTakenEffect(error)) onUnconfirmed?.();
+        throw error;
+      }
     });
   }
 }
 
 export const clusterResetError = (): ClientError =>
   new ClientError('TRANSACTION_FAILED', 'the cluster was restored or replaced during the transaction');
+
+/** NOT_COORDINATOR counts too, because a deposed controller may have appended the decision before it responded. */
+const mayHaveTakenEffect = (error: unknown): boolean =>
+  error instanceof KafkaError && error.retriable && error.code !== 'BROKER_NOT_AVAILABLE';
 
 const errorCodeOf = ({ errorCode }: { readonly errorCode: number }): number => errorCode;
 

@@ -48,7 +48,8 @@ export const ENLIST: unique symbol = Symbol('enlist');
  * ```
  *
  * After `TRANSACTION_FAILED`, abort the transaction. After `TRANSACTION_UNFINISHED`, repeat the call. After
- * `TRANSACTION_FENCED`, create a new producer.
+ * `TRANSACTION_FENCED`, create a new producer. After `TRANSACTION_OUTCOME_UNKNOWN`, call `abort`, and find out
+ * whether the transaction committed before you repeat it.
  */
 export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Producer<K, V> {
   readonly #cluster: Cluster;
@@ -108,7 +109,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    * Flushes the transaction's records and commits it (Kafka: `commitTransaction`).
    *
    * @throws ClientError `TRANSACTION_FAILED` if a send failed, `TRANSACTION_UNFINISHED` if the outcome is
-   * unknown after `maxBlockMs`, `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
+   * unknown after `maxBlockMs`, `TRANSACTION_OUTCOME_UNKNOWN` if the cluster was recovered, restored or replaced
+   * before it confirmed the commit, `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
    */
   async commit(): Promise<void> {
     if (this.#core.allows('send')) this.#prepareParticipants();
@@ -290,6 +292,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     if (step === 'abort') this.discard(new ClientError('ABORTED', 'the transaction was aborted'));
     if (step === 'flush') await this.flush();
     await this.#offsets;
-    return step === 'flush' ? undefined : this.#requests.end(this.#core.producer, step === 'commit');
+    if (step === 'flush') return undefined;
+    return this.#requests.end(this.#core.producer, step === 'commit', () => this.#core.unconfirmed(step));
   }
 }

@@ -48,7 +48,10 @@ testRow('copy', {
             if (orders.length > 0) await tx.sendOffsets(consumer);
           });
         } catch (error) {
-          if (!(error instanceof PricingError) && Object(error).code !== 'TRANSACTION_FAILED') throw error;
+          const isResumable = ['TRANSACTION_FAILED', 'TRANSACTION_OUTCOME_UNKNOWN'].includes(
+            Object(error).code,
+          );
+          if (!(error instanceof PricingError) && !isResumable) throw error;
           await consumer.seekToCommitted();
         }
       });
