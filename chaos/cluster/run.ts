@@ -15,6 +15,7 @@ import { InvariantViolation } from '../invariants/violation.ts';
 import { LOG_MESSAGE } from '../log-messages.ts';
 import { featuresIn } from '../plans/features.ts';
 import type { Plan } from '../plans/plan.ts';
+import { withFixedStacks } from '../sim/real-world.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
 import { SimWorld } from '../sim/world.ts';
 import { Situations } from '../situations.ts';
@@ -115,9 +116,9 @@ export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<Run
     import('../../src/client/queue/engine.ts'),
   ]);
   const { seed, diskSeed, networkSeed } = plan;
-  const world = new SimWorld({ seed, diskSeed, networkSeed, ...options });
+  const world = new SimWorld({ seed, diskSeed, networkSeed, isIsolated: true, ...options });
   try {
-    return await run(world, plan);
+    return await withFixedStacks(() => run(world, plan));
   } catch (error) {
     throw new RunFailure(plan, error, world);
   } finally {
@@ -225,10 +226,10 @@ function watchCrashes(world: SimWorld): void {
   const earlier = lastFailedAssertion();
   world.onAfterEvent.push((happenedTo) => {
     const crash = happenedTo?.node.crashes[0];
-    if (crash && !/injected E|is full/.test(String(crash.stack)))
-      throw new NodeCrash(`${happenedTo?.node.name}: ${crash.stack}`);
+    if (crash && !/injected E|is full/.test(crash.message))
+      throw new NodeCrash(`${happenedTo?.node.name}: ${crash}`, { cause: crash });
     const failed = lastFailedAssertion();
-    if (failed !== earlier) throw new NodeCrash(`${happenedTo?.node.name}: ${failed?.stack}`);
+    if (failed !== earlier) throw new NodeCrash(`${happenedTo?.node.name}: ${failed}`, { cause: failed });
   });
 }
 

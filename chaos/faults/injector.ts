@@ -72,6 +72,7 @@ export class FaultInjector implements FaultContext {
   heal(): void {
     for (const undo of this.#open) undo();
     this.#open.clear();
+    this.workloads.recorder.faultsEndMs = this.world.nowMs;
     this.world.network.heal();
     for (const { machine } of this.cluster.nodes) machine.disk.clearFaults();
     this.#finishUpgrade();
@@ -103,6 +104,8 @@ export class FaultInjector implements FaultContext {
   #inject(fault: Fault, forMs: number): void {
     const kind = KINDS.get(fault.kind);
     if (!kind) throw new Error(`there is no fault ${fault.kind}`);
+    const { recorder } = this.workloads;
+    recorder.faultsEndMs = Math.max(recorder.faultsEndMs, this.world.nowMs + forMs);
     const undo = kind.inject(fault, this);
     this.coverage.note(undo === SKIPPED ? 'held back' : 'fault', fault.kind);
     if (undo === undefined || undo === SKIPPED) return;

@@ -71,8 +71,6 @@ export async function* runInJobs(
 
 /** Runs in a worker and executes the parent's seeds until the parent disconnects. */
 export function serveSeeds(run: RunSeed): void {
-  // Faults cause many client errors. Their stacks are not needed, because a failing seed is rerun separately.
-  Error.stackTraceLimit = 0;
   process.on('message', (seed: number) => {
     void run(seed).then((outcome) => process.send?.(outcome));
   });

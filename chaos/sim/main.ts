@@ -201,6 +201,9 @@ function report(failure: RunFailure): void {
   if (values.plan === undefined) console.error(`shrink it with: ${how} SHRINK=1`);
 }
 
+// Faults cause many client errors. Only the full report of a failure shows a stack.
+if (values.worker || values.brief || values.all) Error.stackTraceLimit = 0;
+
 let lastFailure: RunFailure | undefined;
 if (values.worker) serveSeeds(runSeed);
 else process.exit(await runAll());

@@ -1,6 +1,7 @@
 import { type Incarnation, SimCrash, type SimEvent } from './event.ts';
 import { EventQueue } from './event-queue.ts';
 import { Prng } from './prng.ts';
+import { RealWorldGuard } from './real-world.ts';
 import { Trace } from './trace.ts';
 
 export interface TimelineOptions {
@@ -14,6 +15,8 @@ export interface TimelineOptions {
   readonly traceLinesMax?: number;
   /** The number of lines of the nodes' logs to keep. */
   readonly logLinesMax?: number;
+  /** Fails on real I/O and real timers. Requires a process in which nothing else runs, not even a test runner. */
+  readonly isIsolated?: boolean;
 }
 
 export interface SimLogLine {
@@ -45,6 +48,7 @@ export class Timeline {
   readonly onLogLine: ((line: SimLogLine) => void)[] = [];
   readonly #logLinesMax: number;
   readonly #queue = new EventQueue();
+  readonly #guard: RealWorldGuard | undefined;
   #nowMs = 0;
   #nextEventId = 1;
   #eventsAtThisMoment = 0;
@@ -63,6 +67,7 @@ export class Timeline {
     this.startWallMs = options.startWallMs ?? Date.UTC(2026, 0, 1);
     this.trace = new Trace(options.traceLinesMax ?? 0);
     this.#logLinesMax = options.logLinesMax ?? 2000;
+    if (options.isIsolated) this.#guard = new RealWorldGuard(() => `${this.#nextEventId} ${this.traceHash}`);
   }
 
   /** Virtual milliseconds since the start of the simulation. */
@@ -166,7 +171,7 @@ export class Timeline {
       await takeTurns(() => {
         this.#end();
         return turn();
-      });
+      }, this.#guard);
     } finally {
       restore();
     }
@@ -254,12 +259,13 @@ const ROUND_MAX = 256;
  * Awaiting one `setImmediate` per call costs a full event loop iteration (1.5 µs). Node.js also drains
  * microtasks between the immediates of one iteration, so queueing them in batches costs a tenth of that.
  */
-function takeTurns(turn: () => boolean): Promise<void> {
+function takeTurns(turn: () => boolean, guard: RealWorldGuard | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     let isOver = false;
     const take = () => {
       if (isOver) return;
       try {
+        guard?.onResume();
         if (turn()) return;
         resolve();
       } catch (error) {
@@ -268,9 +274,11 @@ function takeTurns(turn: () => boolean): Promise<void> {
       isOver = true;
     };
     const round = (turns: number) => {
-      if (isOver) return;
       for (let count = 0; count < turns; count += 1) setImmediate(take);
-      setImmediate(round, Math.min(2 * turns, ROUND_MAX));
+      setImmediate(() => {
+        guard?.onYield();
+        if (!isOver) round(Math.min(2 * turns, ROUND_MAX));
+      });
     };
     round(ROUND_MIN);
   });

@@ -1,5 +1,5 @@
 import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
-import { COMPRESSION, setCodec } from '../../src/protocol/compression.ts';
+import { COMPRESSION, loadCompressor, setCodec } from '../../src/protocol/compression.ts';
 import { ConsumerLoop } from './consumer-loop.ts';
 import { ProducerLoop } from './producer-loop.ts';
 import { SideTopic } from './side-topic.ts';
@@ -42,7 +42,10 @@ export const bursts: WorkloadKind = {
 const NAMES = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
 
 // Load the codecs up front, because loading takes real time and runs use virtual time.
-for (const name of NAMES) setCodec(COMPRESSION[name], await javascriptCodecs(COMPRESSION[name]));
+for (const name of NAMES) {
+  setCodec(COMPRESSION[name], await javascriptCodecs(COMPRESSION[name]));
+  await loadCompressor(COMPRESSION[name]);
+}
 
 /** An additional producer that writes compressed batches to the main topic. */
 export const compressed: WorkloadKind = {

@@ -40,6 +40,8 @@ export class Recorder {
 
   /** The number of quorum recoveries so far. */
   recoveries = 0;
+  /** The virtual time at which the last of the faults injected so far ends. */
+  faultsEndMs = 0;
 
   /** The operations recorded so far. */
   get history(): History {

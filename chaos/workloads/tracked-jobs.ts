@@ -3,7 +3,6 @@
  * `checker/tracked-jobs.ts` compares the statuses with what happened.
  */
 
-import { withFixedStack } from './handler-error.ts';
 import '../../src/client/admin/queues/queues.ts';
 import '../../src/client/queue/engine.ts';
 import {
@@ -239,8 +238,8 @@ class TrackedJobs implements Workload {
       this.#note('parent read the results of its children');
     }
     await worker.sleep(random.exponential(JOB_MS));
-    if (happens(0.08)) throw withFixedStack(new UnrecoverableError('rejected on purpose'));
-    if (happens(0.15)) throw withFixedStack(new Error('failed on purpose'));
+    if (happens(0.08)) throw new UnrecoverableError('rejected on purpose');
+    if (happens(0.15)) throw new Error('failed on purpose');
     if (happens(0.05)) context.postpone(300);
     job.succeededAt ??= ++this.#events;
     // Children have no transaction, because their parents rely on their results.
@@ -259,7 +258,7 @@ class TrackedJobs implements Workload {
     await transaction(async (tx) => {
       await queue.add(next.name, { jobId: next.id, transaction: tx });
       next.isAborted = this.#context.random.chance(0.3);
-      if (next.isAborted) throw withFixedStack(new Error('aborted on purpose'));
+      if (next.isAborted) throw new Error('aborted on purpose');
     });
     next.added = { at: ++this.#events, duplicate: false };
   }

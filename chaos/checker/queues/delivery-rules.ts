@@ -85,16 +85,17 @@ function* conflicts(delivery: Deliver, locks: Deliver[], isOrdered: boolean): It
 
 /** A lease this young may not be stored yet, since the controller can be failing over. Only its worker can then keep it. */
 const UNSTORED_LEASE_MS_MAX = 4_000;
+/** After a fault, a worker needs this long to reconnect, and to start or return the jobs that it had fetched. */
+const RECOVERY_MS = 3_000;
 
 /** Finds jobs that started again although their worker stayed alive, could reach the cluster and had not failed them. */
 export function* repeatedRuns({ events, isAlwaysReachable }: QueueHistory): Iterable<QueueAnomaly> {
-  if (!isAlwaysReachable) return;
   const runs = new Map<string, Handler>();
   for (const event of events) {
     if (event.type === 'start') {
       const first = runs.get(event.job);
       const text = ({ worker, trueMs }: Handler) => `${worker} at ${Math.round(trueMs)} ms`;
-      if (first)
+      if (first && (isAlwaysReachable || (event.calmSinceMs ?? 0) + RECOVERY_MS <= first.trueMs))
         yield { rule: 'ran twice', message: `${event.job}, on ${text(first)} and on ${text(event)}` };
       runs.set(event.job, event);
     }

@@ -75,12 +75,14 @@ interface Disconnect {
   readonly kept?: readonly string[];
 }
 
-/** `start`: a worker called its handler. `stop`: that handler threw, or left the outcome to a transaction. */
+/** `start`: a worker called its handler. `stop`: that handler threw, will time out, or left the outcome to a transaction. */
 export interface Handler {
   readonly type: 'start' | 'stop';
   readonly job: string;
   readonly worker: string;
   readonly trueMs: number;
+  /** The last time at which a fault was active, a node was not ready, or a worker was paused. */
+  readonly calmSinceMs?: number;
 }
 
 /** `exit`: a worker was killed or told to close. `pause`: its event loop stopped, for less than a lock. */

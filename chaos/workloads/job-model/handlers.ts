@@ -5,7 +5,6 @@ import type { Choose, Operation } from '../../checker/job-model/possibilities.ts
 import { jobOfRun, type ModelJob, type Reference, type Run } from '../../checker/job-model/reference.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { ClientMachine } from '../client-machine.ts';
-import { withFixedStack } from '../handler-error.ts';
 import { tolerate } from '../queues/queue-run.ts';
 import { add } from './calls.ts';
 import { DELAY_MS, type ModelRun, openQueue } from './model-run.ts';
@@ -146,7 +145,7 @@ export class Handlers {
         open((reference, own) => fail(reference, own, outcome === 'throw' ? attempt : Infinity, text)),
       );
       handler.end(() => {
-        throw withFixedStack(outcome === 'throw' ? new Error(text) : new UnrecoverableError(text));
+        throw outcome === 'throw' ? new Error(text) : new UnrecoverableError(text);
       });
     }
     await run.machine.sleep(30);
@@ -177,7 +176,7 @@ export class Handlers {
         },
         (cause) =>
           handler.end(() => {
-            throw withFixedStack(new Error(text, { cause }));
+            throw new Error(text, { cause });
           }),
       );
   }

@@ -20,7 +20,6 @@ import type { SimCluster } from '../../cluster/sim-cluster.ts';
 import { ActionLoop } from '../action-loop.ts';
 import { readPartition } from '../backups/new-cluster.ts';
 import { ClientMachine } from '../client-machine.ts';
-import { withFixedStack } from '../handler-error.ts';
 import { persist, tolerate } from '../queues/queue-run.ts';
 import type { WorkloadContext } from '../workload.ts';
 
@@ -244,8 +243,7 @@ export class Shop {
       this.#history.names(id, name);
       job.startsMs.push(this.nowMs);
       await machine.sleep(random.exponential(random.chance(0.05) ? 1_500 : 80));
-      if (!this.#isStopped && (name === STUBBORN || random.chance(0.1)))
-        throw withFixedStack(new Error('failed on purpose'));
+      if (!this.#isStopped && (name === STUBBORN || random.chance(0.1))) throw new Error('failed on purpose');
       if (job.hasInvoice) await transaction((tx) => tx.send({ topic: 'invoices', value: name }));
       return name;
     };

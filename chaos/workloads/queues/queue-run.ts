@@ -9,6 +9,7 @@ import type { QueueEvent } from '../../checker/queues/history.ts';
 import type { ClientMachine } from '../client-machine.ts';
 import { clientErrorOf } from '../member-history.ts';
 import type { WorkloadContext } from '../workload.ts';
+import { Calm } from './calm.ts';
 import { NodeClocks } from './node-clocks.ts';
 
 export type RunSettings = Required<
@@ -34,6 +35,7 @@ export class QueueRun {
   /** True if handlers are long, and the scenario lets living workers keep their leases. */
   readonly checksLeases: boolean;
   readonly clocks: NodeClocks;
+  readonly calm: Calm;
   readonly events: QueueEvent[] = [];
   /** True once the faults are over. From then on no jobs are added and handlers succeed. */
   isDraining = false;
@@ -45,6 +47,7 @@ export class QueueRun {
     this.name = name;
     this.settings = settings;
     this.clocks = new NodeClocks(context.cluster);
+    this.calm = new Calm(context);
     this.#partitions = context.random.between(1, 2);
   }
 

@@ -1,7 +1,6 @@
 import { type Job, type JobContext, UnrecoverableError } from '../../../src/client/index.ts';
 import type { Add } from '../../checker/queues/history.ts';
 import type { ClientMachine } from '../client-machine.ts';
-import { withFixedStack } from '../handler-error.ts';
 import { jobName, type QueueRun, type TextQueue, tolerate } from './queue-run.ts';
 
 const CONCURRENCY_MAX = 8;
@@ -37,6 +36,7 @@ export class WorkerMachine {
   constructor(run: QueueRun, name: string) {
     this.#run = run;
     this.#client = run.context.machine(name);
+    run.calm.workers.push(this.#client.machine);
     this.#start();
   }
 
@@ -87,7 +87,9 @@ export class WorkerMachine {
   }
 
   #noteHandler(type: 'start' | 'stop', job: string): void {
-    this.#run.record({ type, job, worker: this.#client.machine.name, trueMs: this.#run.context.world.nowMs });
+    const { context, calm } = this.#run;
+    const worker = this.#client.machine.name;
+    this.#run.record({ type, job, worker, trueMs: context.world.nowMs, calmSinceMs: calm.sinceMs });
   }
 
   #pause(): void {
@@ -116,6 +118,10 @@ export class WorkerMachine {
     this.crash();
   }
 
+  get #timeoutMs(): number {
+    return 2 * this.#run.settings.lockDurationMs;
+  }
+
   #start(): void {
     const { context, settings } = this.#run;
     const queue = this.#run.open(this.#client.client());
@@ -123,7 +129,7 @@ export class WorkerMachine {
       ...settings,
       concurrency:
         context.random.between(1, CONCURRENCY_MAX) + (this.#run.checksLeases ? CONCURRENCY_MAX : 0),
-      timeoutMs: 2 * settings.lockDurationMs,
+      timeoutMs: this.#timeoutMs,
     });
     this.#worker.on('completed', ({ job }) => this.#run.record({ type: 'complete', job: jobName(job) }));
   }
@@ -139,13 +145,14 @@ export class WorkerMachine {
       ? LONG_MS_MAX * random.float()
       : settings.lockDurationMs * (1 + 1.3 * random.float());
     const isSlow = this.#happens(checksLeases ? LONG_CHANCE : SLOW_CHANCE);
+    if (isSlow && slowMs >= this.#timeoutMs) this.#noteHandler('stop', name);
     await this.#client.sleep(isSlow ? slowMs : random.exponential(JOB_MS));
     const isRejected = this.#happens(REJECT_CHANCE);
     const isFailed = this.#happens(job.attempt > 1 ? FAIL_AGAIN_CHANCE : FAIL_CHANCE);
     const isTransactional = this.#happens(TRANSACTION_CHANCE);
     if (isRejected || isFailed || isTransactional) this.#noteHandler('stop', name);
-    if (isRejected) throw withFixedStack(new UnrecoverableError('rejected on purpose'));
-    if (isFailed) throw withFixedStack(new Error('failed on purpose'));
+    if (isRejected) throw new UnrecoverableError('rejected on purpose');
+    if (isFailed) throw new Error('failed on purpose');
     if (isTransactional) await this.#addFollowUp(queue, name, transaction);
     else this.#run.record({ type: 'succeed', job: name });
     return name;
@@ -163,7 +170,7 @@ export class WorkerMachine {
     await transact(async (transaction) => {
       await queue.add(add.job, { transaction });
       await this.#client.sleep(context.random.exponential(JOB_MS));
-      if (this.#happens(ABORT_CHANCE)) throw withFixedStack(new Error('aborted on purpose'));
+      if (this.#happens(ABORT_CHANCE)) throw new Error('aborted on purpose');
       add.outcome = 'unknown';
     });
     add.outcome = 'ok';

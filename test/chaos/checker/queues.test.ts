@@ -288,3 +288,15 @@ test.each([
     ]),
   ).toEqual(['ran twice']),
 );
+
+test.each([
+  ['ended 3 s before its first start', 7_000, ['ran twice']],
+  ['ended just before its first start', 9_000, []],
+  ['came between its starts', 10_500, []],
+])('with short locks, judges a job that ran twice although the last fault %s', (_, calmSinceMs, rules) => {
+  const starts: QueueEvent[] = [
+    { type: 'start', job: 'a', worker: 'w1', trueMs: 10_000 },
+    { type: 'start', job: 'a', worker: 'w2', trueMs: 11_000, calmSinceMs },
+  ];
+  expect(rulesOf([add('a'), starts, run('a')], { isAlwaysReachable: false })).toEqual(rules);
+});

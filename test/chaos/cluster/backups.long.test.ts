@@ -2,12 +2,6 @@ import { expect, test } from 'vitest';
 import { simulate } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 
-test('backups are consistent across failovers, and the run replays identically', {
-  timeout: TIMEOUT_MS,
-}, async () => {
-  await simulate('backups', ['--scenario', 'backupFailovers', '--seeds', '1', '--twice']);
-});
-
 test('backups end inside transactions', {
   timeout: TIMEOUT_MS,
 }, async () => {

@@ -1,6 +1,6 @@
 import { test } from 'vitest';
-import { runPlansTwice } from './support/plans.ts';
+import { simulate } from './support/plans.ts';
 
 test('simulated clusters pass a fault plan, and it replays identically', async () => {
-  await runPlansTwice(1, 1);
+  await simulate('twice', ['--seeds', '1', '--twice']);
 }, 1_800_000);

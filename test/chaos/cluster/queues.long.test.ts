@@ -11,12 +11,6 @@ test('job queues keep their guarantees under random faults', { timeout: TIMEOUT_
   expect(QUEUE_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
 });
 
-test('an ordered queue survives failovers, and the run replays identically', {
-  timeout: TIMEOUT_MS,
-}, async () => {
-  await simulate('queues', ['--scenario', 'queueOrder', '--seeds', '1', '--twice']);
-});
-
 test('long jobs run once through failovers and connection resets', { timeout: TIMEOUT_MS }, async () => {
   await simulate('queues', ['--scenario', 'queueLeases', '--seeds', '2']);
 });

@@ -9,12 +9,6 @@ test('subscribers receive exactly their records across failovers', { timeout: TI
   expect(SUBSCRIPTION_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
 });
 
-test('subscribers survive a bad network, and the run replays identically', {
-  timeout: TIMEOUT_MS,
-}, async () => {
-  await simulate('subscriptions', ['--scenario', 'subscriberNetwork', '--seed', '3', '--twice']);
-});
-
 test('lookups see every acknowledged write across failovers', { timeout: TIMEOUT_MS }, async () => {
   const output = await simulate('subscriptions', ['--scenario', 'lookups', '--seeds', '2']);
   expect(LOOKUP_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);

@@ -9,7 +9,3 @@ test('tiered topics survive faults of the nodes and of the store', { timeout: TI
     output += await simulate('tiers', ['--scenario', scenario, '--seeds', '2', '--jobs', '1']);
   expect(TIER_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
 });
-
-test('a tiered run replays identically', { timeout: TIMEOUT_MS }, async () => {
-  await simulate('tiers', ['--scenario', 'tierLifecycle', '--seed', '3', '--twice']);
-});

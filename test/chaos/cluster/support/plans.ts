@@ -4,7 +4,7 @@ import { bundleWith } from '../../../../chaos/planted/bundle.ts';
 import { runBundle } from '../../../../chaos/sim/run-bundle.ts';
 
 // Bundles are written under node_modules so that their external imports resolve.
-const CACHE = resolve('node_modules/.cache/odradek');
+export const CACHE = resolve('node_modules/.cache/odradek');
 
 /**
  * Runs the simulator's command line in one process, and returns its output.
@@ -17,9 +17,4 @@ export async function simulate(name: string, args: readonly string[]): Promise<s
   const { code, output } = await runBundle(bundle, [...args, '--jobs', '1']);
   if (code !== 0) throw new Error(output);
   return output;
-}
-
-/** Runs each plan twice, like `make sim SIM_FLAGS=--twice`. */
-export async function runPlansTwice(base: number, plans: number): Promise<void> {
-  await simulate(`${base}`, ['--base', `${base}`, '--seeds', `${plans}`, '--twice']);
 }
