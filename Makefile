@@ -134,7 +134,7 @@ fuzz: node_modules/.installed ## Check that the cost of every request is bounded
 planted: node_modules/.installed ## Check that known bugs are detected (ONLY=text; QUICK=1 as in CI; RECORD=1 stores the seeds)
 	@$(call bundle,chaos/planted/main,dist/chaos/planted.js)
 	@node dist/chaos/planted.js --only "$(ONLY)" $(if $(filter command line,$(origin SEEDS)),--seeds $(SEEDS)) $(if $(DOCS),--docs $(DOCS)) $(if $(JOBS),--jobs $(JOBS)) \
-		--seed-base $(SEED_BASE) $(if $(QUICK),--quick) $(if $(RECORD),--record) $(if $(SHARD),--shard $(SHARD)) $(if $(BASE),--base $(BASE))
+		--seed-base $(SEED_BASE) $(if $(QUICK),--quick) $(if $(RECORD),--record) $(if $(SHARD),--shard $(SHARD))
 
 compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and Maven)
 	@$(call bundle,test/compat/librdkafka/main,dist/test/compat/librdkafka.js)

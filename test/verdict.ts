@@ -5,6 +5,7 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node';
 const SHOWN_MS_MIN = 30_000;
 /** Matches a narrower reproduction command at the end of a failure message, such as one for a single seed. */
 const OWN_COMMAND = /\bmake (?:sim|chaos|fuzz|matrix) [^\n]{1,200}$/m;
+const TIMED_OUT = /^(Test|Hook) timed out in \d+ms/;
 
 export interface FileResult {
   readonly path: string;
@@ -13,6 +14,8 @@ export interface FileResult {
   readonly failed: number;
   /** The name and the first line of the error of each failed test. */
   readonly failures?: readonly string[];
+  /** True if the file failed, but only by exceeding the time limits of its tests or hooks. */
+  readonly hasOnlyTimedOut?: boolean;
   /** The names of the skipped tests. */
   readonly skipped: readonly string[];
 }
@@ -22,8 +25,12 @@ export interface FileResult {
  * names a file, appends each `FileResult` to it as a line of JSON.
  */
 export class Verdict implements Reporter {
-  onTestRunEnd(files: readonly TestModule[]): void {
-    const results = files.map(summarize);
+  onTestRunEnd(files: readonly TestModule[], unhandledErrors: readonly unknown[]): void {
+    // An unhandled error belongs to no file, so repeating one must not turn the run green.
+    const results = files.map((file) => ({
+      ...summarize(file),
+      hasOnlyTimedOut: unhandledErrors.length === 0 && hasOnlyTimedOut(file),
+    }));
     if (process.env.TEST_RESULTS)
       appendFileSync(
         process.env.TEST_RESULTS,
@@ -62,6 +69,14 @@ function summarize(file: TestModule): FileResult {
     failures,
     skipped: file.ok() ? [...file.children.allTests('skipped')].map(({ fullName }) => fullName) : [],
   };
+}
+
+function hasOnlyTimedOut(file: TestModule): boolean {
+  const errors = [
+    ...[file, ...file.children.allSuites()].flatMap((suite) => suite.errors()),
+    ...[...file.children.allTests('failed')].flatMap((test) => test.result().errors ?? []),
+  ];
+  return errors.length > 0 && errors.every(({ message }) => TIMED_OUT.test(message));
 }
 
 function commandOf(file: TestModule, test: TestCase): string {

@@ -2,7 +2,6 @@
  * `make planted` plants each bug in turn and reports the seed or the test that catches it. The exit code is 1 if
  * a bug was not caught, or if a seed or test also fails without its bug.
  */
-import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -11,7 +10,6 @@ import { judgeTest, runTests } from './directed.ts';
 import { hunt } from './hunt.ts';
 import { knownSeeds, recordSeed } from './known-seeds.ts';
 import { isRare, type PlantedBug, type Verdict } from './planted-bug.ts';
-import { selectBugs } from './selection.ts';
 import { withSimulator } from './simulator.ts';
 import { type Row, withRows } from './table.ts';
 
@@ -25,12 +23,10 @@ const { values } = parseArgs({
     only: { type: 'string', default: '' },
     /** Selects a part of the bugs, such as `2/4`. */
     shard: { type: 'string', default: '1/1' },
-    /** Adds bugs in the files that have changed since this commit to the shard. */
-    base: { type: 'string' },
     /** Also writes each result to a Markdown table in this file. */
     docs: { type: 'string' },
     seeds: { type: 'string', default: `${SEEDS_MAX}` },
-    /** The first seed of the search for a rare bug. It also chooses among the bugs of changed files. */
+    /** The first seed of the search for a rare bug. */
     'seed-base': { type: 'string', default: '1' },
     /** Runs a bug's test if it has one, and otherwise limits the search by its `seedsMax`. */
     quick: { type: 'boolean', default: false },
@@ -41,23 +37,15 @@ const { values } = parseArgs({
 });
 
 const [number, count] = values.shard.split('/').map(Number);
-const diff = values.base && execFileSync('git', ['diff', '--name-only', values.base], { encoding: 'utf8' });
 const named = PLANTED_BUGS.filter(({ name }) => name.includes(values.only));
-const changed = diff?.split('\n') ?? [];
 const seedBase = Number(values['seed-base']);
-const chosen = selectBugs(named, { number, count }, changed, seedBase);
+const chosen = named.filter((_, index) => index % count === number - 1);
 if (chosen.length === 0) {
   console.error(
     'no bug is selected: ONLY is text in a name from chaos/planted/bugs/, and SHARD is a part such as 2/4',
   );
   process.exit(2);
 }
-
-const leftOut = named.filter((bug) => changed.includes(bug.file) && !chosen.includes(bug));
-if (leftOut.length > 0)
-  console.log(
-    `${leftOut.length} bugs in changed files are left out to save time; another SEED_BASE selects others`,
-  );
 
 const known = knownSeeds();
 const tests = values.quick ? chosen.flatMap(({ test }) => test ?? []) : [];

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest';
 import { judgeTest, type TestRun } from '../../chaos/planted/directed.ts';
 import { hunt, type Search } from '../../chaos/planted/hunt.ts';
 import type { DirectedTest, PlantedBug } from '../../chaos/planted/planted-bug.ts';
-import { selectBugs } from '../../chaos/planted/selection.ts';
 
 const BUG: PlantedBug = {
   name: 'a bug',
@@ -122,17 +121,4 @@ describe('a directed test', () => {
     expect(text).toContain(reason);
     expect(text).toContain("npx vitest run test/a.test.ts -t 'votes once'");
   });
-});
-
-test('a large change adds a bounded number of bugs to a shard, and other seeds add other bugs', () => {
-  const bugs = Array.from({ length: 100 }, (_, index) => ({ ...BUG, name: `bug ${index}` }));
-  const shard = { number: 1, count: 10 };
-  const own = selectBugs(bugs, shard, []);
-  const selections = Array.from({ length: 80 }, (_, seed) => selectBugs(bugs, shard, [BUG.file], seed));
-  for (const selected of selections) {
-    expect(selected).toEqual(expect.arrayContaining(own));
-    expect(selected).toHaveLength(own.length + 12);
-  }
-  expect(new Set(selections.flat()).size).toBe(bugs.length);
-  expect(selectBugs(bugs, shard, [BUG.file], 0)).toEqual(selections[0]);
 });

@@ -2,39 +2,31 @@
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { longTestFiles, readDurations, recordDurations } from './long-tests.ts';
-import { type Commit, commitSeed, commitShard, SHARDS } from './selection.ts';
+import { SHARDS } from './selection.ts';
 import { runStage, type Stage, type StageResult } from './stage.ts';
 import { allStages, shardStages } from './stages.ts';
 
-const MINUTES_GOAL = 25;
+const MINUTES_GOAL = 50;
 const SEED_MAX = 2 ** 30;
-/** A clone does not show where a push began, so the commits of these hours before the last one count as one change. */
-const PUSH_HOURS = 4;
 
 // The make targets give these variables other meanings, so the stages must not inherit them.
-const { SHARD, SEED, BASE, RECORD, MAKEFLAGS, ...env } = process.env;
+const { SHARD, SEED, RECORD, MAKEFLAGS, ...env } = process.env;
 const [setupSeconds = '0', mode] = process.argv.slice(2);
 if (mode !== undefined && mode !== '--all') reject(`the only argument is --all, got ${mode}`);
 const isAll = mode === '--all';
 
-const commit = headCommit();
-const shard = SHARD ? wholeNumber('SHARD', SHARD, SHARDS) : commitShard(commit);
-const defaultSeed = isAll && SEED !== 'commit' ? randomInt(1, 2 ** 28) : commitSeed(commit);
+const shard = SHARD ? wholeNumber('SHARD', SHARD, SHARDS) : randomInt(1, SHARDS + 1);
+// Only a change to the source selects new seeds, so a local run predicts CI's even if the commit is reworded.
+const sourceSeed = 1 + Number.parseInt(hashOf('HEAD:src').slice(0, 7), 16);
+const defaultSeed = isAll && SEED !== 'commit' ? randomInt(1, 2 ** 28) : sourceSeed;
 const seed = SEED && SEED !== 'commit' ? wholeNumber('SEED', SEED, SEED_MAX) : defaultSeed;
-const base = BASE ? git('rev-parse', '--verify', '--short', `${BASE}^{commit}`) : defaultBase();
-if (BASE && base === undefined) reject(`BASE must name a commit, got ${BASE}`);
-// A file that has moved has changed in both of its layers.
-const changed =
-  base === undefined ? [] : (git('diff', '--name-only', '--no-renames', base)?.split('\n') ?? []);
-const repeat = isAll
-  ? `make test-all SEED=${seed}`
-  : `SHARD=${shard} SEED=${seed}${base === undefined ? '' : ` BASE=${base}`} .ci/run`;
-const repeatLine = `${isAll ? 'All tests' : `Shard ${shard} of ${SHARDS}`}. To repeat this run on commit ${commit.hash.slice(0, 8)}: ${repeat}`;
+const repeat = isAll ? `make test-all SEED=${seed}` : `SHARD=${shard} SEED=${seed} .ci/run`;
+const repeatLine = `${isAll ? 'All tests' : `Shard ${shard} of ${SHARDS}`}. To repeat this run on commit ${hashOf('HEAD').slice(0, 8)}: ${repeat}`;
 
 const files = longTestFiles();
-const { tests, simulations, deferred } = isAll
+const { tests, simulations, alone } = isAll
   ? allStages(files, seed)
-  : shardStages(files, readDurations(), { shard, seed, base, changed });
+  : shardStages(files, readDurations(), shard, seed);
 
 const results: StageResult[] = [];
 console.log(repeatLine);
@@ -43,6 +35,8 @@ await Promise.all([
   runInOrder(tests),
   runInOrder(simulations.map((stage) => ({ ...stage, isBackground: true }))),
 ]);
+await runInOrder(alone);
+await runInOrder(results.flatMap(({ repeats }) => repeats));
 
 if (RECORD) {
   const measured = results.flatMap(({ files }) => files).filter(({ failed }) => failed === 0);
@@ -68,15 +62,11 @@ function report(): boolean {
   console.log(
     `${minutes.toFixed(1).padStart(5)} min  in all, with the build${isAll ? '' : `; the goal is at most ${MINUTES_GOAL}`}`,
   );
-  if (deferred.length > 0)
-    console.log(
-      `The changed layers left no time for ${deferred.length} more long tests, which make test-all runs: ${deferred.join(' ')}`,
-    );
   const durations = readDurations();
   const unrecorded = files.filter((file) => durations[file] === undefined);
   if (unrecorded.length > 0)
     console.log(
-      `These files run every time until RECORD=1 .ci/run stores their durations: ${unrecorded.join(' ')}`,
+      `The shards may be uneven until RECORD=1 .ci/run stores the durations of these files: ${unrecorded.join(' ')}`,
     );
   // Some CI systems show only the last lines of a log.
   const failures = results.filter(({ failed }) => failed > 0).flatMap(failedParts);
@@ -94,26 +84,10 @@ function failedParts({ title, files, isBackground }: StageResult): string[] {
   return paths.length > 0 ? paths.slice(0, 8) : [title];
 }
 
-/** Returns the output of a git command, or undefined if it fails. */
-function git(...args: string[]): string | undefined {
-  const { status, stdout } = spawnSync('git', args, { encoding: 'utf8' });
-  return status === 0 ? stdout.trim() : undefined;
-}
-
-function defaultBase(): string | undefined {
-  const before = Number(git('log', '-1', '--format=%ct')) - PUSH_HOURS * 3600;
-  const earlier = git('rev-list', '-1', '--abbrev-commit', '--first-parent', `--min-age=${before}`, 'HEAD');
-  return earlier || git('rev-parse', '--short', 'HEAD^');
-}
-
-/** Outside a git repository, the run uses the same shard every time. */
-function headCommit(): Commit {
-  const isComplete = git('rev-parse', '--is-shallow-repository') === 'false';
-  return {
-    hash: git('rev-parse', 'HEAD') ?? '0',
-    sourceHash: git('rev-parse', 'HEAD:src') ?? '0',
-    depth: isComplete ? Number(git('rev-list', '--count', '--first-parent', 'HEAD')) : undefined,
-  };
+/** Returns the hash of a git object, or 0 outside a repository. */
+function hashOf(name: string): string {
+  const { status, stdout } = spawnSync('git', ['rev-parse', name], { encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : '0';
 }
 
 function wholeNumber(name: string, text: string, max: number): number {

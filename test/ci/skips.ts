@@ -1,5 +1,5 @@
 /** The tests that CI may skip. Any other skipped test fails the run, because it usually means a failed install. */
-import { MATRIX_ROWS } from './selection.ts';
+import { readdirSync } from 'node:fs';
 
 interface AllowedSkip {
   readonly file: string;
@@ -56,8 +56,8 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     name: '',
     reason: 'a shallow clone lacks the earlier release',
   },
-  ...Object.keys(MATRIX_ROWS).map((row) => ({
-    file: `test/matrix/features/${row}.long.test.ts`,
+  ...readdirSync('test/matrix/features').map((row) => ({
+    file: `test/matrix/features/${row}`,
     name: 'upgrade',
     definedIn: 'test/matrix/row.ts',
     reason: 'a shallow clone lacks the previous release',

@@ -12,6 +12,10 @@ export interface Stage {
   readonly command: string;
   /** Runs at the lowest priority, and prints its output only when it has finished. */
   readonly isBackground?: boolean;
+  /** The command counts as one test, which passes if it exits with 0. */
+  readonly isOneTest?: boolean;
+  /** The command without its test files. If it is given, a file that has only timed out runs once more. */
+  readonly runner?: string;
 }
 
 export interface Counts {
@@ -25,7 +29,12 @@ export interface Counts {
 export interface StageResult extends Stage, Counts {
   readonly seconds: number;
   readonly files: readonly FileResult[];
+  /** The stages that decide the files which have only timed out. The counts omit those files. */
+  readonly repeats: readonly Stage[];
 }
+
+/** More timeouts in one stage indicate a fault, and repeating them could exceed the time limit of CI. */
+const REPEATS_MAX = 3;
 
 /** Matches the last line of `make sim` and of `make planted`, which do not use vitest. */
 const SUMMARY = /^(\d+) (?:plans|planted bugs), (\d+) failed/m;
@@ -65,6 +74,32 @@ export function countResults(
   return { passed, failed: failed === 0 && (!isSuccess || isEmpty) ? 1 : failed, skipped, notes };
 }
 
+/** Counts the results of a stage, and decides which of its files to repeat. */
+export function judgeStage(
+  { runner, isOneTest }: Stage,
+  files: readonly FileResult[],
+  output: string,
+  isSuccess: boolean,
+  allowsSkips = true,
+): Counts & Pick<StageResult, 'repeats'> {
+  if (isOneTest && isSuccess) return { passed: 1, failed: 0, skipped: 0, notes: [], repeats: [] };
+  const late = runner === undefined ? [] : files.filter(({ hasOnlyTimedOut }) => hasOnlyTimedOut);
+  if (late.length === 0 || late.length > REPEATS_MAX)
+    return { ...countResults(files, output, isSuccess, allowsSkips), repeats: [] };
+  const others = files.filter((file) => !late.includes(file));
+  const counts = countResults(others, output, true, allowsSkips);
+  const notes = late.map(({ path, failures }) => `${path} > TIMED OUT: ${failures?.join('; ') || 'a hook'}`);
+  return {
+    ...counts,
+    failed: others.length > 0 ? counts.failed : 0,
+    notes: [...counts.notes, ...notes],
+    repeats: late.map(({ path }) => ({
+      title: `${path}, repeated alone after a timeout`,
+      command: `${runner} ${path}`,
+    })),
+  };
+}
+
 export async function runStage(
   stage: Stage,
   env: NodeJS.ProcessEnv,
@@ -94,5 +129,5 @@ export async function runStage(
   const lines = readFileSync(resultsFile, 'utf8').split('\n');
   const files = lines.filter((line) => line !== '').map((line) => JSON.parse(line) as FileResult);
   rmSync(directory, { recursive: true });
-  return { ...stage, ...countResults(files, output, exitCode === 0, allowsSkips), seconds, files };
+  return { ...stage, ...judgeStage(stage, files, output, exitCode === 0, allowsSkips), seconds, files };
 }

@@ -2,68 +2,52 @@
 import {
   type Durations,
   FUZZING,
-  NODE_VERSIONS,
-  POSTGRES_18_SHARDS,
-  plantedPart,
-  repeatedTests,
-  SOURCE_TESTS,
-  selectLongTests,
+  isSourceTest,
+  POSTGRES_18,
+  SHARDS,
+  splitIntoShards,
+  TIME_BOUNDED,
 } from './selection.ts';
 import type { Stage } from './stage.ts';
 
 const RANDOM_PLANS = 12;
 /** `make sim` checks the coverage of faults, workloads and situations from this many plans on. */
 const COVERING_PLANS = 200;
+/** The major version of Node.js for the quick tests of each shard. The first uses the installed one. */
+const NODE_VERSIONS = [undefined, 22, 24];
 
 export interface Stages {
   readonly tests: readonly Stage[];
   /** These use virtual time, so they can run beside the tests at a low priority. */
   readonly simulations: readonly Stage[];
-  readonly deferred: readonly string[];
+  /** These run once all others have finished. */
+  readonly alone: readonly Stage[];
 }
 
-interface Run {
-  readonly shard: number;
-  readonly seed: number;
-  readonly base: string | undefined;
-  readonly changed: readonly string[];
-}
-
-export function shardStages(files: readonly string[], durations: Durations, run: Run): Stages {
-  const { shard, seed, base, changed } = run;
-  const { selected, deferred } = selectLongTests(files, durations, run);
-  const node = NODE_VERSIONS[shard];
-  const hasNewPostgres = POSTGRES_18_SHARDS.includes(shard) || repeatedTests(files, changed).length > 0;
+export function shardStages(
+  files: readonly string[],
+  durations: Durations,
+  shard: number,
+  seed: number,
+): Stages {
+  const { names } = splitIntoShards(files, durations)[shard - 1];
   return {
-    tests: [
-      quickTests(node),
-      longTests(
-        selected.filter((name) => name !== FUZZING),
-        seed,
-      ),
-      ...(hasNewPostgres ? [sourceTests(files, seed)] : []),
-      ...(selected.includes(FUZZING) ? [fuzzing(seed)] : []),
-    ],
+    tests: [quickTests(NODE_VERSIONS[shard - 1]), ...longStages(files, names, seed)],
     simulations: [
       KEPT_PLANS,
       { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
       scenarios(1, seed),
-      {
-        title: 'planted bugs',
-        command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${plantedPart(shard, seed)}${base === undefined ? '' : ` BASE=${base}`}`,
-      },
+      { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${shard}/${SHARDS}` },
     ],
-    deferred,
+    alone: timeBoundedStages(names, seed),
   };
 }
 
 export function allStages(files: readonly string[], seed: number): Stages {
   return {
     tests: [
-      ...[...Object.values(NODE_VERSIONS), undefined].map((node, index) => quickTests(node, seed + index)),
-      longTests(files, seed),
-      sourceTests(files, seed),
-      fuzzing(seed),
+      ...NODE_VERSIONS.map((node, index) => quickTests(node, seed + index)),
+      ...longStages(files, [...files, POSTGRES_18, FUZZING], seed),
     ],
     simulations: [
       KEPT_PLANS,
@@ -74,7 +58,7 @@ export function allStages(files: readonly string[], seed: number): Stages {
       scenarios(2, seed),
       { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed}` },
     ],
-    deferred: [],
+    alone: timeBoundedStages(files, seed),
   };
 }
 
@@ -92,26 +76,28 @@ function quickTests(node: number | undefined, seed?: number): Stage {
   };
 }
 
-function longTests(files: readonly string[], seed: number): Stage {
-  return {
-    title: `${files.length} long test files`,
-    command: `SEED=${seed} npx --no-install vitest run ${files.join(' ')}`,
-  };
+function longStages(files: readonly string[], selected: readonly string[], seed: number): Stage[] {
+  const together = files.filter((file) => selected.includes(file) && !TIME_BOUNDED.includes(file));
+  const stages = [
+    testFiles(`${together.length} long test files`, together, `SEED=${seed}`),
+    { title: 'chaos on real processes', command: `make chaos MINUTES=1 SEED=${seed}`, isOneTest: true },
+  ];
+  const postgres = `POSTGRES_BIN=node_modules/.cache/tools/postgres18/bin SEED=${seed}`;
+  if (selected.includes(POSTGRES_18))
+    stages.push(testFiles(POSTGRES_18, files.filter(isSourceTest), postgres));
+  if (selected.includes(FUZZING))
+    stages.push({ title: 'fuzzing', command: `make fuzz MINUTES=1 SEED=${seed}` });
+  return stages;
 }
 
-function sourceTests(files: readonly string[], seed: number): Stage {
-  const { command } = longTests(
-    files.filter((file) => file.startsWith(SOURCE_TESTS)),
-    seed,
-  );
-  return {
-    title: 'sources on PostgreSQL 18',
-    command: `POSTGRES_BIN=node_modules/.cache/tools/postgres18/bin ${command}`,
-  };
+function timeBoundedStages(selected: readonly string[], seed: number): Stage[] {
+  const files = TIME_BOUNDED.filter((file) => selected.includes(file));
+  return files.map((file) => testFiles(`${file}, alone`, [file], `SEED=${seed}`));
 }
 
-function fuzzing(seed: number): Stage {
-  return { title: 'fuzzing', command: `make fuzz MINUTES=1 SEED=${seed}` };
+function testFiles(title: string, files: readonly string[], variables: string): Stage {
+  const runner = `${variables} npx --no-install vitest run`;
+  return { title, command: `${runner} ${files.join(' ')}`, runner };
 }
 
 function scenarios(seeds: number, seed: number): Stage {

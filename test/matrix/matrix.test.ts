@@ -1,7 +1,6 @@
 /** The rules by which the matrix judges a cell. */
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
-import { MATRIX_ROWS } from '../ci/selection.ts';
 import { EVENTS } from './events/index.ts';
 import { KNOWN_FAILURES, objectionsTo } from './known-failures.ts';
 import { Ledger, sameRows } from './ledger.ts';
@@ -80,13 +79,4 @@ test('every known failure names existing cells', () => {
   expect(all).toEqual(
     expect.arrayContaining(KNOWN_FAILURES.flatMap(({ cells, except = [] }) => [...cells, ...except])),
   );
-});
-
-test('CI knows the source directories of every row', () => {
-  expect(Object.keys(MATRIX_ROWS).sort()).toEqual(rows.sort());
-  expect(
-    Object.values(MATRIX_ROWS)
-      .flat()
-      .filter((directory) => !existsSync(`src/${directory}`)),
-  ).toEqual([]);
 });
