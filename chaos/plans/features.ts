@@ -24,6 +24,8 @@ const WORKLOADS_OF: Readonly<Record<string, readonly Plan['pausesMs'][]>> = {
   ],
   backups: [{ backups: 1500 }],
   mirrors: [{ mirrorSource: 1500 }, { mirrorTarget: 1500 }],
+  'claimable jobs': [{ claimableJobs: 500 }],
+  'job model': [{ jobModel: 100 }],
 };
 
 /** A feature costs about as much CPU time as all other workloads together, so plans with features are shorter. */
@@ -76,11 +78,30 @@ const partialFaults = fc.array(aStep([0, 3000], [500, 12_000], aPartialFault), {
   maxLength: 3,
 });
 
-/** Adds partial failures to some plans. One plan in ten has a single lasting one instead, under a liveness check. */
+/** A promotion freezes the whole cluster and moves its clients, so the standby's application is the only workload. */
+const withStandby = (plan: Plan): Plan => ({
+  ...plan,
+  forMs: 0,
+  hasLogins: false,
+  pausesMs: { standbys: 500 },
+  steps: merged(plan.steps, []),
+});
+
+/**
+ * Adds partial failures to some plans. One plan in ten has a single lasting one instead, under a liveness check, and
+ * one in twenty has a standby.
+ */
 export const anyPlan: fc.Arbitrary<Plan> = fc
-  .tuple(planWithFeatures, fc.noBias(sometimes(partialFaults, [])), fc.noBias(fc.nat(9)), oneFaultPlan)
-  .map(([plan, partial, draw, oneFault]) => {
-    if (draw === 0) return oneFault;
+  .tuple(
+    planWithFeatures,
+    fc.noBias(sometimes(partialFaults, [])),
+    fc.noBias(fc.nat(19)),
+    oneFaultPlan,
+    planArbitrary,
+  )
+  .map(([plan, partial, draw, oneFault, basic]) => {
+    if (draw < 2) return oneFault;
+    if (draw === 2) return withStandby(basic);
     const steps = [...plan.steps];
     for (const step of partial) steps.splice(step.forMs % (steps.length + 1), 0, step);
     return { ...plan, steps };
@@ -125,6 +146,7 @@ export const FEATURE_COVERAGE: readonly string[] = [
   'fault: flakyStore',
   ...PARTIAL_FAULTS.map(({ kind }) => `fault: ${kind}`),
   'workload: progress',
+  'workload: standbys',
   ...Object.values(EVIDENCE).flat(),
   ...TRACKED_JOB_SITUATIONS.map((name) => `situation: ${name}`),
   ...combinations(Object.keys(EVIDENCE)).map((name) => `feature: ${name}`),
