@@ -132,6 +132,7 @@ testRow('pipeline', {
       walRetentionMs: 3_600_000,
     };
     let page: Table<unknown>[];
+    let isRestored = false;
     const removeViews = async ({ admin }: Site) => {
       await admin.resetStreamsGroup('visits');
       await admin.resetStreamsGroup('released');
@@ -156,7 +157,7 @@ testRow('pipeline', {
           const running = await sink(site.client('sink'), {
             kind: 'postgres',
             topics: view,
-            group: view,
+            group: isRestored ? `${view}-restored` : view,
             url,
             mode: 'upsert',
           });
@@ -187,7 +188,12 @@ testRow('pipeline', {
         return problems;
       },
 
-      afterRestore: (site) => replaySource(site.client('cdc'), config),
+      async afterRestore(site) {
+        await replaySource(site.client('cdc'), config);
+        // A replay need not repeat a row that has existed only for a while, so a sink may get no tombstone for it.
+        await pool.query('TRUNCATE totals, large');
+        isRestored = true;
+      },
 
       async afterNewPartitions(site) {
         await removeViews(site);
