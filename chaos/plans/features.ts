@@ -84,7 +84,11 @@ const withStandby = (plan: Plan): Plan => ({
   forMs: 0,
   hasLogins: false,
   pausesMs: { standbys: 500 },
-  steps: merged(plan.steps, []),
+  // The operator compares the time of a cut with its own clock, and would wait half an hour after a jump.
+  steps: merged(
+    plan.steps.filter(({ fault }) => fault.kind !== 'clockJump'),
+    [],
+  ),
 });
 
 /**

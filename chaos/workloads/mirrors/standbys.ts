@@ -56,6 +56,8 @@ class Standbys implements Workload {
   /** What the operator is doing, until the journey is over. */
   #step: string | undefined = 'setting up';
   #complaint = '';
+  /** The most by which a clock has been ahead. A recovery point is a time on the clock of a node of the standby. */
+  #clockLeadMs = 0;
   #isStopped = false;
 
   constructor(context: WorkloadContext) {
@@ -68,6 +70,10 @@ class Standbys implements Workload {
     this.#sites = [this.#primary, this.#standby];
     this.#shop = new Shop(context, this.#sites, this.#history);
     this.#clock = context.machine('standby-clock');
+    world.onAfterEvent.push((process) => {
+      const wallMs = process?.alive ? process.node.platform.clock.wallMs() : 0;
+      this.#clockLeadMs = Math.max(this.#clockLeadMs, wallMs - this.#shop.nowMs);
+    });
     this.#travel().catch(this.#fail);
   }
 
@@ -181,7 +187,10 @@ class Standbys implements Workload {
     // The repetition of a command that was killed at its very end reports nothing.
     for (const { topics } of [await force(true), await this.#promotion(() => force(false))])
       if (topics.length > 0)
-        loss.beganMs = Math.max(loss.beganMs, Math.min(...topics.map(({ syncedMs }) => syncedMs)));
+        loss.beganMs = Math.max(
+          loss.beganMs,
+          Math.min(...topics.map(({ syncedMs }) => syncedMs)) - this.#clockLeadMs,
+        );
     this.#history.losses.push(loss);
     shop.start(this.#standby);
     reconnectSite();
