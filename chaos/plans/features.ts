@@ -33,9 +33,9 @@ const FEATURE_PLAN_MS = 15_000;
 /** Their faults follow each other faster, so that each plan still has about half as many. */
 const TIME_SCALE = (2 * FEATURE_PLAN_MS) / PLAN_MS;
 
-/** Returns one of the values in two of seven cases. If it were rarer, 200 plans would often miss a pair of features. */
+/** Returns one of the values in one of three cases. If it were rarer, 200 plans would often miss a pair of features. */
 const sometimes = <T>(value: fc.Arbitrary<T>, otherwise: T): fc.Arbitrary<T> =>
-  fc.oneof({ weight: 2, arbitrary: value }, { weight: 5, arbitrary: fc.constant(otherwise) });
+  fc.oneof({ weight: 1, arbitrary: value }, { weight: 2, arbitrary: fc.constant(otherwise) });
 
 /** In the additional steps, `afterMs` counts from the start of the run. */
 const recovery = aStep([1000, 8000], [8000, 8000], aRecovery);

@@ -66,7 +66,7 @@ function report(): boolean {
   const unrecorded = files.filter((file) => durations[file] === undefined);
   if (unrecorded.length > 0)
     console.log(
-      `The shards may be uneven until RECORD=1 .ci/run stores the durations of these files: ${unrecorded.join(' ')}`,
+      `The shards may be uneven until test/ci/durations.json lists these files: ${unrecorded.join(' ')}`,
     );
   // Some CI systems show only the last lines of a log.
   const failures = results.filter(({ failed }) => failed > 0).flatMap(failedParts);
