@@ -11,6 +11,8 @@ export function violationsOf(fault: string, { longestMs, unfinished }: Waits): s
     // This client is told to keep an address for a day, so it cannot follow a node to a new one.
     if (fault === 'swapped-addresses' && kind === 'librdkafka-long-ttl') return [];
     if (unfinished.includes(kind)) return [`${kind} did not finish`];
+    // The guarantee cannot shorten another client's own lookup. `librdkafka-long-ttl` has the runbook's remedy.
+    if (fault === 'no-dns' && kind === 'librdkafka') return [];
     return waitMs > RESUME_MS_MAX ? [`${kind} waited ${waitMs} ms`] : [];
   });
 }

@@ -15,3 +15,11 @@ test('only the client with a long address TTL may miss swapped addresses', () =>
   expect(passes('swapped-addresses', 'librdkafka', 10_001)).toBe(false);
   expect(passes('no-dns', 'librdkafka-long-ttl', 10_001)).toBe(false);
 });
+
+test('without name servers, only librdkafka with its default address TTL may be late, and it must finish', () => {
+  expect(passes('no-dns', 'librdkafka', 20_100)).toBe(true);
+  expect(passes('no-dns', 'librdkafka', 34_000, ['librdkafka'])).toBe(false);
+  expect(passes('slow-dns', 'librdkafka', 10_001)).toBe(false);
+  for (const kind of ['write', 'commit', 'job', 'push', 'kafkajs', 'librdkafka-long-ttl'])
+    expect(passes('no-dns', kind, 10_001)).toBe(false);
+});
