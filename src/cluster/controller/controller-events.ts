@@ -1,3 +1,4 @@
+import { withLogTexts } from '../../platform/logging/log-text.ts';
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../../platform/ports.ts';
@@ -30,7 +31,7 @@ export class ControllerEvents {
   }
 
   onAppended(draft: Draft): void {
-    for (const { fields, message, level } of draft.notes) this.#logger[level](fields, message);
+    for (const { fields, message, level } of draft.notes) this.#logger[level](withLogTexts(fields), message);
     for (const record of draft.records) {
       const isFence = record.type === 'BrokerChange' && record.fenced;
       if (isFence && !draft.base.brokers.get(record.brokerId)?.fenced) this.#fences.add();

@@ -1,5 +1,7 @@
 /** Sanitizes request fields for logging: it truncates them and removes secrets. */
 
+import { logText } from '../../../platform/logging/log-text.ts';
+
 /** Logged strings are truncated to this length, which fits any topic name and nearly every principal. */
 const STRING_LENGTH_MAX = 300;
 /** The maximum number of values in one log line, including nested ones. */
@@ -12,7 +14,7 @@ export function loggable(fields: object): object {
   let valuesLeft = VALUES_MAX;
   const copy = (value: unknown): unknown => {
     valuesLeft--;
-    if (typeof value === 'string') return truncated(value);
+    if (typeof value === 'string') return logText(value, STRING_LENGTH_MAX);
     if (typeof value !== 'object' || value === null) return value;
     if (value instanceof Uint8Array) return undefined;
     if (!Array.isArray(value)) {
@@ -31,8 +33,3 @@ export function loggable(fields: object): object {
   };
   return copy(fields) as object;
 }
-
-const truncated = (text: string): string =>
-  text.length > STRING_LENGTH_MAX
-    ? `${text.slice(0, STRING_LENGTH_MAX)}... (${text.length} characters)`
-    : text;
