@@ -1,5 +1,6 @@
 /** Keeps several clients busy, and measures how long each of their operations takes. */
 import { spawn, spawnSync } from 'node:child_process';
+import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
@@ -101,12 +102,27 @@ export class Load {
 
 async function kafkajsWriter({ brokers }: Site): Promise<(value: string, partition: number) => unknown> {
   const retry = { retries: 100, maxRetryTime: 500 };
-  const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING, requestTimeout: KAFKA_TIMEOUT_MS, retry });
+  const sockets = new Map<string, Socket>();
+  const kafka = new Kafka({
+    brokers,
+    logLevel: logLevel.NOTHING,
+    requestTimeout: KAFKA_TIMEOUT_MS,
+    retry,
+    socketFactory({ host, port, onConnect }) {
+      const socket = connect({ host, port, keepAlive: true }, onConnect);
+      sockets.set(`${host}:${port}`, socket);
+      return socket;
+    },
+  });
   const producer = kafka.producer({
     createPartitioner: Partitioners.DefaultPartitioner,
     retry,
     metadataMaxAge: KAFKA_TIMEOUT_MS,
   });
+  // The runbook advises this. kafkajs would otherwise keep drawing the stalled connection for its metadata requests.
+  producer.on(producer.events.REQUEST_TIMEOUT, ({ payload }) =>
+    sockets.get(payload.broker)?.destroy(new Error('a request timed out')),
+  );
   await producer.connect();
   return (value, partition) => producer.send({ topic: TOPIC, messages: [{ value, partition }] });
 }
