@@ -13,6 +13,7 @@ import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { errorName, produceOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 import { owner, security } from './support/owner.ts';
+import { STEADY_LIMITS, untilApplied } from './support/steady-cluster.ts';
 
 const { logger, lines } = recordingLogger();
 let cluster: TestCluster;
@@ -22,13 +23,19 @@ let alice: Odradek;
 let peer: KafkaPeer;
 
 const trail = (kind: string) =>
-  lines.map(({ fields }) => fields as { audit?: string }).filter(({ audit }) => audit === kind);
+  lines
+    .map(({ fields }) => fields as { audit?: string; api?: string; principal?: string })
+    .filter(({ audit }) => audit === kind);
+
+/** Omits the metadata refreshes of Alice's client, which asks for a denied topic again in the background. */
+const deniedCalls = () =>
+  trail('denied').filter(({ api, principal }) => api !== 'Metadata' || principal !== 'User:alice');
 
 beforeAll(async () => {
   cluster = await startCluster({
     nodes: 3,
     logger,
-    config: { security: { ...security, loginRequired: false } },
+    config: { security: { ...security, loginRequired: false }, limits: STEADY_LIMITS },
   });
   const root = cluster.client(owner).admin();
   for (const name of ['open', 'secret']) await root.createTopic({ name });
@@ -42,6 +49,7 @@ beforeAll(async () => {
   ]);
   for (const name of ['admin', 'alice']) await root.setPassword(name, 'a password');
   await cluster.untilHealthy();
+  await untilApplied(cluster);
   admin = cluster.client({ sasl: { username: 'admin', password: 'a password' } });
   alice = cluster.client({ sasl: { username: 'alice', password: 'a password' } });
   peer = new KafkaPeer(cluster.controller.kafkaAddress);
@@ -69,7 +77,7 @@ test('a denied request is logged with principal, address, operation and resource
     }),
   );
   await expect(alice.admin().setPassword('alice', 'mine')).rejects.toThrow();
-  expect(trail('denied').at(-1)).toMatchObject({
+  expect(deniedCalls().at(-1)).toMatchObject({
     api: 'AlterUserScramCredentials',
     operation: 'alter',
     resourceType: 'cluster',
@@ -132,7 +140,7 @@ test('DescribeGroups shows no group that reads a hidden topic', async () => {
     ['NONE', 1],
     ['TOPIC_AUTHORIZATION_FAILED', 0],
   ]);
-  expect(trail('denied')).toMatchObject([{ api: 'DescribeGroups', resource: 'secret' }]);
+  expect(deniedCalls()).toMatchObject([{ api: 'DescribeGroups', resource: 'secret' }]);
 });
 
 test("a client cannot write into another's transaction, with no transactional id or with its own", async () => {

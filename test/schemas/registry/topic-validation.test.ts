@@ -9,11 +9,12 @@ import { tagOf } from '../../../src/schemas/serdes/wire-format.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { errorName, produceOf } from '../../server/support/kafka-listener.ts';
 import { KafkaPeer } from '../../server/support/kafka-peer.ts';
+import { STEADY_LIMITS, untilApplied } from '../../server/support/steady-cluster.ts';
 import { record } from './rest.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3 });
+  cluster = await startCluster({ nodes: 3, config: { limits: STEADY_LIMITS } });
 });
 afterAll(() => cluster.stop());
 
@@ -35,6 +36,7 @@ function batchOf(
 /** A topic, its leader's Kafka listener, and the registry of another node. */
 async function topicWith(name: string, configs: Record<string, string>) {
   await cluster.client().admin().createTopic({ name, partitions: 1, configs });
+  await untilApplied(cluster);
   const leader = cluster.leaderOf(name);
   const url = httpOf(cluster.nodes.find((node) => node !== leader) ?? leader);
   const send = async (batch: Uint8Array) => {
