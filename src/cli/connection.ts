@@ -1,5 +1,5 @@
 /** Connects to the cluster before a command runs, so that an unreachable cluster is reported within seconds. */
-import type { Admin, ClusterDescription, Odradek, OdradekOptions } from '../client/node.ts';
+import type { Admin, ClusterDescription, Odradek, OdradekOptions, TopicDescription } from '../client/node.ts';
 import type { CloseReason } from '../platform/ports.ts';
 import { CONNECTOR_SOFTWARE_NAME } from '../protocol/messages/api-versions.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
@@ -122,6 +122,15 @@ function credentialsAdvice(env: NodeJS.ProcessEnv): string {
     return env.ODRADEK_PASSWORD ? 'check ODRADEK_USER and ODRADEK_PASSWORD' : 'set ODRADEK_PASSWORD';
   const secret = env.ODRADEK_SECURITY_CLUSTER_SECRET ? 'check ODRADEK_SECURITY_CLUSTER_SECRET, or ' : '';
   return `${secret}set ODRADEK_USER and ODRADEK_PASSWORD`;
+}
+
+/** Describes a topic that has just been created. The node that responds may not have learned of it yet. */
+export async function describeNewTopic(client: Odradek, name: string): Promise<TopicDescription | undefined> {
+  const cluster = client.internalCluster();
+  const admin = client.admin({ timeoutMs: ADMIN_TIMEOUT_MS });
+  const deadlineMs = cluster.runtime.clock.monotonicMs() + ADMIN_TIMEOUT_MS;
+  const [topic] = await cluster.retry(deadlineMs, () => admin.describeTopics([name]));
+  return topic;
 }
 
 /** Adds advice to an UNKNOWN_TOPIC_OR_PARTITION error. Other errors are rethrown unchanged. */

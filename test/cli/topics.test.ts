@@ -1,7 +1,10 @@
 /** `odradek topics`, as a process. */
 
-import { expect, test } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
+import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { STEADY_LIMITS } from '../server/support/steady-cluster.ts';
 import { runBin } from './support/bin.ts';
 
 test('alter warns when it adds partitions to a compacted topic', async () => {
@@ -15,4 +18,21 @@ test('alter warns when it adds partitions to a compacted topic', async () => {
     stdout: 'Altered topic t.\n',
     stderr: expect.stringMatching(/warning: .*unless you set keep.tombstones=true/),
   });
+});
+
+test('create succeeds through a node that learns of the topic late', async () => {
+  await using cluster = await startCluster({ nodes: 3, config: { limits: STEADY_LIMITS } });
+  const { url } = cluster.node((cluster.controller.id % 3) + 1);
+  const { call } = RpcClient.prototype;
+  vi.spyOn(RpcClient.prototype, 'call').mockImplementation(async function (this: RpcClient, api, ...rest) {
+    if (api.name === 'AppendEntries' && this.url === url) await sleep(500);
+    return call.call(this, api, ...rest);
+  });
+  expect(await runBin('odradek', ['topics', 'create', 't', '--partitions', '2', '--bootstrap', url])).toEqual(
+    {
+      status: 0,
+      stdout: 'Created topic t: 2 partitions, replication factor 3.\n',
+      stderr: '',
+    },
+  );
 });

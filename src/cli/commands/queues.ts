@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import type { JobPriority, QueueDescription } from '../../client/node.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { withConnection } from '../connection.ts';
+import { describeNewTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { addCommand } from '../queues/add.ts';
@@ -219,7 +219,7 @@ function create({
     )
       throw new Error(`the topic ${status} exists, but does not belong to the queue ${queue}`);
     for (const role of priorities ? (['high', 'low'] as const) : []) {
-      const [main] = await admin.describeTopics([queue]);
+      const main = await describeNewTopic(client, queue);
       await admin.createTopic({
         name: queueTopicNames(queue)[role],
         partitions: main?.partitions.length ?? 1,

@@ -11,7 +11,7 @@ import {
 import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
-import { type Connection, explainingTopic, withConnection } from '../connection.ts';
+import { type Connection, describeNewTopic, explainingTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, example, integer, keyValues, NUMERIC } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { healthLine, partitionTable, sizeCells, sizeTitles } from '../partition-table.ts';
@@ -139,9 +139,9 @@ function create({ name, partitions, replicationFactor, config, ...common }: Topi
     ...(replicationFactor !== undefined && { replicationFactor }),
     configs: keyValues(config, '--config'),
   };
-  return withConnection(common.bootstrap, async ({ admin }) => {
+  return withConnection(common.bootstrap, async ({ client, admin }) => {
     await admin.createTopic(topic);
-    const [created] = await admin.describeTopics([name]);
+    const created = await describeNewTopic(client, name);
     if (!created) return;
     const [count, replicas] = [created.partitions.length, created.partitions[0]?.replicas.length ?? 0];
     if (common.json)
