@@ -1,11 +1,11 @@
 /** Migrates from three nodes of Apache Kafka under load, while the mirror and a node on each side are killed. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type Certificate, makeCertificate } from '../../../src/cli/cluster/certificates.ts';
 import { hasJava, kafkaClassPath } from '../../compat/kafka-jars.ts';
 import { KafkaTools, ToolsJvm } from '../../compat/kafka-tools.ts';
@@ -14,6 +14,7 @@ import { ApacheKafka } from '../../counterparts/apache-kafka.ts';
 
 const JAVA = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 const PASSWORD = 'a-test-password';
+const PRINTED_LINES = 50;
 const COMPACTED = ['cleanup.policy=compact', 'segment.ms=500', 'min.cleanable.dirty.ratio=0'];
 const TOPICS = {
   orders: [],
@@ -71,6 +72,8 @@ async function kcat(bootstrap: string, topic: string, isolation = 'read_committe
 describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, maven and kcat)', () => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-mirror-'));
   const children: ChildProcess[] = [];
+  /** The output of the mirror processes and of the load, by file name. */
+  const outputs = new Map<string, string>();
   let certificate: Certificate;
   let jvm: ToolsJvm;
   let kafka: ApacheKafka;
@@ -117,6 +120,27 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
     rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
   });
 
+  beforeEach(({ onTestFailed }) =>
+    onTestFailed(() => {
+      const kept = mkdtempSync(join(tmpdir(), 'odradek-mirror-failure-'));
+      for (const node of cluster.local.nodes)
+        outputs.set(`node-${node.id}`, node.logTail(Number.POSITIVE_INFINITY));
+      for (const [name, output] of outputs) {
+        const file = join(kept, `${name}.log`);
+        writeFileSync(file, output);
+        console.error(`The end of ${file}:\n${output.split('\n').slice(-PRINTED_LINES).join('\n')}`);
+      }
+    }),
+  );
+
+  /** Records the output and the exit status of a process, and kills it after the tests. */
+  function track(name: string, child: ChildProcess): void {
+    const append = (chunk: unknown) => outputs.set(name, `${outputs.get(name) ?? ''}${chunk}`);
+    for (const stream of [child.stdout, child.stderr]) stream?.on('data', append);
+    child.on('close', (status, signal) => append(`exited with ${signal ?? status}\n`));
+    children.push(child);
+  }
+
   /** Returns the arguments of `env` for a mirror command. */
   const command = (action: string, mechanism: string, password = PASSWORD) => [
     'ODRADEK_SOURCE_USER=mirror',
@@ -131,10 +155,8 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
   ];
 
   function startMirror(mechanism: string): ChildProcess {
-    const child = spawn('env', command('run', mechanism), {
-      stdio: 'ignore',
-    });
-    children.push(child);
+    const child = spawn('env', command('run', mechanism));
+    track(`mirror-${mechanism}`, child);
     return child;
   }
 
@@ -181,7 +203,7 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
       'test/connectors/mirror/Load.java',
       kafka.bootstrap,
     ]);
-    children.push(load);
+    track('load', load);
     const loadEnded = once(load, 'close');
     let loadErrors = '';
     load.stderr.on('data', (chunk) => {
@@ -204,6 +226,10 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
       (await admin.describeMirrors())[0]?.topics.map(({ state }) => state),
     ).toEqual(Array(4).fill('mirroring'));
     const standbyEnded = once(startMirror('PLAIN'), 'exit');
+    // A mirror exits if a cluster does not respond within seconds of its start, and only later retries indefinitely.
+    await eventually(() => outputs.get('mirror-PLAIN')).toMatch(
+      /Waiting as a standby|This process is active/,
+    );
     await kafka.kill(2);
     await (await leaderOf(cluster, 'payments')).end('kill');
     await copiesMore();
@@ -257,6 +283,8 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
 
     await cluster.client.producer().send({ topic: 'payments', value: 'a0.new' });
     expect(consumed.length).toBeGreaterThan(0);
+    // A repeat would shorten the read below, and look like a record that the mirror has lost.
+    expect(consumed.length - new Set(consumed).size, 'records that the group read twice from Kafka').toBe(0);
     const left = committed.length + 1 - consumed.length;
     const output = await new KafkaTools(cluster.kafka, jvm).run(
       'org.apache.kafka.tools.consumer.ConsoleConsumer',
