@@ -10,6 +10,8 @@ import type { Site } from './site.ts';
 export const TOPIC = 'load';
 const PARTITIONS = 6;
 const INTERVAL_MS = 100;
+/** librdkafka draws partitions at random, and needs this many records to be almost sure to use every node. */
+const WARM_UP_WRITES = 24;
 /** The records need packets of the full size. */
 const PADDING = ' '.repeat(2_000);
 /** The timeout that docs/operations/partial-failures.md advises for Kafka clients. */
@@ -28,6 +30,12 @@ export class Load {
   readonly operations = new Map<string, Operation>();
   readonly errors: string[] = [];
   isRunning = true;
+
+  /** True once every client has finished its first operations. */
+  get isWarm(): boolean {
+    const first = [...this.operations].filter(([name]) => Number(name.split(' ')[1]) < WARM_UP_WRITES);
+    return first.length < this.operations.size && first.every(([, { endMs }]) => endMs !== undefined);
+  }
 
   async start(site: Site): Promise<Odradek> {
     const open = () => new Odradek({ bootstrap: site.bootstrap, logger: silentLogger });

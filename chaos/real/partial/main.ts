@@ -6,26 +6,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { FAULTS } from './faults.ts';
 import { Load, type Operation } from './load.ts';
 import { IDS, Site } from './site.ts';
+import { mustFinish, type Waits } from './verdict.ts';
 
-export interface Report {
+export interface Report extends Waits {
   readonly faulty: number;
-  /** For each kind of operation, the longest wait after the fault. An unfinished operation has waited until the end. */
-  readonly longestMs: Readonly<Record<string, number>>;
-  /** The kinds that have an operation which never finished. */
-  readonly unfinished: readonly string[];
   readonly medianWriteMs: { readonly before: number; readonly after: number };
   readonly errors: readonly string[];
   readonly notes: readonly string[];
   /** The number of leader changes that the client saw after the cluster had had its time to recover. */
   readonly lateMoves: number;
-  /** The output of `odradek cluster describe`. */
+  /** The output of `odradek cluster describe`. It is empty while a name server is down. */
   readonly description: string;
   readonly readiness: { readonly status: number; readonly body: string };
   readonly metrics: readonly string[];
   readonly warnings: readonly string[];
 }
 
-const NORMAL_MS = 5_000;
 const RECOVERY_MS = 12_000;
 /** Longer than the controller waits before it takes a recovered node back. */
 const OBSERVED_MS = 12_000;
@@ -40,10 +36,10 @@ if (!inject || process.pid !== 1)
 
 const site = new Site(dir);
 await site.create(VOLUME_MIB);
-for (const id of IDS) while ((await site.get(id, '/readyz')).status !== 200) await sleep(500);
+await site.untilOk('/readyz');
 const load = new Load();
 const client = await load.start(site);
-await sleep(NORMAL_MS);
+while (!load.isWarm && load.errors.length === 0) await sleep(100);
 const { controllerId: controller = 1 } = await client.admin().describeCluster();
 const beforeMs = performance.now();
 const notes: string[] = [];
@@ -56,7 +52,8 @@ await sleep(OBSERVED_MS);
 load.isRunning = false;
 const operations = [...load.operations.values()];
 const unfinished = () => operations.filter(({ endMs }) => endMs === undefined);
-for (let waitedMs = 0; waitedMs < DRAIN_MS && unfinished().length > 0; waitedMs += 100) await sleep(100);
+const isDrained = () => !unfinished().some(({ kind }) => mustFinish(name, kind));
+for (let waitedMs = 0; waitedMs < DRAIN_MS && !isDrained(); waitedMs += 100) await sleep(100);
 const endMs = performance.now();
 
 const longestMs: Record<string, number> = {};
@@ -69,6 +66,12 @@ function medianWriteMs(isIncluded: (operation: Operation) => boolean): number {
   return Number(latencies.sort((a, b) => a - b)[latencies.length >> 1]?.toFixed(1));
 }
 
+const [description, readiness, ...scrapes] = await Promise.all([
+  // A new process remembers no address, and would only wait for its lookups.
+  site.nameServers.some(({ isDown }) => isDown) ? '' : site.odradek('cluster', 'describe'),
+  site.get(faulty, '/readyz'),
+  ...IDS.map((id) => site.get(id, '/metrics')),
+]);
 const report: Report = {
   faulty,
   longestMs,
@@ -80,9 +83,9 @@ const report: Report = {
   errors: [...new Set(load.errors)],
   notes,
   lateMoves,
-  description: await site.odradek('cluster', 'describe'),
-  readiness: await site.get(faulty, '/readyz'),
-  metrics: (await Promise.all(IDS.map((id) => site.get(id, '/metrics'))))
+  description,
+  readiness,
+  metrics: scrapes
     .flatMap(({ body }) => body.split('\n'))
     .filter((line) => /^odradek_(controller_broker_degraded|peer_unreachable|dns_).* [1-9]/.test(line)),
   warnings: [

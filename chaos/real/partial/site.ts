@@ -142,6 +142,16 @@ export class Site {
     return readFileSync(join(this.#dir, `${id}.log`), 'utf8');
   }
 
+  /** Waits until a path returns 200 at every address. Unlike `get`, it starts no processes, but needs a working network. */
+  async untilOk(path: string): Promise<void> {
+    const statusAt = (id: number) =>
+      fetch(`http://${NETWORK}.${id}:${PORTS.ws}${path}`, { headers: { connection: 'close' } }).then(
+        ({ status }) => status,
+        () => 0,
+      );
+    for (const id of IDS) while ((await statusAt(id)) !== 200) await sleep(100);
+  }
+
   /** Returns the status and the body of a node's response, or status 0 without one. */
   async get(id: number, path: string): Promise<{ status: number; body: string }> {
     // The machine's own loopback address passes every fault.
