@@ -128,9 +128,13 @@ async function kafkajsWriter({ brokers }: Site): Promise<(value: string, partiti
     metadataMaxAge: KAFKA_TIMEOUT_MS,
   });
   // The runbook advises this. kafkajs would otherwise keep drawing the stalled connection for its metadata requests.
-  producer.on(producer.events.REQUEST_TIMEOUT, ({ payload }) =>
-    sockets.get(payload.broker)?.destroy(new Error('a request timed out')),
-  );
+  producer.on(producer.events.REQUEST_TIMEOUT, ({ payload }) => {
+    const socket = sockets.get(payload.broker) as Socket;
+    const { bytesRead } = socket;
+    setTimeout(() => {
+      if (socket.bytesRead === bytesRead) socket.destroy(new Error('the connection has stalled'));
+    }, KAFKA_TIMEOUT_MS);
+  });
   await producer.connect();
   return (value, partition) => producer.send({ topic: TOPIC, messages: [{ value, partition }] });
 }
