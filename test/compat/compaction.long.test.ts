@@ -3,6 +3,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { ToolsJvm } from './kafka-tools.ts';
 import { type CompatCluster, hasKcat, run, startCluster } from './support.ts';
@@ -118,7 +119,7 @@ test.skipIf(!hasJava)(
   'the console consumer and kafka-dump-log (need java and maven)',
   async () => {
     kafkaClassPath();
-    const jvm = new ToolsJvm();
+    const jvm = new ToolsJvm({ java: QUICK_JVM });
     try {
       const read = await jvm.run(
         'org.apache.kafka.tools.consumer.ConsoleConsumer',

@@ -3,6 +3,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { type CompatCluster, run, startCluster } from './support.ts';
 
@@ -31,7 +32,7 @@ describe.skipIf(!hasJava)('kafka-consumer-groups (needs java and maven)', () => 
   /** Runs the tool and returns its rows without the column padding. */
   async function groups(...args: string[]): Promise<string[]> {
     const mainClass = 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand';
-    const java = ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), mainClass];
+    const java = [...QUICK_JVM, '-cp', kafkaClassPath(), mainClass];
     const { stdout, stderr } = await run('java', [...java, '--bootstrap-server', cluster.kafka, ...args]);
     return `${stdout}${stderr}`.split('\n').map((line) => line.trim().split(/\s+/).join(' '));
   }

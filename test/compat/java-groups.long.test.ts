@@ -1,6 +1,7 @@
 /** Tests the Java consumer with each group protocol and assignor while nodes are killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import { GroupHistory } from './group-history.ts';
 import { JavaMembers } from './java-members.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
@@ -94,7 +95,7 @@ describe.skipIf(!hasJava)("Java's consumer in groups (needs java and maven)", ()
 
   /** Runs one of Kafka's tools and returns its output. */
   async function tool(name: string, ...args: string[]): Promise<string> {
-    const java = ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), `org.apache.kafka.tools.${name}`];
+    const java = [...QUICK_JVM, '-cp', kafkaClassPath(), `org.apache.kafka.tools.${name}`];
     const all = [...java, '--bootstrap-server', cluster.kafka, ...args];
     const { status, stdout, stderr } = await run('java', all);
     expect(status, stderr).toBe(0);

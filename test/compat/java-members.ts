@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { COMPILED_JAVA, QUICK_JVM } from '../counterparts/java.ts';
 import type { GroupHistory } from './group-history.ts';
 import { kafkaClassPath } from './kafka-jars.ts';
 
 /** Java consumers in one process: see GroupMembers.java. Members are named after their group: `GROUP/1`. */
 export class JavaMembers {
-  readonly #process = spawn('java', [
-    '-XX:TieredStopAtLevel=1',
+  readonly #process = spawn(COMPILED_JAVA, [
+    ...QUICK_JVM,
     ...['-cp', kafkaClassPath(), 'test/compat/GroupMembers.java'],
   ]);
   readonly #ended = new Promise((resolve) => this.#process.on('close', resolve));

@@ -6,7 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
+import { ToolsJvm } from './kafka-tools.ts';
 import { run } from './support.ts';
 
 const NODES = 3;
@@ -19,27 +21,31 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-java-'));
   let cluster: LocalCluster;
   let client: Odradek;
+  let jvm: ToolsJvm;
 
   beforeAll(async () => {
-    kafkaClassPath();
+    jvm = new ToolsJvm({ java: QUICK_JVM });
     cluster = LocalCluster.create(dir, { nodes: NODES, basePort: await freeBasePort(NODES) });
     await cluster.up();
     client = new Odradek({ bootstrap: cluster.bootstrap });
   }, FETCH_TIMEOUT_MS);
 
   afterAll(async () => {
+    jvm.close();
     await client.close();
     await Promise.all(cluster.nodes.map((node) => node.end('kill')));
     rmSync(dir, { recursive: true, force: true });
   });
 
-  // The tools run for about a second. The optimizing compiler would take a third of that and gain nothing.
-  const java = (mainClass: string, args: readonly string[], input = '') =>
-    run('java', ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), mainClass, ...args], input);
+  const tool = (name: string, ...args: string[]) => jvm.run(`org.apache.kafka.tools.${name}`, ...args);
 
-  async function tool(name: string, ...args: string[]): Promise<string> {
-    const { status, stdout, stderr } = await java(`org.apache.kafka.tools.${name}`, args);
-    if (status !== 0) throw new Error(`${name}: ${stdout}${stderr}`);
+  // The console tools run concurrently or read standard input, so each has its own JVM.
+  const java = (mainClass: string, args: readonly string[], input = '') =>
+    run('java', [...QUICK_JVM, '-cp', kafkaClassPath(), mainClass, ...args], input);
+
+  async function consoleConsumer(...args: string[]): Promise<string> {
+    const { status, stdout, stderr } = await java('org.apache.kafka.tools.consumer.ConsoleConsumer', args);
+    if (status !== 0) throw new Error(`ConsoleConsumer: ${stdout}${stderr}`);
     return stdout;
   }
 
@@ -122,8 +128,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
     while (consumer.assignment().length === 0) await consumer.poll(100);
     await consumer.commitSync([{ topic: 'committed', partition: 1, offset: 0 }]);
     const read = (formatter: string) =>
-      tool(
-        'consumer.ConsoleConsumer',
+      consoleConsumer(
         ...[...toServer(), '--topic', '__consumer_offsets', '--group', formatter, '--from-beginning'],
         ...['--formatter', `org.apache.kafka.tools.consumer.${formatter}`, '--max-messages', '2'],
         // Otherwise the consumer would read its own commits.
@@ -154,8 +159,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
         `${part.join('\n')}\n`,
       );
     await produce(lines.slice(0, 50));
-    const reading = tool(
-      'consumer.ConsoleConsumer',
+    const reading = consoleConsumer(
       ...[...toServer(), '--topic', 'console', '--partition', '0', '--offset', 'earliest'],
       ...['--max-messages', `${lines.length}`],
     );

@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { QUICK_JVM } from '../counterparts/java.ts';
 
 // Resolve from the working directory, which is the project root even when this file is bundled.
 const cache = resolve('node_modules/.cache/odradek');
@@ -81,7 +82,8 @@ function jarsOf({ name, pom, pomText, version }: Product): string {
     const fetched = `${jars}.${process.pid}`;
     mkdirSync(dirname(jars), { recursive: true });
     const args = ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${fetched}`];
-    const { status, stdout, stderr } = spawnSync('mvn', args, { encoding: 'utf8' });
+    const env = { MAVEN_OPTS: QUICK_JVM.join(' '), ...process.env };
+    const { status, stdout, stderr } = spawnSync('mvn', args, { encoding: 'utf8', env });
     if (status !== 0) {
       rmSync(fetched, { recursive: true, force: true });
       throw new Error(`mvn could not fetch ${name}: ${stdout}${stderr}`);

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
+import { COMPILED_JAVA, QUICK_JVM } from '../counterparts/java.ts';
 import { kafkaClassPath } from './kafka-jars.ts';
 
 interface ToolResult {
@@ -53,7 +54,9 @@ export class ToolsJvm {
     const { java = [], classes } = this.#options;
     const program = resolve('test/compat/KafkaTools.java');
     const classPath = [kafkaClassPath(), ...(classes ? [classes] : [])].join(':');
-    const child = spawn('java', [...java, '-cp', classPath, program], { stdio: ['pipe', 'pipe', 'inherit'] });
+    const child = spawn(COMPILED_JAVA, [...java, '-cp', classPath, program], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
     const waiting: ((response: ToolResult) => void)[] = [];
     this.#waiting = waiting;
     createInterface(child.stdout).on('line', (line) => waiting.shift()?.(JSON.parse(line)));
@@ -74,7 +77,7 @@ export class KafkaTools {
   readonly #bootstrap: string;
   readonly #jvm: ToolsJvm;
 
-  constructor(bootstrap: string, jvm: ToolsJvm = new ToolsJvm({ java: ['-XX:TieredStopAtLevel=1'] })) {
+  constructor(bootstrap: string, jvm: ToolsJvm = new ToolsJvm({ java: QUICK_JVM })) {
     this.#bootstrap = bootstrap;
     this.#jvm = jvm;
   }

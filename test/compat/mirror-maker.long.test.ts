@@ -6,7 +6,7 @@ import { type Admin, ConfigResourceTypes, Kafka, logLevel, Partitioners } from '
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ApacheKafka } from '../counterparts/apache-kafka.ts';
 import { documentedSettings } from '../counterparts/documented.ts';
-import { JavaProcess } from '../counterparts/java.ts';
+import { JavaProcess, QUICK_JVM } from '../counterparts/java.ts';
 import { propertiesOf } from '../counterparts/properties.ts';
 import { connectClassPath, hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { KafkaTools, ToolsJvm } from './kafka-tools.ts';
@@ -127,7 +127,7 @@ describe.skipIf(!hasJava)('MirrorMaker 2 (needs java and maven)', () => {
   beforeAll(async () => {
     kafkaClassPath();
     connectClassPath();
-    const java = ['-XX:TieredStopAtLevel=1'];
+    const java = QUICK_JVM;
     jvm = new ToolsJvm({ java });
     const settings = {
       'group.initial.rebalance.delay.ms': '0',

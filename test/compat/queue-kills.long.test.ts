@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Flight, readFlights } from '../../docs/examples/flights/flights.ts';
 import { json } from '../../src/client/node.ts';
+import { COMPILED_JAVA, QUICK_JVM } from '../counterparts/java.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { type CompatCluster, leaderOf, startCluster } from './support.ts';
 
@@ -71,14 +72,7 @@ class WorkerProcess {
     const { kafka, bootstrap } = this.#cluster;
     const [command = '', ...args] =
       this.language === 'Java'
-        ? [
-            'java',
-            '-XX:TieredStopAtLevel=1',
-            '-cp',
-            kafkaClassPath(),
-            'test/compat/share/FlightWorker.java',
-            kafka,
-          ]
+        ? [COMPILED_JAVA, ...QUICK_JVM, '-cp', kafkaClassPath(), 'test/compat/share/FlightWorker.java', kafka]
         : [process.execPath, 'test/compat/share/flight-worker.mjs', bootstrap];
     const child = spawn(command, [...args, `${DELAY.retried}`, `${DELAY.rejected}`], {
       stdio: ['pipe', 'pipe', 'inherit'],

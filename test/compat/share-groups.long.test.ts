@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { string } from '../../src/client/node.ts';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import type { Settings } from '../counterparts/properties.ts';
 import { pythonWith } from './client-packages.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
@@ -260,7 +261,7 @@ describe.runIf(hasJava)("Kafka's tools", () => {
     const topic = await prepare(['one', 'two']);
     // This tool installs a shutdown hook, so it gets its own JVM.
     const java = [
-      '-XX:TieredStopAtLevel=1',
+      ...QUICK_JVM,
       '-cp',
       kafkaClassPath(),
       'org.apache.kafka.tools.consumer.ConsoleShareConsumer',

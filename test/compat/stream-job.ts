@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
 import { type Consumer, string } from '../../src/client/node.ts';
-import { JavaProcess } from '../counterparts/java.ts';
+import { JavaProcess, QUICK_JAVAC } from '../counterparts/java.ts';
 import { type CompatCluster, leaderOf, run, startCluster } from './support.ts';
 
 /** The partitions of every topic. */
@@ -66,6 +66,7 @@ export class StreamJob {
     mkdirSync(join(job.#dir, 'state'));
     // Source-file mode would not work, because the engines serialize lambdas and load their classes by name.
     const compiled = await run('javac', [
+      ...QUICK_JAVAC,
       ...['-cp', classPath, '-d', join(job.#dir, 'classes')],
       join('test/compat', program),
     ]);

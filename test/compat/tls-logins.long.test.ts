@@ -13,6 +13,7 @@ import { SCRAM_MECHANISMS, scramCredential } from '../../src/protocol/scram.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import { AUDIENCE, Issuer } from '../server/support/issuer.ts';
 import { pythonWith } from './client-packages.ts';
 import { hasJava } from './kafka-jars.ts';
@@ -98,7 +99,7 @@ test.skipIf(!hasJava)(
     writeFileSync(token, await issuer.tokenFor('alice'));
     const tokenUrl = pathToFileURL(token).href;
     const allowed = 'org.apache.kafka.sasl.oauthbearer.allowed';
-    const java = ['-XX:TieredStopAtLevel=1', `-D${allowed}.urls=${tokenUrl}`, `-D${allowed}.files=${token}`];
+    const java = [...QUICK_JVM, `-D${allowed}.urls=${tokenUrl}`, `-D${allowed}.files=${token}`];
     const tools = new KafkaTools(cluster.node(1).kafkaAddress, new ToolsJvm({ java }));
     const security = 'org.apache.kafka.common.security';
     const user = `required username="alice" password="${PASSWORD}";`;

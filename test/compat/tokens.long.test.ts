@@ -9,6 +9,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { FakeLogger } from '../cluster/coordinator/support/fakes.ts';
+import { QUICK_JVM } from '../counterparts/java.ts';
 import { AUDIENCE, Issuer } from '../server/support/issuer.ts';
 import { pythonWith } from './client-packages.ts';
 import { hasJava } from './kafka-jars.ts';
@@ -76,7 +77,7 @@ test.skipIf(!hasJava)(
   async () => {
     const [before, line] = [await written(), logger.lines.length];
     const allowed = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${issuer.url}`;
-    const jvm = new ToolsJvm({ java: ['-XX:TieredStopAtLevel=1', allowed], secondsMax: 60 });
+    const jvm = new ToolsJvm({ java: [...QUICK_JVM, allowed], secondsMax: 60 });
     const module = 'org.apache.kafka.common.security.oauthbearer';
     const dir = mkdtempSync(join(tmpdir(), 'odradek-tokens-'));
     const file = join(dir, 'java.properties');

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { debeziumEngineClassPath } from '../compat/kafka-jars.ts';
+import { QUICK_JAVAC } from './java.ts';
 
 interface Engine {
   readonly pid: number;
@@ -21,7 +22,7 @@ export function startEngine(
   const classPath = `${debeziumEngineClassPath()}:${classes}`;
   // Compile separately, so that the compiler does not count as the engine's memory.
   execFileSync('javac', [
-    '-proc:none',
+    ...QUICK_JAVAC,
     '-cp',
     classPath,
     '-d',

@@ -1,10 +1,27 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 
 const LOG_CHARS_MAX = 4000;
+
+/**
+ * The options of a JVM that runs only briefly. Using only the C1 compiler halves the CPU time of its startup, and not
+ * verifying the bytecode saves a third of the rest.
+ */
+export const QUICK_JVM = [
+  '-XX:TieredStopAtLevel=1',
+  '-XX:+UseSerialGC',
+  '-XX:+UnlockDiagnosticVMOptions',
+  '-XX:-BytecodeVerificationRemote',
+];
+
+/** With these options, `javac` compiles one file in less than half the CPU time. */
+export const QUICK_JAVAC = [...QUICK_JVM.map((option) => `-J${option}`), '-proc:none'];
+
+/** Replaces the command `java` for a source file that is started many times. */
+export const COMPILED_JAVA = resolve('test/counterparts/compiled-java');
 
 /** A Java program in a process of its own. */
 export class JavaProcess {
@@ -15,9 +32,7 @@ export class JavaProcess {
 
   /** @param args JVM options, followed by the main class and its arguments. */
   constructor(classPath: string, args: readonly string[]) {
-    // Using only the C1 compiler halves a server's startup time.
-    const quickStart = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
-    this.#process = spawn('java', [...quickStart, '-cp', classPath, ...args]);
+    this.#process = spawn('java', [...QUICK_JVM, '-cp', classPath, ...args]);
     this.ended = new Promise((resolve) => this.#process.on('close', resolve));
     this.#process.stderr.on('data', (chunk) => this.#keep(chunk));
     // Drain stdout so that the pipe does not fill up.

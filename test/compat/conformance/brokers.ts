@@ -7,14 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
 import { ApacheKafka } from '../../counterparts/apache-kafka.ts';
+import { QUICK_JVM } from '../../counterparts/java.ts';
 import type { Settings } from '../../counterparts/properties.ts';
 import { KafkaTools, ToolsJvm } from '../kafka-tools.ts';
 
 export const IS_KAFKA = process.env.BROKERS === 'kafka';
 /** The first run fetches the jars. */
 export const START_TIMEOUT_MS = 300_000;
-
-const QUICK_START = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 
 interface BrokerOptions {
   readonly nodes?: 1 | 3;
@@ -35,7 +34,7 @@ export async function startBrokers({
   odradek = {},
   kafka = {},
 }: BrokerOptions = {}): Promise<Brokers> {
-  const jvm = new ToolsJvm({ java: QUICK_START });
+  const jvm = new ToolsJvm({ java: QUICK_JVM });
   const parent = mkdtempSync(join(tmpdir(), 'odradek-conformance-'));
   const release = () => {
     jvm.close();
@@ -43,7 +42,7 @@ export async function startBrokers({
   };
   try {
     const cluster = IS_KAFKA
-      ? await ApacheKafka.start({ parent, jvm, nodes, java: QUICK_START, settings: kafka })
+      ? await ApacheKafka.start({ parent, jvm, nodes, java: QUICK_JVM, settings: kafka })
       : await startCluster({ nodes, dataDir: parent, config: odradek });
     const bootstrap = cluster instanceof ApacheKafka ? cluster.bootstrap : cluster.kafkaBootstrap;
     return { bootstrap, tools: new KafkaTools(bootstrap, jvm), stop: () => cluster.stop().finally(release) };

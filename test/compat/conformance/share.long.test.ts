@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { QUICK_JVM } from '../../counterparts/java.ts';
 import type { Settings } from '../../counterparts/properties.ts';
 import { pythonWith } from '../client-packages.ts';
 import { hasJava, kafkaClassPath } from '../kafka-jars.ts';
@@ -166,7 +167,7 @@ ${code.replace(/^/gm, '        ')}
           }
         }`,
       );
-      return run('java', ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), file]);
+      return run('java', [...QUICK_JVM, '-cp', kafkaClassPath(), file]);
     },
   };
 

@@ -1,6 +1,7 @@
 /** Drives the share consumers of Java or Python step by step, so that the same tests apply to both. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { COMPILED_JAVA, QUICK_JVM } from '../../counterparts/java.ts';
 import type { Settings } from '../../counterparts/properties.ts';
 import { kafkaClassPath } from '../kafka-jars.ts';
 
@@ -36,7 +37,7 @@ export class ShareMembers {
 
   static java(): ShareMembers {
     const program = 'test/compat/share/ShareMembers.java';
-    return new ShareMembers('java', ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), program]);
+    return new ShareMembers(COMPILED_JAVA, [...QUICK_JVM, '-cp', kafkaClassPath(), program]);
   }
 
   static python(python: string): ShareMembers {

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { Kafka, logLevel, type Transaction } from 'kafkajs';
+import { COMPILED_JAVA, QUICK_JVM } from '../../counterparts/java.ts';
 import { kafkaClassPath } from '../kafka-jars.ts';
 
 /**
@@ -17,8 +18,8 @@ export type StartProducer = (bootstrap: string, transactionalId: string) => Step
 
 export const javaProducer: StartProducer = (...args) =>
   producerProcess(
-    'java',
-    '-XX:TieredStopAtLevel=1',
+    COMPILED_JAVA,
+    ...QUICK_JVM,
     '-cp',
     kafkaClassPath(),
     'test/compat/TransactionalProducer.java',

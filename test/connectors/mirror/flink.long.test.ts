@@ -14,10 +14,10 @@ import { flinkClassPath, hasJava } from '../../compat/kafka-jars.ts';
 import { ToolsJvm } from '../../compat/kafka-tools.ts';
 import { hasKcat, run } from '../../compat/support.ts';
 import { ApacheKafka } from '../../counterparts/apache-kafka.ts';
+import { QUICK_JAVAC, QUICK_JVM } from '../../counterparts/java.ts';
 import { owner, security } from '../../server/support/owner.ts';
 
 const ODRADEK = 'bin/odradek';
-const JAVA = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 const OPENED = ['lang', 'util', 'util.concurrent', 'net', 'io', 'nio', 'time', 'text'];
 const SETTINGS = {
   'offsets.topic.num.partitions': '1',
@@ -68,13 +68,13 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
 
   beforeAll(async () => {
     certificate = makeCertificate(dir);
-    jvm = new ToolsJvm({ java: JAVA });
+    jvm = new ToolsJvm({ java: QUICK_JVM });
     target = await startCluster({ nodes: 1 });
     kafka = await ApacheKafka.start({
       parent: dir,
       jvm,
       nodes: 1,
-      java: JAVA,
+      java: QUICK_JVM,
       settings: SETTINGS,
       certificate,
     });
@@ -82,6 +82,7 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
       await kafka.tools.run('org.apache.kafka.tools.TopicCommand', '--create', '--topic', topic);
     await allow('--operation=Read', '--operation=DescribeConfigs', '--topic=*');
     const compiled = await run('javac', [
+      ...QUICK_JAVAC,
       '-cp',
       flinkClassPath(),
       '-d',
@@ -101,7 +102,7 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
 
   function startJob(bootstrap: string, ...restore: string[]) {
     const opens = OPENED.flatMap((name) => ['--add-opens', `java.base/java.${name}=ALL-UNNAMED`]);
-    const options = [...JAVA, ...opens, `-Djava.io.tmpdir=${dir}`, '-cp', `${dir}:${flinkClassPath()}`];
+    const options = [...QUICK_JVM, ...opens, `-Djava.io.tmpdir=${dir}`, '-cp', `${dir}:${flinkClassPath()}`];
     const child = spawn('java', [...options, 'Migrated', bootstrap, `file://${dir}/savepoints`, ...restore]);
     children.push(child);
     let output = '';

@@ -9,6 +9,7 @@ import { string } from '../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { hasJava, kafkaClassPath } from '../../compat/kafka-jars.ts';
 import { hasKcat, run } from '../../compat/support.ts';
+import { QUICK_JVM } from '../../counterparts/java.ts';
 import { owner, security } from '../../server/support/owner.ts';
 
 const PASSWORD = 'a-test-password';
@@ -53,7 +54,7 @@ test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout:
   onTestFailed(() => console.info(mirror.output()));
   await eventually(mirror.output).toContain('Mirroring');
   const java = started('java', [
-    '-XX:TieredStopAtLevel=1',
+    ...QUICK_JVM,
     '-cp',
     classPath,
     'test/connectors/mirror/Relay.java',

@@ -19,6 +19,7 @@ import {
   type Window,
 } from '../../../src/streams/dsl/index.ts';
 import { hasJava, kafkaClassPath } from '../../compat/kafka-jars.ts';
+import { QUICK_JVM } from '../../counterparts/java.ts';
 
 const RUNS = Number(process.env.RUNS ?? 6);
 const INPUTS = 80;
@@ -146,14 +147,7 @@ function runOurs({ name, sizes, inputs }: (typeof scenarios)[number]): string[] 
 function runKafka(lines: readonly string[]): string[][] {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-oracle-'));
   try {
-    const args = [
-      '-XX:TieredStopAtLevel=1',
-      '-XX:+UseSerialGC',
-      '-cp',
-      kafkaClassPath(),
-      join(import.meta.dirname, 'Oracle.java'),
-      directory,
-    ];
+    const args = [...QUICK_JVM, '-cp', kafkaClassPath(), join(import.meta.dirname, 'Oracle.java'), directory];
     const output = execFileSync('java', args, {
       input: lines.join('\n'),
       encoding: 'utf8',

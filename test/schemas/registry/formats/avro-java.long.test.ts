@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { avro } from '../../../../src/schemas/registry/formats/avro/index.ts';
 import { hasJava, kafkaClassPath } from '../../../compat/kafka-jars.ts';
+import { QUICK_JVM } from '../../../counterparts/java.ts';
 import { randomAvroTwins } from './random-avro.ts';
 
 describe.skipIf(!hasJava)('Apache Avro (needs java and maven)', () => {
@@ -10,7 +11,7 @@ describe.skipIf(!hasJava)('Apache Avro (needs java and maven)', () => {
     const pairs = twins.flatMap(([first, second]) => [[first, second] as const, [second, first] as const]);
     const { stdout, stderr } = spawnSync(
       'java',
-      ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), 'test/schemas/registry/formats/AvroVerdicts.java'],
+      [...QUICK_JVM, '-cp', kafkaClassPath(), 'test/schemas/registry/formats/AvroVerdicts.java'],
       { input: pairs.map((pair) => pair.join('\t')).join('\n'), encoding: 'utf8', maxBuffer: 1e9 },
     );
     expect(stderr).toBe('');
