@@ -5,17 +5,16 @@ import {
   appendFileSync,
   chownSync,
   existsSync,
-  mkdtempSync,
   readdirSync,
   realpathSync,
   renameSync,
   rmSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { run } from '../compat/support.ts';
+import { scratchDirectory } from '../scratch.ts';
 
 /** Debian installs each version's programs in a directory that is not on the PATH. */
 const debian = '/usr/lib/postgresql';
@@ -194,7 +193,7 @@ async function initialized(bin: string | undefined, options: readonly string[] =
 }
 
 function newDirectory(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'odradek-postgres-'));
+  const dir = scratchDirectory('odradek-postgres-');
   const owner = ownerOfData();
   if (owner) chownSync(dir, owner.uid, owner.gid);
   return dir;
@@ -205,11 +204,14 @@ interface Owner {
   readonly gid: number;
 }
 
+let postgresUser: Owner | undefined;
+
 /** PostgreSQL does not run as root, so under root this returns the user that its package created. */
 function ownerOfData(): Owner | undefined {
   if (process.getuid?.() !== 0) return undefined;
   const id = (option: string) => Number(execFileSync('id', [option, 'postgres'], { encoding: 'utf8' }));
-  return { uid: id('-u'), gid: id('-g') };
+  postgresUser ??= { uid: id('-u'), gid: id('-g') };
+  return postgresUser;
 }
 
 function program(name: string, bin = programs): string {

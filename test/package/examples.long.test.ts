@@ -1,18 +1,8 @@
 /** Runs the shipped examples, and those of earlier releases, in a project that has installed only the packed build. */
 
 import { spawn } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  unlinkSync,
-} from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSync, unlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -20,6 +10,7 @@ import type * as testing from '../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { checkOut, hasCommit, sameAsNewer } from '../releases/checkout.ts';
 import { RELEASES } from '../releases/releases.ts';
+import { scratchDirectory } from '../scratch.ts';
 import { packBuild, projectWith, root, run, userEnv } from './support.ts';
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
@@ -27,7 +18,7 @@ vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 let project = '';
 
 beforeAll(async () => {
-  const home = mkdtempSync(join(tmpdir(), 'odradek-examples-'));
+  const home = scratchDirectory('odradek-examples-');
   project = await projectWith(join(home, 'project'), await packBuild(home));
   return () => rmSync(home, { recursive: true, force: true, maxRetries: 10 });
 });

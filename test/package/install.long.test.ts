@@ -1,10 +1,10 @@
-import { cpSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join, normalize } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { manualPages } from '../../docs/generate/markdown.ts';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
+import { scratchDirectory } from '../scratch.ts';
 import { packBuild, projectWith, root, run } from './support.ts';
 
 // The package as a user gets it: packed in a clone that was never built, or straight from git, and installed by npm.
@@ -34,7 +34,7 @@ async function commitWorkingTree(): Promise<void> {
 }
 
 beforeAll(async () => {
-  home = mkdtempSync(join(tmpdir(), 'odradek-install-'));
+  home = scratchDirectory('odradek-install-');
   repository = join(home, 'repository.git');
   await commitWorkingTree();
   await run(home, 'git', 'clone', '--quiet', repository, 'clone');

@@ -1,12 +1,12 @@
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { npmProject } from '../compat/client-packages.ts';
+import { scratchDirectory } from '../scratch.ts';
 
 const installed = npmProject('next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1');
 
@@ -27,7 +27,7 @@ const ROUTE = `
 describe.skipIf(!installed)('a Next.js route handler without a next.config', () => {
   let cwd = '';
   beforeAll(() => {
-    cwd = mkdtempSync(join(tmpdir(), 'odradek-next-'));
+    cwd = scratchDirectory('odradek-next-');
     const copy = (from: string, to: string) => cpSync(from, join(cwd, to), { recursive: true });
     copy(String(installed), '.');
     for (const name of ['package.json', 'dist']) copy(name, `node_modules/odradek/${name}`);

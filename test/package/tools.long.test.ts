@@ -15,12 +15,12 @@ import {
 } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { nodeSince, npmProject } from '../compat/client-packages.ts';
+import { scratchDirectory } from '../scratch.ts';
 import { outputOf, packBuild, projectWith, root, run } from './support.ts';
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
@@ -78,7 +78,7 @@ let app = '';
 let installedKiB = 0;
 
 beforeAll(async () => {
-  home = mkdtempSync(join(tmpdir(), 'odradek-tools-'));
+  home = scratchDirectory('odradek-tools-');
   tarball = await packBuild(home);
   app = await projectWith(join(home, 'app'), tarball);
   installedKiB = Number.parseInt(await run(app, 'du', '-sk', '--apparent-size', 'node_modules'), 10);

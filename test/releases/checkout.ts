@@ -5,7 +5,6 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   realpathSync,
@@ -14,11 +13,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { rename } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import { TEST_TIMEOUT_MS } from '../patience.ts';
+import { scratchDirectory } from '../scratch.ts';
 import { RELEASES } from './releases.ts';
 
 export const ROOT = join(import.meta.dirname, '../..');
@@ -32,7 +31,7 @@ export const hasCommit = (commit: string): boolean =>
 
 /** Returns a directory with the files of a release and today's dependencies. It is removed after the test. */
 export function checkOut(commit: string): string {
-  const dir = realpathSync(mkdtempSync(join(tmpdir(), `odradek ${commit} é-`)));
+  const dir = realpathSync(scratchDirectory(`odradek ${commit} é-`));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 });
   execFileSync('tar', ['-x'], { cwd: dir, input });
