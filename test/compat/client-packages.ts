@@ -7,9 +7,15 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
 const cache = resolve('node_modules/.cache/odradek');
+const extraCerts = process.env.INSTALLER_CA_CERTS ?? process.env.NODE_EXTRA_CA_CERTS;
+
+/** The variables that npm needs to reach its registry, and that `child-processes.ts` hides from other programs. */
+export const installerEnv: Readonly<Record<string, string>> = extraCerts
+  ? { NODE_EXTRA_CA_CERTS: extraCerts }
+  : {};
 
 const succeeds = (command: string, ...args: string[]): boolean =>
-  spawnSync(command, args, { stdio: 'ignore' }).status === 0;
+  spawnSync(command, args, { stdio: 'ignore', env: { ...process.env, ...installerEnv } }).status === 0;
 
 /** Installs into a temporary directory and renames it, so that an interrupted run leaves no partial install. */
 export function installed(name: string, install: (directory: string) => boolean): string | undefined {

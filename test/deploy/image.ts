@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { installed, requiredCondaProgram } from '../compat/client-packages.ts';
+import { installed, installerEnv, requiredCondaProgram } from '../compat/client-packages.ts';
 import { readConfigFile, root } from './support.ts';
 
 const run = promisify(execFile);
@@ -87,8 +87,15 @@ export class Container {
     // npm in the image reaches the registry as npm on this machine does.
     const { stdout: registry } = await run('npm', ['config', 'get', 'registry']);
     const variables = ['PATH=/usr/local/bin:/usr/bin:/bin', `npm_config_registry=${registry.trim()}`];
-    if (process.env.NODE_EXTRA_CA_CERTS) {
-      await this.#call('add', '--chmod', '644', 'base', process.env.NODE_EXTRA_CA_CERTS, '/etc/extra-ca.pem');
+    if (installerEnv.NODE_EXTRA_CA_CERTS) {
+      await this.#call(
+        'add',
+        '--chmod',
+        '644',
+        'base',
+        installerEnv.NODE_EXTRA_CA_CERTS,
+        '/etc/extra-ca.pem',
+      );
       variables.push('NODE_EXTRA_CA_CERTS=/etc/extra-ca.pem');
     }
     await this.#call('config', ...variables.flatMap((each) => ['--env', each]), 'base');

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { chromium, launch } from '../browser/support/chromium.ts';
+import { installerEnv } from '../compat/client-packages.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { packBuild } from '../package/support.ts';
 import { Shell } from './shell.ts';
@@ -24,7 +25,11 @@ test.skipIf(!chromium || !hasPostgres)(
       packBuild(home),
       freeBasePort(4),
     ]);
-    const shell = new Shell(home, { npm_config_prefer_offline: 'true', npm_config_audit: 'false' });
+    const shell = new Shell(home, {
+      ...installerEnv,
+      npm_config_prefer_offline: 'true',
+      npm_config_audit: 'false',
+    });
     onTestFinished(async ({ task }) => {
       if (task.result?.state === 'fail') console.info(shell.output.slice(-20_000));
       shell.kill();

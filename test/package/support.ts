@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { installerEnv } from '../compat/client-packages.ts';
 
 export const root = resolve(import.meta.dirname, '../..');
 
@@ -20,7 +21,11 @@ const NO_CLOUD = {
 
 /** Runs a program as a user would. If it fails, the error contains all of its output. */
 export async function outputOf(cwd: string, command: string, ...args: string[]) {
-  const options = { cwd, env: { ...userEnv, ...NO_CLOUD, NO_COLOR: '1' }, maxBuffer: 64 << 20 };
+  const options = {
+    cwd,
+    env: { ...userEnv, ...(command === 'npm' && installerEnv), ...NO_CLOUD, NO_COLOR: '1' },
+    maxBuffer: 64 << 20,
+  };
   return promisify(execFile)(command, args, options).catch((error: Error & { stdout: string }) => {
     error.message += error.stdout;
     throw error;

@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { installerEnv } from '../client-packages.ts';
 import { kafkaClassPath } from '../kafka-jars.ts';
 import { run } from '../support.ts';
 
@@ -83,7 +84,8 @@ export function kafkaScripts(): string {
 }
 
 async function runIn(directory: string, command: string, args: readonly string[]): Promise<void> {
-  const { status, stdout, stderr } = await run('env', ['-C', directory, command, ...args]);
+  const variables = Object.entries(installerEnv).map((entry) => entry.join('='));
+  const { status, stdout, stderr } = await run('env', ['-C', directory, ...variables, command, ...args]);
   if (status === 0) return;
   const end = `${stdout}${stderr}`.slice(-2000);
   throw new Error(`${command} ${args.join(' ')} failed. It needs: ${NEEDS}\n${end}`);

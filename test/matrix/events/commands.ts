@@ -25,7 +25,9 @@ export function spawnCommand(
   root = ROOT,
   env: Record<string, string> = {},
 ): Command {
-  const child = spawn(process.execPath, [join(root, 'bin/odradek'), ...args], {
+  // A node gets the V8 options of a local cluster's nodes, so that they share one code cache.
+  const options = args[0] === 'start' ? process.execArgv : [];
+  const child = spawn(process.execPath, [...options, join(root, 'bin/odradek'), ...args], {
     env: { ...process.env, ...env },
   });
   const output = { stdout: '', stderr: '' };
