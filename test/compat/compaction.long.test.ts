@@ -99,7 +99,7 @@ test.skipIf(!hasKcat)('kcat (needs kcat)', async () => {
 
 test('kafkajs', async () => {
   const kafka = new Kafka({ brokers: cluster.kafka.split(','), logLevel: logLevel.NOTHING });
-  const consumer = kafka.consumer({ groupId: 'kafkajs', maxBytesPerPartition: 1000 });
+  const consumer = kafka.consumer({ groupId: 'kafkajs', maxBytesPerPartition: 1000, maxWaitTimeInMs: 100 });
   const records: [string, string | null][] = [];
   let last = -1;
   await consumer.connect();

@@ -92,7 +92,7 @@ class Move {
   async #read(kafka: Kafka, groupId: string, first: number): Promise<string[]> {
     const missing = new Set(Array.from({ length: this.#written - first }, (_, index) => `${first + index}`));
     const read: string[][] = Array.from({ length: PARTITIONS }, () => []);
-    const consumer = kafka.consumer({ groupId });
+    const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100 });
     await consumer.connect();
     await consumer.subscribe({ topic: this.#topic, fromBeginning: true });
     await consumer.run({

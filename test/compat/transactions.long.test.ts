@@ -31,7 +31,7 @@ afterAll(() => cluster?.stop());
 /** Reads with `read_committed` until it has seen the value `last` in each partition. */
 async function readCommitted(topic: string, last: string): Promise<string[]> {
   const kafka = new Kafka({ brokers: cluster.kafka.split(','), logLevel: logLevel.NOTHING });
-  const consumer = kafka.consumer({ groupId: `readers of ${topic}` });
+  const consumer = kafka.consumer({ groupId: `readers of ${topic}`, maxWaitTimeInMs: 100 });
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   const read: string[] = [];

@@ -15,7 +15,7 @@ await producer.connect();
 await producer.send({ topic, messages: [{ value: await registry.encode(id, { city: 'Turin' }) }] });
 await producer.disconnect();
 
-const consumer = kafka.consumer({ groupId: 'kafkajs' });
+const consumer = kafka.consumer({ groupId: 'kafkajs', maxWaitTimeInMs: 100 });
 await consumer.connect();
 await consumer.subscribe({ topic, fromBeginning: true });
 await consumer.run({
