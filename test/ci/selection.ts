@@ -24,6 +24,10 @@ export const TIME_BOUNDED: readonly string[] = [
   'test/chaos/real/partial-disks-and-dns.long.test.ts',
   'test/chaos/real/partial-links.long.test.ts',
   'test/chaos/real/partial-ports.long.test.ts',
+  'test/browser/client.long.test.ts',
+  'test/cli/graceful-stop.long.test.ts',
+  'test/connectors/mirror/switch.long.test.ts',
+  'test/console/console.long.test.ts',
 ];
 
 /** Seconds by test file. */
