@@ -47,7 +47,7 @@ export default defineConfig({
         test: { name: 'shared', include: shared, isolate: false },
       },
     ],
-    setupFiles: ['test/seed.ts', 'test/restore-spies.ts'],
+    setupFiles: ['test/seed.ts', 'test/child-processes.ts', 'test/restore-spies.ts'],
     // Three workers even on two cores, because tests of real processes mostly wait.
     maxWorkers: Math.max(3, availableParallelism()),
     // Every core has a worker, so V8's helper threads only add work. A large nursery saves collections.
