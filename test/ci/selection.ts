@@ -28,6 +28,8 @@ export const TIME_BOUNDED: readonly string[] = [
   'test/cli/graceful-stop.long.test.ts',
   'test/connectors/mirror/switch.long.test.ts',
   'test/console/console.long.test.ts',
+  // A released test cannot be given more time.
+  'test/releases/tests.long.test.ts',
 ];
 
 /** Seconds by test file. */

@@ -26,8 +26,6 @@ async function run(dir: string, include: readonly string[]) {
     include,
     setupFiles: ['test/seed.ts'],
     maxWorkers: 3,
-    // A released test cannot be given more time on a busy machine. A real break fails every attempt.
-    retry: 2,
     testTimeout: TEST_TIMEOUT_MS,
     hookTimeout: TEST_TIMEOUT_MS,
     expect: { poll: PATIENCE },
