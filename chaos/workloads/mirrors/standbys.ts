@@ -71,7 +71,7 @@ class Standbys implements Workload {
     this.#shop = new Shop(context, this.#sites, this.#history);
     this.#clock = context.machine('standby-clock');
     world.onAfterEvent.push((process) => {
-      const wallMs = process?.alive ? process.node.platform.clock.wallMs() : 0;
+      const wallMs = process?.alive ? world.node(process.node.name).platform.clock.wallMs() : 0;
       this.#clockLeadMs = Math.max(this.#clockLeadMs, wallMs - this.#shop.nowMs);
     });
     this.#travel().catch(this.#fail);
