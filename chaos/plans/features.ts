@@ -35,7 +35,11 @@ const TIME_SCALE = (2 * FEATURE_PLAN_MS) / PLAN_MS;
 
 /** Returns one of the values in one of three cases. If it were rarer, 200 plans would often miss a pair of features. */
 const sometimes = <T>(value: fc.Arbitrary<T>, otherwise: T): fc.Arbitrary<T> =>
-  fc.oneof({ weight: 1, arbitrary: value }, { weight: 2, arbitrary: fc.constant(otherwise) });
+  fc.oneof(
+    { withCrossShrink: true },
+    { weight: 2, arbitrary: fc.constant(otherwise) },
+    { weight: 1, arbitrary: value },
+  );
 
 /** In the additional steps, `afterMs` counts from the start of the run. */
 const recovery = aStep([1000, 8000], [8000, 8000], aRecovery);
