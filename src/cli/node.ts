@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
+import { sleep } from '../platform/time/retry.ts';
 import type { NodeConfig } from '../server/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
@@ -23,6 +24,7 @@ const ADVICE: Readonly<Record<string, string>> = {
  * connections, and syncing and closing the logs.
  */
 const CLOSE_TIMEOUT_MS = 10_000;
+const READY_POLL_MS = 5;
 
 /** The ports on which a running node can be reached. */
 export interface NodePorts {
@@ -67,7 +69,8 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
       node.platform.logger.warn({ warning }, 'The config has a placeholder');
     const { joined } = await node.start();
     const ports = { main: node.port, kafka: node.kafkaPort, registry: await serveRegistry(node) };
-    await Promise.race([joined.then(() => onReady(ports)), stopped]);
+    const ready = args.isDevelopment ? untilServing(node, joined) : joined;
+    await Promise.race([ready.then(() => onReady(ports)), stopped]);
   } catch (error) {
     if (!wasStopped(error)) {
       // Exit explicitly, because the node's remaining timers and connections would keep the process alive.
@@ -77,6 +80,12 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
   }
   await stopped;
   await exitProcess(0);
+}
+
+/** A node that has joined the quorum must still register, and applications start as soon as `odradek dev` is ready. */
+async function untilServing(node: OdradekNode, joined: Promise<void>): Promise<void> {
+  await joined;
+  while (node.waitingFor !== undefined) await sleep(node.platform.timers, READY_POLL_MS);
 }
 
 /** Resolves once the first SIGTERM or SIGINT has stopped the node. A second signal exits immediately. */

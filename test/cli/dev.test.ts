@@ -38,6 +38,13 @@ test('odradek dev needs no set-up, and keeps its data after Ctrl-C', async () =>
   await second.ended;
 });
 
+test('odradek dev prints its addresses only once it serves requests', async () => {
+  const dev = await startDev('logLevel=info', 'registry.port=');
+  dev.child.kill('SIGINT');
+  const { stdout } = await dev.ended;
+  expect(stdout.slice(0, stdout.indexOf('"bootstrap"'))).toContain('Unfenced');
+});
+
 function sendWithToken(bootstrap: string) {
   const client = new OdradekLive({ bootstrap, sasl: { token: () => 'any-token' } });
   onTestFinished(() => client.close());

@@ -3,7 +3,7 @@
 import { isFatal } from '../../platform/isolation.ts';
 import { isPromise } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { codeOf, KafkaError } from '../../protocol/errors.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../../protocol/messages/sasl-handshake.ts';
 import type { Fields } from '../../security/admission.ts';
@@ -45,7 +45,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
     const failed = (request: unknown, thrown: unknown, from: RequestContext): never => {
       // No core has been discarded, so the broken state is that of a log, a replica or another shared part.
       if (isFatal(thrown)) context.crash(thrown);
-      const error = asClientError(thrown);
+      const error = asClientError(thrown, isUpToDate);
       if (isLogged(from)) context.rejections.thrown(api.name, request, error, from);
       throw error;
     };
@@ -73,8 +73,12 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   });
 }
 
-/** A failed request to another node (an `RpcError`) is no bug of this one, and the client should retry. */
-function asClientError(error: unknown): unknown {
+/** Makes the errors retriable that only seem final. */
+function asClientError(error: unknown, isUpToDate: () => boolean): unknown {
+  // A starting node does not know the feature level yet, and its own registration may raise it.
+  if (codeOf(error) === ERROR_CODE.UNSUPPORTED_VERSION && !isUpToDate())
+    return new KafkaError('BROKER_NOT_AVAILABLE', 'this node is starting; retry, or use another node');
+  // A failed request to another node (an `RpcError`) is no bug of this one.
   const isPeerFailure =
     error instanceof Error && 'maybeExecuted' in error && 'retriable' in error && error.retriable;
   return isPeerFailure ? new KafkaError('REQUEST_TIMED_OUT', error.message) : error;

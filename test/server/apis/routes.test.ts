@@ -3,11 +3,12 @@ import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
+import { QueryJobs } from '../../../src/protocol/messages/job-calls.ts';
 import { Metadata } from '../../../src/protocol/messages/metadata.ts';
 import { Push } from '../../../src/protocol/messages/subscribe.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
-import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
+import { ask, CLIENT, failure, resetWorld, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);
 
@@ -40,4 +41,11 @@ describe("Kafka's clients", () => {
     world.image = image;
     expect((await ask(Metadata, request, from)).topics).toHaveLength(2);
   });
+});
+
+test('a starting node does not report its outdated feature level as final', async () => {
+  const query = () => ask(QueryJobs, { topic: 'mails.status', calls: [], waitMs: 0 });
+  await expect(query()).rejects.toEqual(failure('UNSUPPORTED_VERSION'));
+  world.image = MetadataImage.EMPTY;
+  await expect(query()).rejects.toMatchObject({ code: 'BROKER_NOT_AVAILABLE', retriable: true });
 });
