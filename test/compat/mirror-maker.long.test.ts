@@ -10,6 +10,7 @@ import { JavaProcess, QUICK_JVM } from '../counterparts/java.ts';
 import { propertiesOf } from '../counterparts/properties.ts';
 import { connectClassPath, hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { KafkaTools, ToolsJvm } from './kafka-tools.ts';
+import { runOncePerOffset } from './kafkajs-reader.ts';
 import { type CompatCluster, leaderOf, startCluster } from './support.ts';
 
 const PARTITIONS = 3;
@@ -95,11 +96,9 @@ class Move {
     const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100 });
     await consumer.connect();
     await consumer.subscribe({ topic: this.#topic, fromBeginning: true });
-    await consumer.run({
-      eachMessage: async ({ partition, message: { key, value, timestamp, headers } }) => {
-        read[partition]?.push([partition, key, value, timestamp, headers?.trace].join());
-        missing.delete(`${value}`);
-      },
+    await runOncePerOffset(consumer, ({ partition, message: { key, value, timestamp, headers } }) => {
+      read[partition]?.push([partition, key, value, timestamp, headers?.trace].join());
+      missing.delete(`${value}`);
     });
     await eventually(() => missing.size).toBe(0);
     await consumer.disconnect();

@@ -2,6 +2,7 @@ import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pythonWith } from './client-packages.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
+import { runOncePerOffset } from './kafkajs-reader.ts';
 import { type CompatCluster, run, startCluster } from './support.ts';
 import {
   javaProducer,
@@ -37,13 +38,11 @@ async function readCommitted(topic: string, last: string): Promise<string[]> {
   const read: string[] = [];
   await new Promise<void>((resolve) => {
     let left = PARTITIONS.length;
-    void consumer.run({
-      eachMessage: async ({ partition, message }) => {
-        const value = String(message.value);
-        if (value === last) left--;
-        else read.push(`${partition} ${value}`);
-        if (left === 0) resolve();
-      },
+    void runOncePerOffset(consumer, ({ partition, message }) => {
+      const value = String(message.value);
+      if (value === last) left--;
+      else read.push(`${partition} ${value}`);
+      if (left === 0) resolve();
     });
   });
   await consumer.disconnect();

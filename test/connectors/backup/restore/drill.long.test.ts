@@ -8,6 +8,7 @@ import { freeBasePort } from '../../../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../../../src/cli/cluster/local-cluster.ts';
 import { json, Odradek } from '../../../../src/client/node.ts';
 import { runBin, startBin } from '../../../cli/support/bin.ts';
+import { runOncePerOffset } from '../../../compat/kafkajs-reader.ts';
 import { hasS3, S3 } from '../../../counterparts/s3.ts';
 
 const TRANSFERS = 3000;
@@ -101,7 +102,7 @@ async function expectKafkaJsToRead(cluster: LocalCluster, count: number): Promis
   onTestFinished(() => consumer.disconnect());
   await consumer.subscribe({ topic: 'ledger', fromBeginning: true });
   let read = 0;
-  await consumer.run({ eachMessage: async () => void read++ });
+  await runOncePerOffset(consumer, () => read++);
   await expect.poll(() => read, SOON).toBe(count);
   await consumer.disconnect();
 }
