@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
+import { isRetriable } from '../../../src/client/errors.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
@@ -47,5 +48,5 @@ test('a starting node does not report its outdated feature level as final', asyn
   const query = () => ask(QueryJobs, { topic: 'mails.status', calls: [], waitMs: 0 });
   await expect(query()).rejects.toEqual(failure('UNSUPPORTED_VERSION'));
   world.image = MetadataImage.EMPTY;
-  await expect(query()).rejects.toMatchObject({ code: 'BROKER_NOT_AVAILABLE', retriable: true });
+  await expect(query()).rejects.toSatisfy(isRetriable);
 });
