@@ -53,6 +53,8 @@ const CONCURRENCY = 32;
 const POLL_MS = 500;
 /** The source must be unchanged for this long, since a lag of zero may be the pause between two writes. */
 const QUIET_MS = 3_000;
+/** The last look at the source outlasts an election, but must not delay the result for long if the source is gone. */
+const LATE_WRITES_RETRY_MS = 10_000;
 
 function switchFrom(source: RemoteCluster, options: PromoteOptions): Promise<Promotion> {
   const { timeoutMs } = options;
@@ -99,12 +101,16 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
     notCopied.push(...(await target.retry(() => writeOffsets(link, survey.offsets, endOf))).notes);
   await advance(endsOf);
   const missing = new Map<string, number>();
+  const { clock } = target.runtime;
+  const deadlineMs = clock.monotonicMs() + LATE_WRITES_RETRY_MS;
   await forEachConcurrently(isDryRun ? [] : pairs, CONCURRENCY, async ({ from, to }) => {
     // Clients do not retry the rejection of a leader that has not learned of the promotion yet.
     await target.retry(() => sendToCopy(target, to, { state: MIRROR_STATE.promoted }));
-    const sourceEnd = await source?.offsetOf(from, 'end').catch((error: unknown) => {
-      notCopied.push(`any later writes to ${from.topic}-${from.partition}: ${asError(error).message}`);
-    });
+    const sourceEnd = await source
+      ?.retry(() => source.offsetOf(from, 'end'), deadlineMs - clock.monotonicMs())
+      .catch((error: unknown) => {
+        notCopied.push(`any later writes to ${from.topic}-${from.partition}: ${asError(error).message}`);
+      });
     missing.set(
       to.topicId,
       (missing.get(to.topicId) ?? 0) + Math.max(0, (sourceEnd ?? 0) - endOf(to.topicId, to.partition)),

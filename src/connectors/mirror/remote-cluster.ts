@@ -153,10 +153,10 @@ export class RemoteCluster {
     return this.#atAnyNode((url) => this.#send(url, api, request, 'control', CONTROL_TIMEOUT_MS));
   }
 
-  /** Repeats `step` with fresh metadata while it fails retriably, for up to a minute. */
-  retry<T>(step: () => Promise<T>): Promise<T> {
+  /** Repeats `step` with fresh metadata while it fails retriably, by default for up to a minute. */
+  retry<T>(step: () => Promise<T>, timeoutMs = RETRY_MS): Promise<T> {
     const { clock, timers } = this.runtime;
-    const deadlineMs = clock.monotonicMs() + RETRY_MS;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
     return retry(
       timers,
       async (failures) => {

@@ -1,10 +1,11 @@
 /** The ways in which mirrors of other products have lost, repeated or hidden records. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { string } from '../../../src/client/index.ts';
 import { gapChunk } from '../../../src/connectors/mirror/batches.ts';
 import { sendToCopy } from '../../../src/connectors/mirror/partition-copy.ts';
 import { verify } from '../../../src/connectors/mirror/verify.ts';
+import { KafkaError } from '../../../src/protocol/errors.ts';
 import { MirrorPositions, PromoteMirror } from '../../../src/protocol/messages/mirror.ts';
 import { WriteTxnMarkers } from '../../../src/protocol/messages/write-txn-markers.ts';
 import { isMirroredProducerId } from '../../../src/protocol/producer-id-ranges.ts';
@@ -547,3 +548,23 @@ describe('the target', () => {
     }),
   );
 });
+
+test.each([
+  ['once', 1, []],
+  ['permanently', Number.POSITIVE_INFINITY, [expect.stringContaining('any later writes to t-0')]],
+])('the source fails %s when a promotion looks for late writes', (_, failures, notCopied) =>
+  between(async ({ source, operator, start, promote }) => {
+    await source.write('t', 'a');
+    await start();
+    const link = operator.connect();
+    const sent = vi.spyOn(link.target, 'sendAny');
+    const offsetOf = link.source.offsetOf.bind(link.source);
+    let failed = 0;
+    link.source.offsetOf = async (...args) => {
+      if (sent.mock.calls.some(([api]) => api === PromoteMirror) && failed++ < failures)
+        throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'the leader has moved');
+      return offsetOf(...args);
+    };
+    expect((await promote(link)).notCopied).toEqual(notCopied);
+  })(),
+);
