@@ -23,7 +23,13 @@ export async function startDatabase(schema: string): Promise<Database> {
   await postgres.sql(`CREATE DATABASE ${name}`);
   const url = postgres.url.replace(/postgres$/, name);
   const pool = new pg.Pool({ connectionString: url });
-  onTestFinished(() => pool.end().finally(() => drop(postgres, name)));
+  onTestFinished(async ({ signal }) => {
+    await pool.end();
+    if (!signal.aborted) return drop(postgres, name);
+    // After a timeout, the cell's connectors may still hold the database and its slots.
+    server = undefined;
+    await postgres.stop();
+  });
   await pool.query(schema);
   return {
     url,

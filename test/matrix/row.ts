@@ -1,5 +1,5 @@
 /** Turns a feature into one test for each event. */
-import { test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { hasPostgres } from '../counterparts/postgres.ts';
 import { hasCommit } from '../releases/checkout.ts';
 import { RELEASES } from '../releases/releases.ts';
@@ -14,14 +14,14 @@ import { textOf } from './site.ts';
 export function testRow(name: string, feature: Feature): void {
   for (const [eventName, event] of Object.entries(EVENTS)) {
     const cellName = `${name}/${eventName}`;
-    test(cellName, async ({ task, skip }) => {
+    test(cellName, async ({ task, skip, signal }) => {
       const meta = task.meta as CellMeta;
       meta.exception = feature.exceptions?.[eventName];
       if (meta.exception !== undefined) return;
       skip(feature.needsPostgres === true && !hasPostgres, 'PostgreSQL is not installed');
       skip(eventName === 'upgrade' && !hasCommit(RELEASES[0]), 'a shallow clone lacks the previous release');
       const symptoms = symptomsOf(cellName);
-      meta.problems = await runCell(feature, event, symptoms);
+      meta.problems = await runCell(feature, event, symptoms, signal);
       const objections = objectionsTo(meta.problems, symptoms);
       if (objections.length > 0) throw new Error(`${objections.join('\n')}\nmake matrix ONLY=${cellName}`);
     });
@@ -29,8 +29,19 @@ export function testRow(name: string, feature: Feature): void {
 }
 
 /** Returns the violations of a feature's guarantee during an event. */
-async function runCell(feature: Feature, event: Event, symptoms: readonly RegExp[]): Promise<string[]> {
+async function runCell(
+  feature: Feature,
+  event: Event,
+  symptoms: readonly RegExp[],
+  timeout: AbortSignal,
+): Promise<string[]> {
   const ledger = new Ledger();
+  // CI repeats a test that has only timed out, which must not hide an earlier wrong result.
+  let beforeTimeout: string[] = [];
+  timeout.addEventListener('abort', () => {
+    beforeTimeout = [...ledger.problems];
+  });
+  onTestFinished(() => expect(beforeTimeout, 'problems before the timeout').toEqual([]));
   const cell = new Cell(feature, await feature.create(ledger), ledger, symptoms);
   try {
     await event(cell);

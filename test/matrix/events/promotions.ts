@@ -78,6 +78,7 @@ export const forcedPromotion: Event = async (cell) => {
   cell.ledger.mayLoseItemsAfter(recoveryPointMs - 1);
   cell.ledger.mayRepeatWorkAfter(recoveryPointMs - 1);
   await cell.connect(accessTo(standby));
+  await cell.app.afterForcedPromotion?.();
   // The id of a tracked job is free once it has finished, so the workers start afterwards.
   await cell.resend();
   await cell.startReaders();

@@ -133,6 +133,11 @@ testRow('pipeline', {
     };
     let page: Table<unknown>[];
     let isRestored = false;
+    // A replay need not repeat a row that has existed only for a while, so a sink may get no tombstone for it.
+    const rebuildSinks = async () => {
+      await pool.query('TRUNCATE totals, large');
+      isRestored = true;
+    };
     const removeViews = async ({ admin }: Site) => {
       await admin.resetStreamsGroup('visits');
       await admin.resetStreamsGroup('released');
@@ -190,10 +195,10 @@ testRow('pipeline', {
 
       async afterRestore(site) {
         await replaySource(site.client('cdc'), config);
-        // A replay need not repeat a row that has existed only for a while, so a sink may get no tombstone for it.
-        await pool.query('TRUNCATE totals, large');
-        isRestored = true;
+        await rebuildSinks();
       },
+
+      afterForcedPromotion: rebuildSinks,
 
       async afterNewPartitions(site) {
         await removeViews(site);
