@@ -27,6 +27,7 @@ export const TIME_BOUNDED: readonly string[] = [
   'test/browser/client.long.test.ts',
   'test/cli/graceful-stop.long.test.ts',
   'test/connectors/mirror/switch.long.test.ts',
+  'test/connectors/postgres/connections.long.test.ts',
   'test/console/console.long.test.ts',
   // A released test cannot be given more time.
   'test/releases/tests.long.test.ts',
