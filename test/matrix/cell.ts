@@ -84,12 +84,12 @@ export class Cell {
   /** Follows the manual after a restore, and continues. */
   async recover(): Promise<void> {
     await this.app.afterRestore?.(this.operator);
-    await this.startReaders();
     await this.resend();
+    await this.startReaders();
     await this.write();
   }
 
-  /** Sends the items again that may be lost, if that is safe. */
+  /** Sends the items again that may be lost, if that is safe. The readers must not finish one meanwhile. */
   async resend(): Promise<void> {
     if (this.feature.isIdempotent) for (const n of this.ledger.itemsThatAre('doubtful')) await this.#write(n);
   }

@@ -79,7 +79,6 @@ export const forcedPromotion: Event = async (cell) => {
   cell.ledger.mayRepeatWorkAfter(recoveryPointMs - 1);
   await cell.connect(accessTo(standby));
   await cell.app.afterForcedPromotion?.();
-  // The id of a tracked job is free once it has finished, so the workers start afterwards.
   await cell.resend();
   await cell.startReaders();
   // Without a gap, new records would reach the offsets of all lost ones.

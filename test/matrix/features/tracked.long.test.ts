@@ -61,8 +61,11 @@ testRow('tracked', {
           if (switches === 0) throw error;
         });
       };
-      return async (n) => {
+      return async (n, hasReaders) => {
         const [jobId, value] = [`ada/${n}`, { n, apiKey: 'top-secret' }];
+        // The id of a finished job is free, so sending that item again would add another job.
+        const survivor = ledger.hasLostData && !hasReaders ? await reports.getJob(jobId) : undefined;
+        if (survivor?.state === 'completed' || survivor?.state === 'failed') return;
         const isGuaranteed = !isTransactional(n) || (await isUpgraded(site));
         const children = [1, 2].map((chapter) => ({ value: { n, chapter } }));
         const commit = () => producer.transaction((tx) => reports.add(value, { jobId, transaction: tx }));
