@@ -1,7 +1,6 @@
-/** Tests the requests of share group members on a node that has no metadata yet. */
+/** Tests the requests of share group members on a node whose metadata has the oldest feature level. */
 
 import { beforeEach, expect, it } from 'vitest';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
 import { ShareAcknowledge } from '../../../src/protocol/messages/share-acknowledge.ts';
 import { ShareFetch } from '../../../src/protocol/messages/share-fetch.ts';
@@ -16,7 +15,6 @@ it.each([
   ['fetch', () => ask(ShareFetch, { ...session, ...limits, forgottenTopicsData: [] })],
   ['report', () => ask(ShareAcknowledge, { ...session, isReport: true })],
 ])('a node rejects a %s as unsupported only once it knows the feature level', async (_, send) => {
-  world.image = MetadataImage.EMPTY;
   await expect(send()).rejects.toEqual(failure('UNSUPPORTED_VERSION'));
   world.context.catchUp.confirm = () => Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE'));
   await expect(send()).rejects.toEqual(failure('BROKER_NOT_AVAILABLE'));
