@@ -10,7 +10,8 @@ import type { WorkloadContext } from '../workload.ts';
 export const QUEUE = 'modelled';
 /** There are few ids, so that they collide. */
 export const IDS = ['a', 'b', 'c', 'd', 'e'];
-export const DELAY_MS = { none: 0, brief: 200, long: 3_600_000 } as const;
+/** A long delay must never end, although the clocks of two nodes can be an hour apart. */
+export const DELAY_MS = { none: 0, brief: 200, long: 7_200_000 } as const;
 
 export class ModelRun {
   readonly context: WorkloadContext;
