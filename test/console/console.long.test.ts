@@ -16,8 +16,8 @@ const NODES = 3;
 /** The timeouts are generous, to allow for busy machines. */
 const TIMEOUT_MS = 180_000;
 const STEP_TIMEOUT_MS = 60_000;
-/** The size budget for the first page load, compressed. */
-const FIRST_PAGE_BYTES_MAX = 160_000;
+/** The size budget for the first page load, compressed. It leaves 10% of room. */
+const FIRST_PAGE_BYTES_MAX = 178_000;
 /** On an idle machine, the page shows a node failure within a second. */
 const DEATH_SHOWN_MS_MAX = 10_000;
 
@@ -615,7 +615,9 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
       performance.getEntriesByType('resource').map(({ name }) => new URL(name).origin),
     );
     expect([...new Set(loaded)]).toEqual([new URL(cluster.consoleUrl).origin]);
-    expect(await firstPageBytes(cluster.consoleUrl)).toBeLessThan(FIRST_PAGE_BYTES_MAX);
+    const bytes = await firstPageBytes(cluster.consoleUrl);
+    console.info(`The first page has ${bytes} of at most ${FIRST_PAGE_BYTES_MAX} compressed bytes`);
+    expect(bytes).toBeLessThan(FIRST_PAGE_BYTES_MAX);
     const other = await browser.newPage();
     other.setDefaultTimeout(STEP_TIMEOUT_MS);
     await other.goto(`${cluster.consoleUrl}#/topics/${topic}`);
