@@ -274,11 +274,11 @@ class Term {
     return this.#context.epoch;
   }
 
-  /** True if nothing is left to copy. The process first looks for new topics once. */
+  /** True if nothing is left to copy. An ordinary mirror first looks for new topics once. */
   get isPromoted(): boolean {
     const stored = this.#stored ?? [];
     return (
-      this.#notes.has(TOPICS) &&
+      (this.#follower !== undefined || this.#notes.has(TOPICS)) &&
       !this.#sync.notes.some(isTopicNote) &&
       stored.length > 0 &&
       stored.every(({ state }) => state === MIRROR_STATE.promoted)

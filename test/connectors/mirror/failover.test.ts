@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { string, UnrecoverableError } from '../../../src/client/index.ts';
 import { remoteLogIn } from '../../../src/cluster/metadata/sections/remote-logs.ts';
 import { promote } from '../../../src/connectors/mirror/promote.ts';
+import { MirrorTopics } from '../../../src/protocol/messages/mirror.ts';
 import { count, streams } from '../../../src/streams/index.ts';
 import { linkOf, type Scene, type Side, savedIn, valuesIn, withInterruptions } from './links.ts';
 import { between } from './support.ts';
@@ -35,6 +36,24 @@ async function withTail(scene: Scene) {
 const TAIL = ['t@3:late', 't@7:c', 't@8:open?'];
 
 describe('a forced promotion of a standby', () => {
+  test(
+    'fences a late request of the mirror, which would leave a read-only copy on the new primary',
+    between(async (scene) => {
+      const { source, target, operator } = scene;
+      const link = await withTail(scene);
+      const epoch = target.image().mirrors.get('default')?.epoch as number;
+      await source.admin.createTopic({ name: 'late' });
+      const sourceTopicId = source.image().topicIds.get('late') as string;
+      await link.force();
+      const lineage = { restoredMs: 0, origins: [] };
+      const topics = [{ name: 'late', sourceTopicId, lineage, numPartitions: 1, configs: [] }];
+      await expect(
+        operator.connect().target.sendAny(MirrorTopics, { mirror: 'default', epoch, topics }),
+      ).rejects.toMatchObject({ code: 'PRODUCER_FENCED' });
+      await target.admin.createTopic({ name: 'late' });
+    }),
+  );
+
   test(
     'goes to the cut, saves the records beyond it, and never uses their offsets again',
     between(async (scene) => {

@@ -230,12 +230,15 @@ function alignWithCut(draft: Draft, mirror: string, wallMs: number, config: Cont
 
 /** Ends a standby whose topics have all been promoted. Otherwise the cuts continue with the other topics. */
 export function afterPromotion(draft: Draft, mirror: string): void {
-  const { standbyCuts, topics, mirrorTopics } = draft.image;
+  const { standbyCuts, topics, mirrors, mirrorTopics } = draft.image;
   const cut = standbyCuts.get(mirror);
   if (!cut) return;
   const left = [...copiesOf(draft.image, mirror).values()];
   if (left.length === 0) {
     draft.push({ type: 'RemoveStandbyCut', mirror });
+    // The seal ends here, but the mirror process may still be creating the topics of its next cut.
+    const lease = mirrors.get(mirror);
+    if (lease) draft.push({ ...lease, type: 'Mirror', epoch: lease.epoch + 1 });
     return;
   }
   for (const [topicId] of inOrder(cut.topics))
