@@ -93,7 +93,17 @@ class TrackedJobs implements Workload {
       ...(this.#running > 0 ? [`${this.#running} operations on tracked jobs`] : []),
       ...(unfinished === 0 ? [] : [`${unfinished} tracked jobs are unfinished`]),
       ...[...this.#context.image().openTransactions.keys()].map((id) => `transaction ${id} is open`),
+      ...(this.#hasHiddenLetters() ? ['a hanging transaction hides dead letters'] : []),
     ];
+  }
+
+  /** A quorum recovery forgets open transactions, and their partitions take up to 20 s to abort them. */
+  #hasHiddenLetters(): boolean {
+    const topic = this.#context.image().topicByName(`dlq.${QUEUE}`);
+    return this.#context.cluster.nodes.some(({ node }) => {
+      const log = topic && node?.logs.get(topic.id, 0);
+      return log !== undefined && log.lastStableOffset < log.highWatermark;
+    });
   }
 
   async finalCheck(): Promise<void> {
