@@ -28,7 +28,7 @@ import type {
 import { LetterRetries } from './letter-retries.ts';
 import { PRIORITIES, queueTopicNames } from './names.ts';
 import { headerText, lenientText } from './replies.ts';
-import { isClaimable, type StoredContent, type StoredStatus } from './status-topic.ts';
+import { isClaimable, type StatusTopic, type StoredContent, type StoredStatus } from './status-topic.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
 
 const LIST = object(
@@ -79,19 +79,22 @@ export class JobRecords<V, R> {
   async list(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
     check('listJobs', LIST, options);
     const { state, limit = 100, from = null, order } = options;
-    const { statuses, next } = await this.#tracked
-      .topicOf()
-      .list({ state, limit, from, isNewestFirst: order === 'newest' });
-    const contents = await this.#contentsOf(statuses, 0);
+    const query = { state, limit, from, isNewestFirst: order === 'newest' };
+    // As in `get`, a job can be deleted between the reads of its status and its content.
+    const first = await this.#page(query);
+    const { statuses, contents, lacking, next } = first.lacking.size > 0 ? await this.#page(query) : first;
     const jobs: JobRecord<V, R>[] = [];
-    // One result that cannot be read must not hide the other jobs.
-    for (const [at, { serializedResult, ...status }] of statuses.entries())
+    for (const [at, { serializedResult, ...status }] of statuses.entries()) {
+      const { token } = status.tracking;
+      if (lacking.has(token) && !first.lacking.has(token)) continue;
+      // One result that cannot be read must not hide the other jobs.
       jobs.push(
         await this.#recordOf(
           { ...status, ...(serializedResult && { serializedResult }) },
           contents[at],
         ).catch(() => this.#recordOf(status, contents[at])),
       );
+    }
     return { jobs, next };
   }
 
@@ -178,6 +181,18 @@ export class JobRecords<V, R> {
     }
     if (job) await this.#tracked.topicOf().requireRecords();
     return job !== undefined && (await this.#change(JOB_COMMAND.rerun, job, {}));
+  }
+
+  /** `lacking` has the tokens of the jobs whose content should be stored, but was not found. */
+  async #page(query: Parameters<StatusTopic['list']>[0]) {
+    const { statuses, next } = await this.#tracked.topicOf().list(query);
+    const contents = await this.#contentsOf(statuses, 0);
+    const lacking = new Set(
+      statuses.flatMap(({ tracking }, at) =>
+        tracking.turn && contents[at] === undefined ? tracking.token : [],
+      ),
+    );
+    return { statuses, contents, lacking, next };
   }
 
   async #find(id: string, needsRecords = true): Promise<FoundJob | undefined> {

@@ -1,7 +1,8 @@
 /** What the record of a tracked job makes possible: values, lists, options per job, changes in place and larger flows. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { type FlowChild, type JobState, string, UnrecoverableError } from '../../../src/client/index.ts';
+import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
 type Sim = Awaited<ReturnType<typeof simulatedQueue>>;
@@ -379,4 +380,21 @@ test('below feature level 18, the new calls name that level and other jobs are u
   expect(await run(Promise.all([queue.countJobs(), queue.promote('x')].map(codeOf)))).toEqual([level, level]);
   expect(await run(queue.getJob('x'))).toMatchObject({ state: 'delayed', value: 1 });
   expect(await run(queue.describe())).toMatchObject({ waiting: 1, delayed: 1, problems: [] });
+});
+
+test.each([
+  [1, ['kept', 'v1']],
+  [2, ['kept']],
+])('a list has no job without its value if one is replaced %i times meanwhile', async (times, values) => {
+  const { queue, run } = await simulatedQueue(1);
+  let version = 0;
+  const replace = () => queue.add(`v${version++}`, { jobId: 'b', replace: true });
+  await run(queue.add('kept', { jobId: 'a' }).then(replace));
+  const { contents } = StatusTopic.prototype;
+  vi.spyOn(StatusTopic.prototype, 'contents').mockImplementation(async function (this: StatusTopic, tokens) {
+    if (version <= times) await replace();
+    return contents.call(this, tokens);
+  });
+  const { jobs } = await run(queue.listJobs({ state: 'waiting' }));
+  expect(jobs.map(({ value }) => value)).toEqual(values);
 });
