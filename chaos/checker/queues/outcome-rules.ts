@@ -128,9 +128,12 @@ export function* skippedTicks(history: QueueHistory): Iterable<QueueAnomaly> {
   const ticks = eventsOf(history, 'deliver')
     .flatMap(({ tick, priorAttempts }) => (tick && priorAttempts === 0 ? [tick] : []))
     .sort((a, b) => a.dueMs - b.dueMs);
+  // After a slower clock has rewound the schedule, its ticks lie inside the gap that a faster one has left.
+  let latestMs = Number.NEGATIVE_INFINITY;
   for (const [index, { dueMs, enteredMs }] of ticks.entries()) {
+    latestMs = Math.max(latestMs, enteredMs);
     const next = ticks[index + 1];
-    if (next && next.dueMs > Math.max(dueMs, enteredMs - TICK_LATENESS_MS_MAX) + history.tickMs)
+    if (next && next.dueMs > Math.max(dueMs, latestMs - TICK_LATENESS_MS_MAX) + history.tickMs)
       yield { rule: 'tick skipped', message: `${next.dueMs} follows ${dueMs}, which fired at ${enteredMs}` };
   }
 }

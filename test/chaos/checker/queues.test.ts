@@ -235,6 +235,12 @@ describe('after a clock jump', () => {
   const early = firing(70_000);
   const twice = (dueMs: number) => [run('a', firing(dueMs)), run('a', { ...firing(dueMs), offset: 7 })];
 
+  test('a rewound schedule need not fill the gap that the faster clock has left', () => {
+    const ticks = (nextMs: number) => [tick('a', 1000, 129_000), tick('b', 2000), tick('c', nextMs, 129_000)];
+    expect(rulesOf(ticks(70_000), jumped)).toEqual([]);
+    expect(rulesOf(ticks(71_000), jumped)).toEqual(['tick skipped']);
+  });
+
   test('a tick that fired early may fire again', () => expect(rulesOf(twice(70_000), jumped)).toEqual([]));
 
   test.each<[string, Cases[string], QueueAnomaly['rule']]>([
