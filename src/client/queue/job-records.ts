@@ -66,21 +66,15 @@ export class JobRecords<V, R> {
   }
 
   async get(id: string): Promise<JobRecord<V, R> | undefined> {
-    // The content is deleted with its status, so a second read finds whatever has replaced them.
-    for (let isFirst = true; ; isFirst = false) {
-      const [found] = await this.#tracked.topicOf().read([lookupId(id)]);
-      if (!found) return await this.#untracked(id);
-      const [content] = await this.#contentsOf([found.status], LOOKUP_SCAN_MAX);
-      if (content !== undefined || !isFirst || !found.status.tracking.turn)
-        return await this.#recordOf(found.status, content);
-    }
+    const job = await this.#read(id, LOOKUP_SCAN_MAX, false);
+    return await (job ? this.#recordOf(job.status, job.content) : this.#untracked(id));
   }
 
   async list(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
     check('listJobs', LIST, options);
     const { state, limit = 100, from = null, order } = options;
     const query = { state, limit, from, isNewestFirst: order === 'newest' };
-    // As in `get`, a job can be deleted between the reads of its status and its content.
+    // A job can be deleted between the reads of its status and its content.
     const first = await this.#page(query);
     const { statuses, contents, lacking, next } = first.lacking.size > 0 ? await this.#page(query) : first;
     const jobs: JobRecord<V, R>[] = [];
@@ -188,20 +182,28 @@ export class JobRecords<V, R> {
     const { statuses, next } = await this.#tracked.topicOf().list(query);
     const contents = await this.#contentsOf(statuses, 0);
     const lacking = new Set(
-      statuses.flatMap(({ tracking }, at) =>
-        tracking.turn && contents[at] === undefined ? tracking.token : [],
+      statuses.flatMap((status, at) =>
+        storesContent(status) && contents[at] === undefined ? status.tracking.token : [],
       ),
     );
     return { statuses, contents, lacking, next };
   }
 
-  async #find(id: string, needsRecords = true): Promise<FoundJob | undefined> {
+  #find(id: string, needsRecords = true): Promise<FoundJob | undefined> {
+    return this.#read(id, Number.POSITIVE_INFINITY, needsRecords);
+  }
+
+  async #read(id: string, scanMax: number, needsRecords: boolean): Promise<FoundJob | undefined> {
     const topic = this.#tracked.topicOf();
-    const [found] = await topic.read([lookupId(id)]);
-    if (!found) return undefined;
-    if (needsRecords) await topic.requireRecords();
-    const [content] = await this.#contentsOf([found.status], Number.POSITIVE_INFINITY);
-    return { status: found.status, content: content ?? undefined };
+    // The content is deleted with its status, so a second read finds whatever has replaced them.
+    for (let isFirst = true; ; isFirst = false) {
+      const [found] = await topic.read([lookupId(id)]);
+      if (!found) return undefined;
+      if (needsRecords) await topic.requireRecords();
+      const [content] = await this.#contentsOf([found.status], scanMax);
+      if (content !== undefined || !isFirst || !storesContent(found.status))
+        return { status: found.status, content: content ?? undefined };
+    }
   }
 
   /** The token keeps the change from reaching a later job with the same id. */
@@ -351,6 +353,10 @@ interface FoundJob {
   readonly status: StoredStatus;
   readonly content: Content | undefined;
 }
+
+/** False for a status that an earlier release has written. */
+const storesContent = (status: StoredStatus): boolean =>
+  isClaimable(status) || status.tracking.turn !== undefined;
 
 /** A program that only looks jobs up has always got undefined for these. */
 const isUnavailable = (error: unknown): boolean =>

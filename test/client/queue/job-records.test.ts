@@ -1,6 +1,6 @@
 /** What the record of a tracked job makes possible: values, lists, options per job, changes in place and larger flows. */
 
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type FlowChild, type JobState, string, UnrecoverableError } from '../../../src/client/index.ts';
 import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
@@ -382,19 +382,40 @@ test('below feature level 18, the new calls name that level and other jobs are u
   expect(await run(queue.describe())).toMatchObject({ waiting: 1, delayed: 1, problems: [] });
 });
 
-test.each([
-  [1, ['kept', 'v1']],
-  [2, ['kept']],
-])('a list has no job without its value if one is replaced %i times meanwhile', async (times, values) => {
-  const { queue, run } = await simulatedQueue(1);
-  let version = 0;
-  const replace = () => queue.add(`v${version++}`, { jobId: 'b', replace: true });
-  await run(queue.add('kept', { jobId: 'a' }).then(replace));
-  const { contents } = StatusTopic.prototype;
-  vi.spyOn(StatusTopic.prototype, 'contents').mockImplementation(async function (this: StatusTopic, tokens) {
-    if (version <= times) await replace();
-    return contents.call(this, tokens);
+describe.each(['waiting', 'waiting-children'] as const)('a %s job is replaced meanwhile', (state) => {
+  /** Replaces the job `b` between the reads of its status and its content. */
+  async function replacing(times: number) {
+    const sim = await simulatedQueue(1);
+    const add = (jobId: string, value: string) =>
+      sim.queue.addFlow({ jobId, value, replace: true, open: state === 'waiting-children' });
+    await sim.run(add('a', 'kept').then(() => add('b', 'v0')));
+    let version = 0;
+    const { contents } = StatusTopic.prototype;
+    const spy = vi.spyOn(StatusTopic.prototype, 'contents');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(async function (this: StatusTopic, tokens) {
+      if (version < times) await add('b', `v${++version}`);
+      return contents.call(this, tokens);
+    });
+    return sim;
+  }
+
+  test.each([
+    [1, ['kept', 'v1']],
+    [2, ['kept']],
+  ])('%i times, and a list has no job without its value', async (times, values) => {
+    const { queue, run } = await replacing(times);
+    expect((await run(queue.listJobs({ state }))).jobs.map(({ value }) => value)).toEqual(values);
   });
-  const { jobs } = await run(queue.listJobs({ state: 'waiting' }));
-  expect(jobs.map(({ value }) => value)).toEqual(values);
+
+  test('and a lookup finds its successor', async () => {
+    const { queue, run } = await replacing(1);
+    expect(await run(queue.getJob('b'))).toMatchObject({ value: 'v1' });
+  });
+
+  test('and an update changes its successor', async () => {
+    const { queue, run } = await replacing(1);
+    expect(await run(queue.updateJob('b', { value: 'new' }))).toBe(true);
+    expect(await run(queue.getJob('b'))).toMatchObject({ value: 'new' });
+  });
 });
