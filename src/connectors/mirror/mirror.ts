@@ -60,6 +60,8 @@ const RELEASE_MS = 3_000;
 const RECREATED_SIGHTINGS = 3;
 
 const shortened = (text: string) => text.slice(0, MIRROR_TEXT_MAX);
+const arePromoted = (topics: readonly MirroredTopic[]): boolean =>
+  topics.length > 0 && topics.every(({ state }) => state === MIRROR_STATE.promoted);
 
 /** Describes one mirror of the target, or all of them. @throws MirrorError if the target is too old */
 export async function describeMirrors(
@@ -212,7 +214,7 @@ class MirrorProcess {
   }
 
   #apply(description: MirrorsDescription): void {
-    const { source, target, name, holder, logger } = this.#options;
+    const { source, target, name, holder, logger, standby } = this.#options;
     const { clock } = target.runtime.realTime;
     const [mirror] = description.mirrors;
     if (!mirror || this.#isOver) return;
@@ -224,7 +226,9 @@ class MirrorProcess {
       );
     if (this.#activeHolder === undefined) this.#options.onStarted?.();
     this.#activeHolder = mirror.holder;
-    if (this.#term?.epoch !== mirror.epoch) {
+    // The promotion of a standby fences its term, which stays until the process exits so that its notes are kept.
+    const isLast = standby && mirror.holder === holder && arePromoted(description.topics);
+    if (this.#term?.epoch !== mirror.epoch && !isLast) {
       this.#term?.end();
       this.#term = undefined;
     }
@@ -235,7 +239,7 @@ class MirrorProcess {
       logger,
       mirror: name,
       epoch: mirror.epoch,
-      isStandby: this.#options.standby !== undefined,
+      isStandby: standby !== undefined,
       nowMs: () => Math.floor(clock.monotonicMs() + this.#clockOffsetMs),
       report: () => this.#heartbeat(),
     });
@@ -274,15 +278,9 @@ class Term {
     return this.#context.epoch;
   }
 
-  /** True if nothing is left to copy. An ordinary mirror first looks for new topics once. */
+  /** True if nothing is left to copy. The process first looks for new topics once. */
   get isPromoted(): boolean {
-    const stored = this.#stored ?? [];
-    return (
-      (this.#follower !== undefined || this.#notes.has(TOPICS)) &&
-      !this.#sync.notes.some(isTopicNote) &&
-      stored.length > 0 &&
-      stored.every(({ state }) => state === MIRROR_STATE.promoted)
-    );
+    return this.#notes.has(TOPICS) && !this.#sync.notes.some(isTopicNote) && arePromoted(this.#stored ?? []);
   }
 
   /** Starts and ends the copies of topics and partitions, as the target lists them. */
