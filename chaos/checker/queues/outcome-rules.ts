@@ -133,7 +133,9 @@ export function* skippedTicks(history: QueueHistory): Iterable<QueueAnomaly> {
   for (const [index, { dueMs, enteredMs }] of ticks.entries()) {
     latestMs = Math.max(latestMs, enteredMs);
     const next = ticks[index + 1];
-    if (next && next.dueMs > Math.max(dueMs, latestMs - TICK_LATENESS_MS_MAX) + history.tickMs)
+    if (!next) return;
+    const skippedAtMs = Math.max(enteredMs, Math.min(latestMs, next.enteredMs));
+    if (next.dueMs > Math.max(dueMs, skippedAtMs - TICK_LATENESS_MS_MAX) + history.tickMs)
       yield { rule: 'tick skipped', message: `${next.dueMs} follows ${dueMs}, which fired at ${enteredMs}` };
   }
 }
