@@ -239,7 +239,8 @@ describe('after a clock jump', () => {
     const ticks = (nextMs: number) => [tick('a', 1000, 129_000), tick('b', 2000), tick('c', nextMs, 129_000)];
     expect(rulesOf(ticks(70_000), jumped)).toEqual([]);
     expect(rulesOf(ticks(71_000), jumped)).toEqual(['tick skipped']);
-    expect(rulesOf([...ticks(70_000), tick('d', 5000)], jumped)).toEqual(['tick skipped']);
+    const rewound = [tick('a', 1000, 129_000), tick('b', 2000), tick('c', 5000)];
+    expect(rulesOf(rewound, jumped)).toEqual(['tick skipped']);
   });
 
   test('a tick that fired early may fire again', () => expect(rulesOf(twice(70_000), jumped)).toEqual([]));
