@@ -192,6 +192,11 @@ export function mirrorPositions(
         ({ topicId, partition }) =>
           mayWrite(image, request, topicId) && image.topics.get(topicId)?.partitions[partition],
       )
+      // A request that timed out can arrive after later ones. Its epoch would look like a truncation of the source.
+      .filter(
+        ({ topicId, partition, startOffset }) =>
+          startOffset >= (image.mirrorEpochs.get(topicId)?.get(partition)?.startOffset ?? 0),
+      )
       .map((epoch) => ({ type: 'MirrorEpoch', ...epoch })),
   );
   const groups: ({ name: string } & Outcome)[] = [];

@@ -568,3 +568,19 @@ test.each([
     expect((await promote(link)).notCopied).toEqual(notCopied);
   })(),
 );
+
+test(
+  "a late request does not replace the source's newer leader epoch",
+  between(async ({ target, operator, start }) => {
+    await start();
+    const topicId = target.image().topicIds.get('t') as string;
+    for (const leaderEpoch of [1, 2, 1]) {
+      const position = { topicId, partition: 0, startOffset: 10 * leaderEpoch };
+      const sourceEpochs = [{ ...position, leaderEpoch, previousEpoch: leaderEpoch - 1 }];
+      await operator
+        .connect()
+        .target.sendAny(MirrorPositions, { mirror: 'default', epoch: 1, sourceEpochs, offsets: [] });
+    }
+    expect(target.image().mirrorEpochs.get(topicId)?.get(0)?.leaderEpoch).toBe(2);
+  }),
+);
