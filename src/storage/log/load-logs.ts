@@ -3,7 +3,7 @@
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
 import { forEachConcurrently } from './file-helpers.ts';
-import { type Replay, replayJournal } from './journal/replay.ts';
+import { type Replay, type ReplayedFile, replayJournal } from './journal/replay.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { LogFiles } from './log-files.ts';
@@ -47,16 +47,22 @@ export async function loadLogs(
   const replay = await replayJournal(disk, dir, found.names, pageCacheLost);
   await reportLosses(context, dir, replay, marks);
   await journal.recover(replay, mustRewrite);
+  const corrupt = new Set(replay.files.flatMap(corruptLogsIn));
   const lines = new PartitionLogAggregator(logger);
   await forEachConcurrently([...names], limits.recoveriesMax, async (name) => {
     const files = new LogFiles(disk, pool, `${dir}/${name}`, journal.of(name));
     const checkpoint = checkpoints.get(name);
     const journaledOffset = replay.logs.get(name)?.endOffset;
-    const last = { checkpoint, journaledOffset, isClean, pageCacheLost, mustRewrite };
+    const isJournalSuspect = marks.lostJournal || corrupt.has(name);
+    const last = { checkpoint, journaledOffset, isJournalSuspect, isClean, pageCacheLost, mustRewrite };
     add(name, await recoverLog({ ...idsOf(name), context, files, config, lines, ...last }));
   });
   lines.end();
 }
+
+const corruptLogsIn = ({ entries }: Pick<ReplayedFile, 'entries'>): string[] => [
+  ...new Set(entries.flatMap(({ isCorrupt, name }) => (isCorrupt ? [name] : []))),
+];
 
 /**
  * A corrupt batch in the journal makes only its own log corrupt. If whole entries are gone, any log may have lost
@@ -75,7 +81,7 @@ async function reportLosses(
     await marks.journalLost();
   }
   for (const { path, bytes, entries, lostRanges, corruptHeads, endPosition } of files) {
-    const logs = [...new Set(entries.flatMap(({ isCorrupt, name }) => (isCorrupt ? [name] : [])))];
+    const logs = corruptLogsIn({ entries });
     if (logs.length + lostRanges.length + corruptHeads.length > 0) {
       logger.error({ path, logs, lostRanges, corruptHeads }, 'The journal is corrupt');
       events.corruptions.add();

@@ -32,6 +32,8 @@ export interface RecoveryOptions {
   readonly checkpoint: OffsetsCheckpoint | undefined;
   /** The offset up to which the journal shows that the log was durable. */
   readonly journaledOffset?: number | undefined;
+  /** True if journal entries of this log may be lost or corrupt. */
+  readonly isJournalSuspect?: boolean;
   /** True if the log directory was closed cleanly at the last shutdown. */
   readonly isClean: boolean;
   /**
@@ -318,6 +320,8 @@ class Recovery {
 
   async #isUsable({ index, isDurable }: SegmentCheckpoint): Promise<boolean> {
     const { baseOffset, endOffset, sizeBytes } = index;
+    // The checkpoint may cover records that were only in the journal.
+    if (this.#options.isJournalSuspect) return false;
     // A power loss can leave holes in records that were not fsynced, and only a scan finds them.
     if (this.#options.pageCacheLost && !isDurable && endOffset > this.#recoveryPoint) return false;
     // The scan is shorter without the checkpoint if the recovery point is in a later segment.
