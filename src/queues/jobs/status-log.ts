@@ -216,8 +216,11 @@ export class StatusLog implements RelaySource {
     });
     const updated = { results, offset, hasPlaced: unplaced.length > 0 };
     // A job may start before that is durable, because the worker repeats the command while the job runs.
+    // The worker of an updated job looks up its content first, and a lookup returns only what is durable.
     const mayRun = (at: number) =>
-      commands[at]?.type === JOB_COMMAND.start && results[at]?.verdict === JOB_VERDICT.applied;
+      commands[at]?.type === JOB_COMMAND.start &&
+      results[at]?.verdict === JOB_VERDICT.applied &&
+      (commands[at].isRenewal || !results[at].grant?.isUpdated);
     if (commands.every((_, at) => mayRun(at)) && this.#host.hasLease()) {
       this.#flushPositions(unplaced);
       // Its position must be durable, or the next leader would write the job again and let that copy run too.
