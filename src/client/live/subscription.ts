@@ -325,8 +325,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
   }
 
   #checkStarted(): void {
-    const { ends, partitionCount } = this.#attempt;
-    if (ends.size < partitionCount || this.#status === 'live') return;
+    if (this.#status === 'live' || !hasAllStarts(this.#attempt)) return;
     // From now on, a partition without a position is newer than the subscription.
     this.#from = 'earliest';
     this.#failures = 0;
@@ -494,4 +493,11 @@ export function whenLive(reader: Pick<Subscription, 'on'>): Promise<void> {
   });
   ready.catch(() => {});
   return ready;
+}
+
+/** A partition that was added meanwhile can start before an older one, so the number of starts is not enough. */
+function hasAllStarts({ ends, partitionCount }: Attempt): boolean {
+  if (ends.size < partitionCount) return false;
+  for (let partition = 0; partition < partitionCount; partition++) if (!ends.has(partition)) return false;
+  return true;
 }
