@@ -9,8 +9,6 @@ import { tolerate } from '../queues/queue-run.ts';
 import { add } from './calls.ts';
 import { DELAY_MS, type ModelRun, openQueue } from './model-run.ts';
 
-const WORKERS = [1, 2];
-const CONCURRENCY = 2;
 const LOCK_MS = 2_000;
 /** A lease cannot be lost this soon after it was granted. */
 const CERTAIN_MS = 500;
@@ -57,13 +55,7 @@ export class Handlers {
 
   startWorkers(): void {
     this.#run.hasWorkers = true;
-    for (const number of WORKERS) this.#start(this.#run.context.machine(`model-worker${number}`));
-  }
-
-  /** Lets the oldest handler return if no worker can accept another ticket. */
-  async freeSlot(): Promise<void> {
-    const [oldest] = this.idle;
-    if (this.idle.size >= WORKERS.length * CONCURRENCY) await this.decide(oldest, 'return');
+    for (const number of [1, 2]) this.#start(this.#run.context.machine(`model-worker${number}`));
   }
 
   /** Checks what handlers have received, and the outcomes that workers have confirmed. */
@@ -218,7 +210,7 @@ export class Handlers {
     const client = machine.client();
     const process = { machine, client, queue: openQueue(client), isDisturbed: false };
     const worker = process.queue.work((job, context) => this.#handle(process, job, context), {
-      concurrency: CONCURRENCY,
+      concurrency: 2,
       attempts: 1_000,
       backoff: { type: 'fixed', delayMs: DELAY_MS.brief },
       lockDurationMs: LOCK_MS,

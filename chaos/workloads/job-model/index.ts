@@ -316,8 +316,6 @@ class Driver implements Workload {
       const [found, holds] = await persist(machine, read);
       if (states.allows(holds) || context.world.nowMs > endMs)
         return this.#require(`${what} are ${found}`, holds);
-      // If the ticket of a failed job has lost its lock, it becomes a dead letter only when a worker receives it again.
-      if (context.world.nowMs > endMs - LAG_MS / 2) await this.#handlers.freeSlot();
     }
   }
 
