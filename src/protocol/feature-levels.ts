@@ -112,6 +112,8 @@ export const FEATURE_LEVEL = {
   keyPartitioner: 20, // An older leader would accept misplaced keys.
   /** Claimable jobs, on which `odradek/bullmq` runs, and the logs of tracked jobs. */
   claimableJobs: 21,
+  /** A failed tracked job whose worker has lost its lock becomes a dead letter without waiting for another worker. */
+  ticketRejection: 22,
 };
 
 /** The start of a message, such as "backups require". */

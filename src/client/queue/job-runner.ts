@@ -323,7 +323,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
   async #startTracked(delivery: Delivery, tracked: TrackedRun<R>): Promise<void> {
     this.#loading++;
     try {
-      const { verdict, text } = await tracked.start();
+      const { verdict, text, number = 0 } = await tracked.start();
       const mayRun = verdict === JOB_VERDICT.applied || verdict === JOB_VERDICT.untracked;
       if (tracked.grant?.isUpdated) {
         await tracked.loadContent();
@@ -335,6 +335,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
       delivery.expire(this.time.clock.monotonicMs());
       if (verdict === JOB_VERDICT.failed) delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, text);
       else if (verdict === JOB_VERDICT.lost) await this.#returnLater(delivery);
+      else if (verdict === JOB_VERDICT.early) delivery.postpone(number);
       else if (!mayRun) delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
       else if (delivery.state !== 'held' || this.#hasStopped) this.hold(tracked.release());
       else

@@ -6,6 +6,7 @@ import { sleep } from '../../platform/time/retry.ts';
 import { JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { TRACKING_HEADER, type Tracking, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
+import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import {
   JOB_COMMAND,
   JOB_PROGRESS_BYTES_MAX,
@@ -268,7 +269,8 @@ export class TrackedRun<R> {
   }
 
   #startCommand(isRenewal: boolean): JobCommandInput {
-    return this.#command(JOB_COMMAND.start, { queue: this.#host.queue.name, isRenewal });
+    const delayMs = this.#delivery.canPostpone ? POSTPONE_MS_MAX : 0;
+    return this.#command(JOB_COMMAND.start, { queue: this.#host.queue.name, isRenewal, delayMs });
   }
 
   #command(type: number, fields: Partial<JobCommandInput> | undefined): JobCommandInput {

@@ -2,7 +2,7 @@
 
 import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
-import { array, bool, int8, int16, int32, int64, string, struct } from '../schema.ts';
+import { array, bool, type Infer, int8, int16, int32, int64, string, struct } from '../schema.ts';
 import { offsetRange } from './write-share-state.ts';
 
 /** The states of an unfinished record, as `DescribeSharePartition` counts them. */
@@ -48,6 +48,10 @@ export const ListShareRecords = api({
   }),
 });
 
+/** The ticket of a tracked job that has failed. */
+const failedTicket = struct({ offset: int64(), token: string(256), turn: int32(), error: string() });
+export type FailedTicket = Infer<typeof failedTicket>;
+
 /** Finishes records that wait for a member or a backoff, without delivering them. The response is sent once that is durable. */
 export const DiscardShareRecords = api({
   ...common,
@@ -63,6 +67,8 @@ export const DiscardShareRecords = api({
     ranges: array(struct(offsetRange)),
     /** Discards only the backoff of the records, which keep their place. */
     onlyBackoff: bool().optional().sinceProtocol(FEATURE_LEVEL.jobRecords),
+    /** Rejects this record instead of discarding `ranges`, so that it becomes a dead letter. */
+    failed: failedTicket.nullable().optional().sinceProtocol(FEATURE_LEVEL.ticketRejection),
   }),
   /** The offsets that this request finished, which may include transaction markers and aborted records. */
   response: struct({ discarded: array(struct(offsetRange)) }),

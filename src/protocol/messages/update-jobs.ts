@@ -83,6 +83,8 @@ export const JOB_VERDICT = {
   lost: 6,
   /** The command was applied, and the job no longer needs this ticket, so the worker acknowledges it. */
   spent: 7,
+  /** The job is not due yet, so the worker postpones the record by `number`. */
+  early: 8,
 } as const;
 
 /** The limit of a result as JSON, in bytes. */
@@ -139,6 +141,7 @@ export const jobCommand = struct({
   text: string(JOB_RESULT_BYTES_MAX).nullable().optional(),
   /** True if `text` wraps the bytes of a serde. */
   isSerialized: bool().optional(),
+  /** For `start`, the longest postponement that the verdict `early` may ask for. Workers of earlier releases omit it. */
   delayMs: int64().optional(),
   dueAt: int64().optional(),
   /** The record's tracking header. A worker of an earlier release sends it only with `start`. */

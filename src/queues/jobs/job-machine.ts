@@ -167,11 +167,19 @@ export class JobMachine {
     this.#withdrawn.push({ queue, topic, token, turn, partition, offset });
   }
 
+  /** Has the share partition turn the ticket of a failed job into the dead letter, as its worker should have. */
+  rejectTicket(job: TrackedJob): void {
+    const { queue, topic, token, turn, partition, offset, error = '' } = job;
+    job.renewedAtMs = this.#rules.monotonicMs();
+    this.#withdrawn.push({ queue, topic, token, turn, partition, offset, failure: error });
+  }
+
   /** Ends a job's delay or backoff. In a queue that is ordered by key, a new ticket would let later jobs overtake it. */
   promote(job: TrackedJob): void {
     const { queue, topic, token, turn, partition, offset } = job;
     if (offset >= 0 && this.#rules.configOf(queue).orderBy === 'key') {
       this.#withdrawn.push({ queue, topic, token, turn, partition, offset, onlyBackoff: true });
+      job.dueAt = undefined;
       this.save(job);
     } else
       this.reissue(job, () => {

@@ -128,6 +128,11 @@ export class JobTable {
     });
   }
 
+  /** Rejects the ticket of a failed job, because its worker has not. */
+  onTicketAbandoned(job: TrackedJob): void {
+    this.#machine.step(() => this.#machine.rejectTicket(job));
+  }
+
   /** Lets the record of a failed job expire, because its dead letter is gone. */
   onLetterGone(job: TrackedJob): void {
     this.#machine.step(() => {

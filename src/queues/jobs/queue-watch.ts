@@ -6,14 +6,21 @@
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { isFinished } from '../../cluster/metadata/share-ranges.ts';
+import {
+  isFinished,
+  overlapping,
+  RANGE_STATE,
+  type ShareProgress,
+} from '../../cluster/metadata/share-ranges.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
 import type { JobRules } from './job-machine.ts';
 import type { JobTable } from './job-table.ts';
 import type { TrackedJob } from './tracked-job.ts';
 
-/** The numbers of jobs that one tick examines, and that it changes. */
-const TICK_WORK = { examine: 20_000, change: 10_000 };
+/** The numbers of jobs that one tick examines, that it changes, and whose tickets it rejects. */
+const TICK_WORK = { examine: 20_000, change: 10_000, reject: 50 };
+const REJECTION_INTERVAL_MS_MIN = 2_000;
 
 export class QueueWatch {
   readonly #table: JobTable;
@@ -95,7 +102,9 @@ export class QueueWatch {
       }
       if (job.state !== 'running' && !moving?.has(job.token) && isTicketFinished(image, job))
         this.#onTicketFinished(job);
-      else if (job.state === 'delayed' && !job.unsent && (job.dueAt ?? 0) <= nowMs) table.onDue(job);
+      // A job that was promoted in its key's order has no due time. It stays delayed, so that this can be repeated.
+      else if (job.state === 'delayed' && !job.unsent && job.dueAt !== undefined && job.dueAt <= nowMs)
+        table.onDue(job);
       else if (migrates && job.content && !job.isContentStored) table.rewrite(job);
       else continue;
       changes++;
@@ -114,17 +123,32 @@ export class QueueWatch {
     const nowMs = this.#rules.nowMs();
     const first = this.#nextDead?.listedAs === 'failed' ? this.#nextDead : undefined;
     const gone: TrackedJob[] = [];
-    let count = 0;
+    let [count, rejections] = [0, 0];
     this.#nextDead = undefined;
     for (const job of this.#table.store.lists.failed.walk(false, first)) {
-      if (count++ === TICK_WORK.change) {
+      if (count++ === TICK_WORK.change || rejections === TICK_WORK.reject) {
         this.#nextDead = job;
         break;
       }
       const retentionMs = job.isDead ? (image.topicByName(`dlq.${job.queue}`)?.config.retentionMs ?? -1) : -1;
       if (retentionMs >= 0 && !job.unsent && job.listedAtMs + retentionMs <= nowMs) gone.push(job);
+      else if (this.#isTicketAbandoned(image, job, nowMs)) {
+        this.#table.onTicketAbandoned(job);
+        rejections++;
+      }
     }
     for (const job of gone) this.#table.onLetterGone(job);
+  }
+
+  /** The interval grows with the age of the failure, because the ticket may no longer exist. */
+  #isTicketAbandoned(image: MetadataImage, job: TrackedJob, nowMs: number): boolean {
+    if (!job.isDead || image.featureLevel < FEATURE_LEVEL.ticketRejection) return false;
+    const intervalMs = Math.max(REJECTION_INTERVAL_MS_MIN, (nowMs - job.listedAtMs) / 8);
+    const isRecent = job.renewedAtMs !== 0 && this.#rules.monotonicMs() - job.renewedAtMs < intervalMs;
+    const progress = isRecent ? undefined : progressOf(image, job);
+    if (!progress || isFinished(progress, job.offset)) return false;
+    const [range] = overlapping(progress.ranges, { firstOffset: job.offset, lastOffset: job.offset });
+    return range?.state !== RANGE_STATE.archiving;
   }
 
   /** A group without state counts too, because a restore or promotion creates that state with finished tickets. */
@@ -156,8 +180,15 @@ export class QueueWatch {
   }
 }
 
-function isTicketFinished(image: MetadataImage, { queue, topic, partition, offset }: TrackedJob): boolean {
+function progressOf(
+  image: MetadataImage,
+  { queue, topic, partition, offset }: TrackedJob,
+): ShareProgress | undefined {
   const topicId = offset < 0 ? undefined : image.topicByName(topic)?.id;
-  const progress = topicId === undefined ? undefined : sharePartitionOf(image, queue, topicId, partition);
-  return progress !== undefined && isFinished(progress, offset);
+  return topicId === undefined ? undefined : sharePartitionOf(image, queue, topicId, partition);
+}
+
+function isTicketFinished(image: MetadataImage, job: TrackedJob): boolean {
+  const progress = progressOf(image, job);
+  return progress !== undefined && isFinished(progress, job.offset);
 }

@@ -137,10 +137,12 @@ export class Relay {
     const { topic: status } = this.#source;
     const writes = new Map<string, PartitionWrite<TicketPlace>>();
     const backoffs = new Map<string, PartitionWrite<TicketPlace>>();
+    const rejected: Promise<unknown>[] = [];
     for (const place of places) {
       const topic = this.#host.image().topicByName(place.offset < 0 ? `${place.queue}.delayed` : place.topic);
-      if (topic && !whyForbidden(topic.name, status))
-        add(place.onlyBackoff ? backoffs : writes, topic, Math.max(0, place.partition), place);
+      if (!topic || whyForbidden(topic.name, status)) continue;
+      if (place.failure !== undefined) rejected.push(this.#reject(topic, place, place.failure));
+      else add(place.onlyBackoff ? backoffs : writes, topic, Math.max(0, place.partition), place);
     }
     const withdrawn = [...writes.values(), ...backoffs.values()].map(
       async ({ topic, partition, items: all }) => {
@@ -159,12 +161,18 @@ export class Relay {
         await this.#removeDelayed(topic, all);
       },
     );
-    for (const outcome of await Promise.allSettled(withdrawn))
+    for (const outcome of await Promise.allSettled([...withdrawn, ...rejected]))
       if (outcome.status === 'rejected')
         this.#host.logger.info(
           { topic: status.name, reason: asError(outcome.reason).message },
-          'Cancelled jobs remain in their queue until a worker skips them, or promoted ones keep their backoff',
+          'Cancelled or failed jobs remain in their queue until a worker skips them, or promoted ones keep their backoff',
         );
+  }
+
+  async #reject({ partitions }: TopicImage, place: TicketPlace, error: string): Promise<void> {
+    const { queue: groupId, topic, partition, offset, token, turn } = place;
+    const request = { groupId, topic, partition, ranges: [], failed: { offset, token, turn, error } };
+    await this.#host.sendDiscard(partitions[partition]?.leader ?? -1, request);
   }
 
   /** A ticket could stay in the delay topic for months. Its key is never used again, so a late retry does no harm. */

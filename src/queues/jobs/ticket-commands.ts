@@ -40,6 +40,8 @@ export class TicketCommands {
     // A worker of an earlier release cannot be told to stop. Its outcome is rejected later.
     if (isRepeated ? !holds(job, command) : isRunning && attempt < job.attempts)
       return lease ? LOST : APPLIED;
+    const early = isRepeated ? undefined : this.#postponeAgain(job, command);
+    if (early) return early;
     machine.place(job, command);
     const hasNoneLeft = job.attempts >= (job.options.attempts ?? Number.POSITIVE_INFINITY);
     if (!isRepeated && hasNoneLeft && attempt > job.attempts) return this.#giveUp(job);
@@ -141,6 +143,8 @@ export class TicketCommands {
       machine.requeue(job, job.state === 'delayed' ? 'delayed' : 'retrying', command.dueAt);
     else {
       if (job.state === 'delayed') job.state = 'waiting';
+      // The delay topic has released the ticket, whatever this node's clock says.
+      else if ((job.dueAt ?? 0) > machine.nowMs) job.dueAt = undefined;
       machine.save(job);
     }
     return APPLIED;
@@ -172,6 +176,17 @@ export class TicketCommands {
     if (place && isInvalid && type === JOB_COMMAND.moved)
       this.#machine.withdraw({ ...place, partition: -1, offset: -1 });
     return job?.state === 'cancelled' ? CANCELLED : IGNORED;
+  }
+
+  /** A ticket arrives early if its worker has reported a backoff or delay, but lost its lock before postponing it. */
+  #postponeAgain(job: TrackedJob, { delayMs, attempt }: JobCommand): JobResult | undefined {
+    const isPostponed = job.offset >= 0 && (job.state === 'retrying' || job.state === 'delayed');
+    const number = Math.min(delayMs, (job.dueAt ?? 0) - this.#machine.nowMs);
+    if (!isPostponed || number <= 0) return undefined;
+    // The share partition may have counted the reported attempt too.
+    job.earlierAttempts = Math.max(0, Math.min(job.earlierAttempts, job.attempts + 1 - attempt));
+    this.#machine.save(job);
+    return { ...verdict('early'), number };
   }
 
   /** Responds to the retry of an outcome as to its first try. */

@@ -23,6 +23,8 @@ export type TicketPlace = Readonly<
   Pick<TrackedJob, 'queue' | 'topic' | 'token' | 'turn' | 'partition' | 'offset'> & {
     /** True if the ticket stays, and only its backoff is withdrawn. */
     onlyBackoff?: boolean;
+    /** If set, the ticket becomes a dead letter with this error. */
+    failure?: string;
   }
 >;
 
@@ -86,7 +88,7 @@ export class TrackedJob {
   lease: string | undefined = undefined;
   /** True until the holder of that lease has reported how its attempt ended. */
   isLeaseOpen = false;
-  /** The monotonic time of the last renewal. It is not stored. */
+  /** The monotonic time of the last renewal or, once the job has failed, of the last rejection of its ticket. It is not stored. */
   renewedAtMs = 0;
 
   /** The content, while it is needed soon or is stored nowhere else. */

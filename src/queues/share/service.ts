@@ -33,6 +33,7 @@ import {
 } from '../../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
 import {
+  type FailedTicket,
   type ListedShareRange,
   type ListShareRecordsRequest,
   SHARE_RANGES_PER_REQUEST_MAX,
@@ -247,7 +248,7 @@ export class ShareService {
 
   /**
    * Finishes waiting jobs of a queue without delivering them, even before its first worker has started. With
-   * `onlyBackoff`, it makes them due instead.
+   * `onlyBackoff`, it makes them due instead. With `failed`, it rejects that ticket instead.
    * @throws KafkaError if this node does not lead the partition, or the topic does not belong to the queue
    */
   async discard(
@@ -256,6 +257,7 @@ export class ShareService {
     partition: number,
     ranges: readonly OffsetRange[],
     onlyBackoff = false,
+    failed: FailedTicket | null = null,
   ): Promise<OffsetRange[]> {
     const { clock, timers, image, writeState } = this.#options;
     if (!areAscending(ranges) || ranges.length > SHARE_RANGES_PER_REQUEST_MAX)
@@ -284,6 +286,7 @@ export class ShareService {
     ) {
       await this.#partitions.start(groupId, replica);
       const opened = this.#partitions.open(groupId, replica);
+      if (opened?.isReady && failed) return opened.reject(failed);
       if (opened?.isReady)
         return isolate(opened.isolation, () =>
           onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges),

@@ -14,11 +14,13 @@ import {
   truncated,
 } from '../../cluster/metadata/sections/share-state.ts';
 import { type OffsetRange, overlapping, within } from '../../cluster/metadata/share-ranges.ts';
-import { discardAfter, type Isolation, isolateQuietly } from '../../platform/isolation.ts';
+import { discardAfter, type Isolation, isolate, isolateQuietly } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timer, Timers } from '../../platform/ports.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors.ts';
+import { trackingOf } from '../../protocol/job-tracking.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import type { FailedTicket } from '../../protocol/messages/share-records.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
@@ -27,6 +29,7 @@ import type { ReadRules } from './cached-batch.ts';
 import { TurnWait } from './last-attempts.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { MovableRecord, MoveKind, MoveSource, RecordMover, TransactionProducer } from './move-source.ts';
+import { readOriginals } from './moved-records.ts';
 import { OutcomeRates } from './outcome-rates.ts';
 import { PendingWrites, type TransactionalRecords } from './pending-writes.ts';
 import { type Holder, type Range, sizeOf } from './range-list.ts';
@@ -370,18 +373,28 @@ export class SharePartition implements MoveSource {
     if (this.#writes.hasChanges) await this.#store();
     if (this.isClosed || !this.isReady) throw new KafkaError('LEADER_NOT_AVAILABLE');
     const { window } = this;
-    const rangesMax = this.#host.limits.shareWindowRecordsMax + window.config.recordLocksMax;
     const discarded = within(
       wanted,
       window.ranges.startOffset,
       readableEndOf(this.log, this.#cache.rules),
-    ).flatMap((offsets) =>
-      window.ranges.items.length < rangesMax || offsets.firstOffset <= window.ranges.startOffset
-        ? window.discard(offsets)
-        : [],
-    );
+    ).flatMap((offsets) => (this.#maySplitAt(offsets.firstOffset) ? window.discard(offsets) : []));
     if (discarded.length > 0) await this.#store();
     return discarded;
+  }
+
+  /** Rejects the ticket of a failed job, unless a member holds it or has acknowledged it. */
+  async reject({ offset, token, turn, error }: FailedTicket): Promise<OffsetRange[]> {
+    const topic = this.#host.image().topics.get(this.topicId);
+    if (!topic || offset >= readableEndOf(this.log, this.#cache.rules)) return [];
+    // After an unclean election, or in a new topic of the same name, the offset belongs to another job.
+    const record = (await readOriginals(this.log, [offset], topic)).records.get(offset);
+    const tracking = record instanceof KafkaError ? undefined : trackingOf(record?.headers ?? []);
+    if (tracking?.token !== token || tracking.turn !== turn) return [];
+    if (this.isClosed || !this.isReady) throw new KafkaError('LEADER_NOT_AVAILABLE');
+    if (!this.#maySplitAt(offset)) return [];
+    const rejected = isolate(this.isolation, () => this.window.reject(offset, error));
+    if (rejected.length > 0) await this.#store();
+    return rejected;
   }
 
   /** Makes the records at these offsets due now, and resolves with those that had a backoff once that is durable. */
@@ -541,6 +554,12 @@ export class SharePartition implements MoveSource {
   #discard(): void {
     this.#isDiscarded = true;
     this.close();
+  }
+
+  #maySplitAt(offset: number): boolean {
+    const { ranges, config } = this.window;
+    const rangesMax = this.#host.limits.shareWindowRecordsMax + config.recordLocksMax;
+    return ranges.items.length < rangesMax || offset <= ranges.startOffset;
   }
 
   get #needsWrite(): boolean {

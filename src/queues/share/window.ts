@@ -353,6 +353,22 @@ export class ShareWindow {
     return discarded;
   }
 
+  /** Rejects a record that has been delivered and now waits for a member. Returns its offset if it did wait. */
+  reject(offset: number, error: string): OffsetRange[] {
+    const { ranges } = this;
+    const offsets = { firstOffset: offset, lastOffset: offset };
+    if (offset >= ranges.endOffset) ranges.extendTo(offset);
+    const [range] = ranges.isolate(offsets);
+    if (range?.state !== 'available' || !ranges.isSettled(range)) return [];
+    // A former leader may not have stored the delivery.
+    range.deliveryCount ||= 1;
+    range.retryAtMs = 0;
+    range.isPostponed = false;
+    this.#archive(range, error);
+    this.#options.onEvent('rejected', range);
+    return [offsets];
+  }
+
   /** Ends the backoff of those of the offsets that have one, and returns them. */
   endBackoffs(offsets: OffsetRange): OffsetRange[] {
     const { ranges } = this;

@@ -12,7 +12,7 @@ export const listShareRecords = serves(ListShareRecords, async (context, request
 
 export const discardShareRecords = serves(
   DiscardShareRecords,
-  async (context, { groupId, topic, partition, ranges, onlyBackoff }) => {
+  async (context, { groupId, topic, partition, ranges, onlyBackoff, failed }) => {
     requireLevel(context.image(), FEATURE_LEVEL.jobLeases, 'discarding jobs requires');
     return {
       discarded: await context.shares.discard(
@@ -21,6 +21,7 @@ export const discardShareRecords = serves(
         partition,
         ranges,
         onlyBackoff,
+        failed,
       ),
     };
   },
