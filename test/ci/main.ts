@@ -24,17 +24,18 @@ const repeat = isAll ? `make test-all SEED=${seed}` : `SHARD=${shard} SEED=${see
 const repeatLine = `${isAll ? 'All tests' : `Shard ${shard} of ${SHARDS}`}. To repeat this run on commit ${hashOf('HEAD').slice(0, 8)}: ${repeat}`;
 
 const files = longTestFiles();
-const { tests, simulations, alone } = isAll
-  ? allStages(files, seed)
-  : shardStages(files, readDurations(), shard, seed);
+const {
+  first = [],
+  tests,
+  simulations,
+  alone,
+} = isAll ? allStages(files, seed) : shardStages(files, readDurations(), shard, seed);
 
 const results: StageResult[] = [];
 console.log(repeatLine);
+await runInOrder(first.map(inBackground));
 // Tests of real processes mostly wait, and the simulator uses virtual time, so it can use the idle CPU time.
-await Promise.all([
-  runInOrder(tests),
-  runInOrder(simulations.map((stage) => ({ ...stage, isBackground: true }))),
-]);
+await Promise.all([runInOrder(tests), runInOrder(simulations.map(inBackground))]);
 await runInOrder(alone);
 await runInOrder(results.flatMap(({ repeats }) => repeats));
 
@@ -43,6 +44,10 @@ if (RECORD) {
   recordDurations(Object.fromEntries(measured.map(({ path, ms }) => [path, Math.ceil(ms / 1000)])));
 }
 process.exitCode = report() ? 0 : 1;
+
+function inBackground(stage: Stage): Stage {
+  return { ...stage, isBackground: true };
+}
 
 async function runInOrder(stages: readonly Stage[]): Promise<void> {
   for (const stage of stages) results.push(await runStage(stage, env, !isAll));

@@ -17,6 +17,8 @@ const COVERING_PLANS = 200;
 const NODE_VERSIONS = [undefined, 22, 24];
 
 export interface Stages {
+  /** Simulations that run before all other stages, because new seeds are the most likely to fail. */
+  readonly first?: readonly Stage[];
   readonly tests: readonly Stage[];
   /** These use virtual time, so they can run beside the tests at a low priority. */
   readonly simulations: readonly Stage[];
@@ -45,19 +47,18 @@ export function shardStages(
 
 export function allStages(files: readonly string[], seed: number): Stages {
   return {
-    tests: [
-      ...NODE_VERSIONS.map((node, index) => quickTests(node, seed + index)),
-      ...longStages(files, [...files, POSTGRES_18, FUZZING], seed),
-    ],
-    simulations: [
-      KEPT_PLANS,
+    first: [
+      scenarios(2, seed),
       {
         title: 'random plans',
         command: `make sim SEEDS=${COVERING_PLANS} SEED_BASE=${seed} SIM_FLAGS='--all --twice'`,
       },
-      scenarios(2, seed),
-      { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed}` },
     ],
+    tests: [
+      ...NODE_VERSIONS.map((node, index) => quickTests(node, node && seed + index)),
+      ...longStages(files, [...files, POSTGRES_18, FUZZING], seed),
+    ],
+    simulations: [KEPT_PLANS, { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed}` }],
     alone: timeBoundedStages(files, seed),
   };
 }
