@@ -49,7 +49,13 @@ export const ListShareRecords = api({
 });
 
 /** The ticket of a tracked job that has failed. */
-const failedTicket = struct({ offset: int64(), token: string(256), turn: int32(), error: string() });
+const failedTicket = struct({
+  offset: int64(),
+  token: string(256),
+  turn: int32(),
+  error: string(),
+  attempts: int16(),
+});
 export type FailedTicket = Infer<typeof failedTicket>;
 
 /** Finishes records that wait for a member or a backoff, without delivering them. The response is sent once that is durable. */

@@ -145,7 +145,7 @@ export class JobMachine {
 
   /** Invalidates the job's ticket and lease. With `isSpent`, a worker has the ticket and acknowledges it. */
   revoke(job: TrackedJob, isSpent = false): void {
-    if (this.hasTicket(job) && !job.unsent && !isSpent) this.withdraw(job);
+    if (this.#canWithdraw(job) && !isSpent) this.withdraw(job);
     if (this.#rules.hasRecords()) job.turn++;
     job.unsent = undefined;
     job.partition = -1;
@@ -169,9 +169,9 @@ export class JobMachine {
 
   /** Has the share partition turn the ticket of a failed job into the dead letter, as its worker should have. */
   rejectTicket(job: TrackedJob): void {
-    const { queue, topic, token, turn, partition, offset, error = '' } = job;
+    const { queue, topic, token, turn, partition, offset, attempts, error = '' } = job;
     job.renewedAtMs = this.#rules.monotonicMs();
-    this.#withdrawn.push({ queue, topic, token, turn, partition, offset, failure: error });
+    this.#withdrawn.push({ queue, topic, token, turn, partition, offset, failure: { error, attempts } });
   }
 
   /** Ends a job's delay or backoff. In a queue that is ordered by key, a new ticket would let later jobs overtake it. */
@@ -256,7 +256,7 @@ export class JobMachine {
 
   /** Cancels an unfinished job and its unfinished descendants. */
   cancel(job: TrackedJob, reason: string | undefined): void {
-    if (this.hasTicket(job) && !job.unsent) this.withdraw(job);
+    if (this.#canWithdraw(job)) this.withdraw(job);
     job.unsent = undefined;
     job.error = reason?.slice(0, ERROR_CHARS_MAX);
     this.#finish(job, 'cancelled');
@@ -304,6 +304,11 @@ export class JobMachine {
     job.topic = ticket.topic;
     this.place(job, ticket);
     this.save(job);
+  }
+
+  /** The former owner may have written a ticket that seems unsent. In the delay topic, its key suffices to remove it. */
+  #canWithdraw(job: TrackedJob): boolean {
+    return this.hasTicket(job) && job.unsent?.destination !== job.topic;
   }
 
   #issue(job: TrackedJob): void {

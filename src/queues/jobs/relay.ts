@@ -28,7 +28,7 @@ import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';
-import type { Ticket, TicketPlace } from './tracked-job.ts';
+import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
 
 /** Jobs that are added in quick succession share a write, which leaves the disk and the CPU to the adds. */
 const INTERVAL_MS = 5;
@@ -169,9 +169,9 @@ export class Relay {
         );
   }
 
-  async #reject({ partitions }: TopicImage, place: TicketPlace, error: string): Promise<void> {
+  async #reject({ partitions }: TopicImage, place: TicketPlace, failure: Failure): Promise<void> {
     const { queue: groupId, topic, partition, offset, token, turn } = place;
-    const request = { groupId, topic, partition, ranges: [], failed: { offset, token, turn, error } };
+    const request = { groupId, topic, partition, ranges: [], failed: { offset, token, turn, ...failure } };
     await this.#host.sendDiscard(partitions[partition]?.leader ?? -1, request);
   }
 

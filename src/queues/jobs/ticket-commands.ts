@@ -30,6 +30,9 @@ export class TicketCommands {
     const job = known && !known.isFinished ? known : this.#reopen(command);
     if (!(job instanceof TrackedJob)) return job === IGNORED && isRenewal ? LOST : job;
     if (!this.#isCurrent(job, command)) return isRenewal ? LOST : IGNORED;
+    // If the last worker lost its lock after its report, the share partition has counted that attempt too.
+    if (job.state === 'retrying' && lease !== '' && lease !== job.lease && !isRenewal)
+      job.earlierAttempts = Math.max(0, Math.min(job.earlierAttempts, job.attempts + 1 - command.attempt));
     const attempt = job.earlierAttempts + command.attempt;
     const isRunning = job.state === 'running';
     if (isRunning && job.lease === lease && job.attempts === attempt && job.offset >= 0) {
@@ -179,12 +182,10 @@ export class TicketCommands {
   }
 
   /** A ticket arrives early if its worker has reported a backoff or delay, but lost its lock before postponing it. */
-  #postponeAgain(job: TrackedJob, { delayMs, attempt }: JobCommand): JobResult | undefined {
+  #postponeAgain(job: TrackedJob, { delayMs }: JobCommand): JobResult | undefined {
     const isPostponed = job.offset >= 0 && (job.state === 'retrying' || job.state === 'delayed');
     const number = Math.min(delayMs, (job.dueAt ?? 0) - this.#machine.nowMs);
     if (!isPostponed || number <= 0) return undefined;
-    // The share partition may have counted the reported attempt too.
-    job.earlierAttempts = Math.max(0, Math.min(job.earlierAttempts, job.attempts + 1 - attempt));
     this.#machine.save(job);
     return { ...verdict('early'), number };
   }

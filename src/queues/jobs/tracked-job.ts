@@ -18,13 +18,19 @@ export interface Ticket {
   readonly detail?: string | undefined;
 }
 
+/** What the dead letter of a job states. */
+export interface Failure {
+  readonly error: string;
+  readonly attempts: number;
+}
+
 /** The place of a ticket that was written. The position is -1 in a delay topic. */
 export type TicketPlace = Readonly<
   Pick<TrackedJob, 'queue' | 'topic' | 'token' | 'turn' | 'partition' | 'offset'> & {
     /** True if the ticket stays, and only its backoff is withdrawn. */
     onlyBackoff?: boolean;
-    /** If set, the ticket becomes a dead letter with this error. */
-    failure?: string;
+    /** If set, the ticket becomes a dead letter. */
+    failure?: Failure;
   }
 >;
 

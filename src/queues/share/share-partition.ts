@@ -383,7 +383,7 @@ export class SharePartition implements MoveSource {
   }
 
   /** Rejects the ticket of a failed job, unless a member holds it or has acknowledged it. */
-  async reject({ offset, token, turn, error }: FailedTicket): Promise<OffsetRange[]> {
+  async reject({ offset, token, turn, error, attempts }: FailedTicket): Promise<OffsetRange[]> {
     const topic = this.#host.image().topics.get(this.topicId);
     if (!topic || offset >= readableEndOf(this.log, this.#cache.rules)) return [];
     // After an unclean election, or in a new topic of the same name, the offset belongs to another job.
@@ -392,7 +392,7 @@ export class SharePartition implements MoveSource {
     if (tracking?.token !== token || tracking.turn !== turn) return [];
     if (this.isClosed || !this.isReady) throw new KafkaError('LEADER_NOT_AVAILABLE');
     if (!this.#maySplitAt(offset)) return [];
-    const rejected = isolate(this.isolation, () => this.window.reject(offset, error));
+    const rejected = isolate(this.isolation, () => this.window.reject(offset, error, attempts));
     if (rejected.length > 0) await this.#store();
     return rejected;
   }

@@ -17,7 +17,11 @@ import {
   type ShareRange,
 } from '../../cluster/metadata/share-ranges.ts';
 import { assert } from '../../platform/assert.ts';
-import { ACKNOWLEDGE_TYPE, POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
+import {
+  ACKNOWLEDGE_TYPE,
+  ACKNOWLEDGEMENT_ERROR_CHARS_MAX,
+  POSTPONE_MS_MAX,
+} from '../../protocol/messages/share-acknowledge.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 import type { MovableRecord, MoveKind } from './move-source.ts';
 import {
@@ -354,17 +358,17 @@ export class ShareWindow {
   }
 
   /** Rejects a record that has been delivered and now waits for a member. Returns its offset if it did wait. */
-  reject(offset: number, error: string): OffsetRange[] {
+  reject(offset: number, error: string, attempts: number): OffsetRange[] {
     const { ranges } = this;
     const offsets = { firstOffset: offset, lastOffset: offset };
     if (offset >= ranges.endOffset) ranges.extendTo(offset);
     const [range] = ranges.isolate(offsets);
     if (range?.state !== 'available' || !ranges.isSettled(range)) return [];
-    // A former leader may not have stored the delivery.
-    range.deliveryCount ||= 1;
+    // The loss of a lock or of a leader may have changed the count.
+    range.deliveryCount = Math.max(1, attempts);
     range.retryAtMs = 0;
     range.isPostponed = false;
-    this.#archive(range, error);
+    this.#archive(range, error.slice(0, ACKNOWLEDGEMENT_ERROR_CHARS_MAX));
     this.#options.onEvent('rejected', range);
     return [offsets];
   }

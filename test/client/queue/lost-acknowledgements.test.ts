@@ -77,6 +77,22 @@ test('a promotion in key order can be repeated if its request to the share parti
   await until(() => started.length === 1);
 });
 
+test("a dead letter counts the queue's last attempt, although its lock was lost", async () => {
+  const { queue, run, work, wait, until, deadLetters } = await simulatedQueue();
+  await run(queue.add('a', { jobId: 'one' }));
+  const acknowledge = vi.spyOn(Delivery.prototype, 'acknowledge');
+  onTestFinished(() => acknowledge.mockRestore());
+  const { machine, started } = work(({ attempt }) => {
+    if (attempt === 5) acknowledge.mockImplementationOnce(() => {});
+    return retry();
+  });
+  await until(() => started.length === 5, 60_000);
+  await wait(500);
+  machine.processCrash();
+  await wait(60_000);
+  expect(await deadLetters()).toMatchObject([{ attempts: 5 }]);
+});
+
 test("a failed job does not affect the job at its ticket's position in a new topic", async () => {
   const { client, queue, run, work, wait, until, deadLetters } = await afterCrash(giveUp);
   await run(client.admin().deleteTopics(['jobs']));

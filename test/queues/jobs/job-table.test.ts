@@ -1,6 +1,6 @@
 /** The rules of the job table that only rare orders of events reach. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
@@ -132,4 +132,32 @@ test('below feature level 18, a failed parent does not expire before its dead le
   world.failOver(false);
   world.step(() => world.table.expire(Number.POSITIVE_INFINITY, 10));
   expect(job()?.unsent).toBeDefined();
+});
+
+test.each([
+  { type: cancel, token: 'u' },
+  { type: add, token: 'u', replace: true, jobs: [CONTENT] },
+  { type: JOB_COMMAND.promote, token: 't', request: 'r' },
+])(
+  'a delayed ticket that only the former owner knows to be written is removed (command $type)',
+  (command) => {
+    const world = new TableWorld(true);
+    world.execute({ type: add, id: 'a', token: 't', jobs: [{ ...CONTENT, delayMs: 60_000 }] });
+    world.sync();
+    world.relay();
+    world.failOver(false);
+    const takeEffects = vi.spyOn(world.table, 'takeEffects');
+    world.execute({ id: 'a', ...command });
+    expect(takeEffects.mock.results[0].value.withdrawn).toMatchObject([{ token: 't', turn: 1, offset: -1 }]);
+  },
+);
+
+test('a reported attempt counts once, even if the share partition has counted it too', () => {
+  const { world, deliver } = withJob([{ ...CONTENT, options: '{"attempts":3}' }]);
+  for (const attempt of [1, 2, 3]) {
+    const delivery = deliver();
+    expect(world.execute({ type: start, ...delivery })?.grant).toMatchObject({ attempt });
+    world.execute({ type: JOB_COMMAND.retry, ...delivery, text: 'no' });
+    world.nowMs += 30_000;
+  }
 });
