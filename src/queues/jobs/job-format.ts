@@ -65,6 +65,8 @@ export function statusRecord(
           turn: job.turn,
           // The notice of the ticket's position is recognized by this time.
           dueAt: state === 'waiting' && offset < 0 ? job.dueAt : undefined,
+          movedPartition: job.movedFrom?.partition,
+          movedOffset: job.movedFrom?.offset,
           request,
           lease: job.lease,
           priority: job.priority < 0 ? undefined : job.priority,
@@ -110,6 +112,9 @@ export function jobIn({ value, headers }: Pick<RecordData, 'value' | 'headers'>)
   job.state = state;
   job.attempts = integer(stored.attempts) ?? 0;
   job.dueAt = integer(stored.dueAt) ?? integer(tracking.dueAt);
+  const [movedPartition, movedOffset] = [integer(tracking.movedPartition), integer(tracking.movedOffset)];
+  if (movedPartition !== undefined && movedOffset !== undefined)
+    job.movedFrom = { partition: movedPartition, offset: movedOffset };
   job.startedAt = integer(stored.startedAt);
   job.finishedAt = integer(stored.finishedAt);
   job.error = text(stored.error);

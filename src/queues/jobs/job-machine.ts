@@ -150,6 +150,7 @@ export class JobMachine {
     job.unsent = undefined;
     job.partition = -1;
     job.offset = -1;
+    job.movedFrom = undefined;
     job.isLeaseOpen = false;
     job.earlierAttempts = job.attempts;
   }
@@ -192,6 +193,7 @@ export class JobMachine {
     job.unsent = undefined;
     job.partition = partition;
     job.offset = offset;
+    job.movedFrom = undefined;
   }
 
   /** Starts an attempt, or continues one whose lease had seemed lost. */

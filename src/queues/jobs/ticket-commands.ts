@@ -30,8 +30,10 @@ export class TicketCommands {
     const job = known && !known.isFinished ? known : this.#reopen(command);
     if (!(job instanceof TrackedJob)) return job === IGNORED && isRenewal ? LOST : job;
     if (!this.#isCurrent(job, command)) return isRenewal ? LOST : IGNORED;
+    // After a truncation, a due ticket can return to such a position. It is kept until the notice of that arrives.
+    if (hasMoved(job, command)) return isRenewal || (job.dueAt ?? 0) <= machine.nowMs ? LOST : IGNORED;
     // If the last worker lost its lock after its report, the share partition has counted that attempt too.
-    if (job.state === 'retrying' && lease !== '' && lease !== job.lease && !isRenewal)
+    if (isPostponed(job) && lease !== '' && lease !== job.lease && !isRenewal)
       job.earlierAttempts = Math.max(0, Math.min(job.earlierAttempts, job.attempts + 1 - command.attempt));
     const attempt = job.earlierAttempts + command.attempt;
     const isRunning = job.state === 'running';
@@ -70,6 +72,7 @@ export class TicketCommands {
     if (job.state === 'cancelled') return CANCELLED;
     if (lease !== '' && job.lease === lease && !job.isLeaseOpen) return this.#repeated(job, command);
     if (job.lease === undefined && showsOutcome(job, command)) return APPLIED;
+    if (hasMoved(job, command)) return LOST;
     if (!this.#isCurrent(job, command) || !holds(job, command)) {
       if (type !== JOB_COMMAND.progress && type !== JOB_COMMAND.release && (lease || !job.isFinished))
         this.#rules.onEvent('outcome_rejected', job);
@@ -142,9 +145,10 @@ export class TicketCommands {
     else if (type === JOB_COMMAND.fail) {
       job.attempts = attempts;
       machine.fail(job, text ?? '');
-    } else if (type === JOB_COMMAND.moved)
+    } else if (type === JOB_COMMAND.moved) {
+      if (this.#rules.hasRecords()) job.movedFrom = { partition: command.partition, offset: command.offset };
       machine.requeue(job, job.state === 'delayed' ? 'delayed' : 'retrying', command.dueAt);
-    else {
+    } else {
       if (job.state === 'delayed') job.state = 'waiting';
       // The delay topic has released the ticket, whatever this node's clock says.
       else if ((job.dueAt ?? 0) > machine.nowMs) job.dueAt = undefined;
@@ -183,9 +187,8 @@ export class TicketCommands {
 
   /** A ticket arrives early if its worker has reported a backoff or delay, but lost its lock before postponing it. */
   #postponeAgain(job: TrackedJob, { delayMs }: JobCommand): JobResult | undefined {
-    const isPostponed = job.offset >= 0 && (job.state === 'retrying' || job.state === 'delayed');
     const number = Math.min(delayMs, (job.dueAt ?? 0) - this.#machine.nowMs);
-    if (!isPostponed || number <= 0) return undefined;
+    if (!isPostponed(job) || job.offset < 0 || number <= 0) return undefined;
     this.#machine.save(job);
     return { ...verdict('early'), number };
   }
@@ -313,6 +316,15 @@ function holds(job: TrackedJob, { lease, attempt: deliveryCount }: JobCommand): 
   if (job.state === 'running') return job.lease === undefined || job.lease === lease;
   return job.state === 'waiting' && !job.isLeaseOpen;
 }
+
+/**
+ * True for the late command of a worker that had the ticket before it moved to the delay topic. That position is
+ * finished, so the job would seem to be acknowledged.
+ */
+const hasMoved = ({ movedFrom }: TrackedJob, { lease, partition, offset }: JobCommand): boolean =>
+  lease !== '' && movedFrom?.partition === partition && offset <= movedFrom.offset;
+
+const isPostponed = ({ state }: TrackedJob): boolean => state === 'retrying' || state === 'delayed';
 
 const STATE_AFTER: Readonly<Record<number, JobState>> = {
   [JOB_COMMAND.complete]: 'completed',

@@ -77,6 +77,8 @@ export class TrackedJob {
   /** The position of that ticket. It is -1 while it is unknown, and then any copy of it may run. */
   partition = -1;
   offset = -1;
+  /** The position that the ticket has left for the delay topic, until its next one is known. */
+  movedFrom: { readonly partition: number; readonly offset: number } | undefined = undefined;
   /** The position is durable once the status topic's high watermark has reached this offset. It is not stored. */
   placedOffset = 0;
   /** Set until the ticket or the dead letter is known to be written. */

@@ -161,3 +161,34 @@ test('a reported attempt counts once, even if the share partition has counted it
     world.nowMs += 30_000;
   }
 });
+
+test.each([start, JOB_COMMAND.release, complete])(
+  'a late command does not bring back a ticket that has moved to the delay topic (command %i)',
+  (type) => {
+    const { world, deliver, verdictOf, job } = withJob();
+    const [stalled, attempt] = [deliver(), deliver()];
+    world.execute({ type: start, ...attempt });
+    world.execute({ type: JOB_COMMAND.postpone, ...attempt, delayMs: 60_000 });
+    world.execute({ type: JOB_COMMAND.moved, ...attempt, dueAt: world.nowMs + 60_000 }, true);
+    world.sync();
+    world.failOver(true);
+    for (const _ of ['before it is due', 'afterwards']) {
+      world.execute({ type, ...stalled, attempt: 2 });
+      expect(job()).toMatchObject({ state: 'delayed', offset: -1 });
+      world.nowMs += 60_000;
+    }
+    // The ticket can return before the notice of its position.
+    expect(verdictOf({ type: start, ...attempt, lease: 'm 3', offset: 1 })).toBe(JOB_VERDICT.applied);
+  },
+);
+
+test('a postponement after a retry costs no attempt if its lock is lost', () => {
+  const { world, deliver } = withJob([{ ...CONTENT, options: '{"attempts":3}' }]);
+  const first = deliver();
+  const second = { ...first, lease: 'n 1' };
+  world.execute({ type: start, ...first });
+  world.execute({ type: JOB_COMMAND.retry, ...first, text: 'no' });
+  world.execute({ type: start, ...second });
+  world.execute({ type: JOB_COMMAND.postpone, ...second, delayMs: 10 });
+  expect(world.execute({ type: start, ...deliver() })?.grant).toMatchObject({ attempt: 2 });
+});
