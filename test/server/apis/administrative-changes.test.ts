@@ -20,3 +20,9 @@ test('cancelling a restore that does not exist gets no audit line', () => {
   const ended = { topics: [{ name: 'orders', ended: [{ topicId: topic.topicId }] }] };
   expect(changesIn(rule, request, ended)).toMatchObject([{ detail: topic, outcome: 'done' }]);
 });
+
+test('a backup is one change, whatever it excludes', () => {
+  const request = { backupId: 'nightly', excludedTopics: ['a', 'b', 'c'] };
+  const changes = changesIn({ operation: 'alter', on: 'cluster' }, request, { holdId: 1 });
+  expect(changes).toMatchObject([{ detail: request, outcome: 'done' }]);
+});

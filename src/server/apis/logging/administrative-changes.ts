@@ -54,7 +54,10 @@ export function changesIn(rule: Rule, request: Fields, response: Fields): Change
       { state: request.state, mirror: request.mirror, address: request.address },
       { errorCode: response.errorCode },
     );
-  const items = listsIn(request).flat();
+  // In a request about the cluster, a list of names only describes the change, like the exclusions of a backup.
+  const items = listsIn(request)
+    .flat()
+    .filter((item) => rule.on !== 'cluster' || isFields(item));
   const results = listsIn(response).flat().filter(isFields);
   const byName = new Map<string, Fields>();
   for (const result of results.toReversed()) for (const key of keysOf(result)) byName.set(key, result);
