@@ -1,4 +1,4 @@
-import { hasUnwrittenSector } from '../../platform/disk/blocks.ts';
+import { endsWithUnwrittenSector, hasUnwrittenSector } from '../../platform/disk/blocks.ts';
 import { crc32c } from '../../protocol/crc32c.ts';
 import { RaftError } from './errors.ts';
 import type { Entry, HardState } from './types.ts';
@@ -154,6 +154,7 @@ function readRecord(
 export function isTornFrame(file: Uint8Array, position: number): boolean {
   const tail = file.slice(position);
   if (tail.length < FRAME_HEADER_BYTES || hasUnwrittenSector(tail, position)) return true;
+  if (endsWithUnwrittenSector(tail, position)) return true;
   const view = new DataView(tail.buffer);
   const bodyBytes = tail.length - FRAME_HEADER_BYTES;
   if (view.getUint32(4) <= bodyBytes) return false;

@@ -42,3 +42,12 @@ export function hasUnwrittenSector(bytes: Uint8Array, filePosition: number): boo
   }
   return false;
 }
+
+/** Valid data can end with a few zeros, so fewer than these are no evidence of a torn write. */
+const UNWRITTEN_BYTES_MIN = 16;
+
+/** Like `hasUnwrittenSector`, for the partial sector at the end of a file. The size can be durable before the data. */
+export function endsWithUnwrittenSector(bytes: Uint8Array, filePosition: number): boolean {
+  const length = Math.min(bytes.length, (filePosition + bytes.length) % SECTOR_BYTES);
+  return length >= UNWRITTEN_BYTES_MIN && bytes.subarray(-length).every((byte) => byte === 0);
+}
