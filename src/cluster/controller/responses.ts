@@ -1,6 +1,7 @@
 /** Helpers for building the controller's responses. */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { utf8Bytes } from '../../protocol/utf8.ts';
 
 export interface Outcome {
   errorCode: number;
@@ -12,6 +13,7 @@ export interface Outcome {
  * the request, so it is truncated to fit its field.
  */
 const MESSAGE_LENGTH_MAX = 1000;
+const NAME_BYTES_MAX = 249;
 
 /**
  * Processes one item of a request and turns a `KafkaError` into its error code. Other errors are bugs and
@@ -31,8 +33,11 @@ export function unknownTopic(name: string): KafkaError {
   return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${JSON.stringify(name)}`);
 }
 
+/** A request names a topic once for all its partitions, so each message quotes no more than a valid name. */
 export function unknownPartition(topic: string, index: number): KafkaError {
-  return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no partition ${topic}-${index}`);
+  const name =
+    utf8Bytes(topic.slice(0, NAME_BYTES_MAX + 1)) > NAME_BYTES_MAX ? `${topic.slice(0, 40)}...` : topic;
+  return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no partition ${name}-${index}`);
 }
 
 /** Counts the occurrences of each name, to detect duplicates in a request. */

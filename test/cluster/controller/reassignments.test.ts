@@ -139,3 +139,14 @@ describe('a reassignment', () => {
     await expect(move(h, [2])).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' });
   });
 });
+
+test.each([','.repeat(9000), '€'.repeat(200)])(
+  'an overlong name is not repeated for each partition (%#)',
+  async (name) => {
+    const { h } = await four();
+    const topics = [{ name, partitions: [{ partitionIndex: 0, replicas: [1] }] }];
+    const request = { timeoutMs: 1, allowReplicationFactorChange: true, topics };
+    const { responses } = await h.call(AlterPartitionReassignments, request);
+    expect(responses[0].partitions[0].errorMessage).toBe(`there is no partition ${name.slice(0, 40)}...-0`);
+  },
+);
