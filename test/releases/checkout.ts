@@ -31,7 +31,9 @@ export const hasCommit = (commit: string): boolean =>
 
 /** Returns a directory with the files of a release and today's dependencies. It is removed after the test. */
 export function checkOut(commit: string): string {
-  const dir = realpathSync(scratchDirectory(`odradek ${commit} é-`));
+  // Vitest takes every import that starts with `distDir.slice(root.length)` for its own. A long root leaves that empty.
+  const prefix = `odradek ${commit} é-`.padEnd(join(ROOT, 'node_modules/vitest/dist').length, '-');
+  const dir = realpathSync(scratchDirectory(prefix));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 });
   execFileSync('tar', ['-x'], { cwd: dir, input });
