@@ -7,6 +7,7 @@ import { TrackedRun } from '../../../src/client/queue/tracked-run.ts';
 import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
+import { PartitionLeader } from '../../../src/storage/replication/partition-leader.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
 const fail = (message: string) => Promise.reject(new UnrecoverableError(message));
@@ -35,15 +36,25 @@ describe.each([17, 18])('at feature level %i', (catalogueVersion) => {
   });
 
   test('a lookup or command after a commit sees the job that it has added', async () => {
-    const { queue, client, run, work } = await atLevel(3);
+    const { queue, client, run, work, sleep } = await atLevel(3);
+    // Otherwise the marker usually arrives before the next call.
+    const { writeMarker } = PartitionLeader.prototype;
+    const late = vi.spyOn(PartitionLeader.prototype, 'writeMarker').mockImplementation(async function (
+      this: PartitionLeader,
+      ...args
+    ) {
+      await sleep(50);
+      return writeMarker.apply(this, args);
+    });
+    onTestFinished(() => late.mockRestore());
     work(({ value }) => value);
     const producer = client.producer({ transactionalId: 'app' });
     const add = (value: number, options: object) =>
       producer.transaction((transaction) => queue.add(value, { ...options, transaction }));
-    for (const value of range(10))
-      expect(await run(add(value, { jobId: 'x' }).then(() => queue.waitForJob('x')))).toBe(value);
     for (const value of range(5))
       expect(await run(add(value, { jobId: 'y', delayMs: 60_000 }).then(() => queue.cancel('y')))).toBe(true);
+    for (const value of range(10))
+      expect(await run(add(value, { jobId: 'x' }).then(() => queue.waitForJob('x')))).toBe(value);
   });
 
   test.each(['is killed', 'closes'])(
