@@ -132,15 +132,7 @@ test('a short event id resumes on another node after its node has died', async (
   const victim = cluster.leaderOf(CURSORS_TOPIC);
   await victim.kill();
   const other = victim.id === 2 ? 3 : 2;
-  const [url, headers] = [`${urlOf(other, 'wide')}/events`, { authorization, 'last-event-id': id }];
-  // The node responds with 503 while the new leader's high watermark lags. Any other error fails the test.
-  for (let status = 503; status === 503; ) {
-    const response = await fetch(url, { headers });
-    status = response.status;
-    if (status === 200) await response.body?.cancel();
-    else expect(status, await response.text()).toBe(503);
-  }
-  const resumed = await follow(url, headers);
+  const resumed = await follow(`${urlOf(other, 'wide')}/events`, { authorization, 'last-event-id': id });
   while (seen.length < 48) seen.push(await resumed());
   expect(seen.map(({ value }) => value).sort((a, b) => a - b)).toEqual(values);
   await victim.start();

@@ -191,9 +191,7 @@ export class Model {
     if (p.leader !== before.leader && before.elr.includes(p.leader)) this.seen.fromElr++;
     if (p.isr.length > before.isr.length) this.seen.joins++;
     // Reducing a `flush=os` topic to one replica accepts any loss on that replica that is not yet reported.
-    // The same holds if a partition with one replica loses the extra copy of an unfinished reassignment.
-    const isReduced =
-      (replicationFactorOf(p) === 1 && replicationFactorOf(before) > 1) || (isSole(p) && !isSole(before));
+    const isReduced = replicationFactorOf(p) === 1 && replicationFactorOf(before) > 1;
     if (isReduced && topic.config.flush === 'os')
       this.#acked.set(key(p), [...this.#log(p, p.isr[0] ?? NO_LEADER)]);
     // A removed replica deletes its log.
