@@ -12,7 +12,6 @@ import {
   SendManyError,
   string,
 } from '../../src/client/index.ts';
-import { startCluster } from '../../src/testing/index.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../src/client/admin/queues/queues.ts';
 import '../../src/client/queue/engine.ts';
@@ -27,6 +26,7 @@ async function setUp() {
   const machine = new ClientMachine(world, 'client', cluster.bootstrap);
   return {
     machine,
+    node: cluster.member(1).machine,
     run: (body: () => Promise<void>) => world.settle(body(), 600_000),
     async stop() {
       cluster.hold(cluster.member(1), 'process');
@@ -149,27 +149,32 @@ test('a client whose writes have timed out closes at once', async () => {
 });
 
 test('a write that a frozen node may have received says so, and is written once', async () => {
-  await using cluster = await startCluster();
-  const client = cluster.client();
-  const queue = client.queue<string>('mail');
-  await queue.addMany([{ value: 'a' }, { value: 'b', jobId: 'b' }]);
-  cluster.node(1).pause();
-  const adds = [queue.add('c', { timeoutMs: 50 }), queue.add('d', { jobId: 'd', timeoutMs: 50 })];
-  for (const error of await Promise.all(adds.map((add) => add.catch((thrown: unknown) => thrown)))) {
-    expect(error).toBeInstanceOf(DeliveryError);
-    expect(error).toMatchObject({ code: 'TIMED_OUT', maybeWritten: true });
-  }
-  cluster.node(1).resume();
-  await queue.addMany([{ value: 'e' }, { value: 'f', jobId: 'f' }]);
-  expect((await valuesOf(client, 'mail')).join('').replaceAll('"', '').split('').sort().join('')).toBe(
-    'abcdef',
-  );
-  for (const invalid of [0, 1.5, '5'] as number[]) {
-    await expect(queue.add('x', { timeoutMs: invalid })).rejects.toThrow('timeoutMs must be an integer');
-    await expect(
-      client.producer().send({ topic: 'mail', value: 'x' }, { timeoutMs: invalid }),
-    ).rejects.toThrow('timeoutMs must be');
-  }
+  const { machine, run, node, failure } = await setUp();
+  await run(async () => {
+    const client = machine.client();
+    const queue = client.queue<string>('mail');
+    await queue.addMany([{ value: 'a' }, { value: 'b', jobId: 'b' }]);
+    node.pause();
+    const errors = await Promise.all([
+      failure(() => queue.add('c', { timeoutMs })),
+      failure(() => queue.add('d', { jobId: 'd', timeoutMs })),
+    ]);
+    for (const error of errors) {
+      expect(error).toBeInstanceOf(DeliveryError);
+      expect(error).toMatchObject({ code: 'TIMED_OUT', maybeWritten: true });
+    }
+    node.resume();
+    await queue.addMany([{ value: 'e' }, { value: 'f', jobId: 'f' }]);
+    // A tracked job reaches the topic after its `add` has resolved, and a duplicate would come later still.
+    await machine.sleep(10_000);
+    expect((await valuesOf(client, 'mail')).sort().join('').replaceAll('"', '')).toBe('abcdef');
+    for (const invalid of [0, 1.5, '5'] as number[]) {
+      await expect(queue.add('x', { timeoutMs: invalid })).rejects.toThrow('timeoutMs must be an integer');
+      await expect(
+        client.producer().send({ topic: 'mail', value: 'x' }, { timeoutMs: invalid }),
+      ).rejects.toThrow('timeoutMs must be');
+    }
+  });
 });
 
 test('a send that times out fails its transaction', async () => {
