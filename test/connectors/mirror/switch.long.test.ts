@@ -275,7 +275,7 @@ test('the standby role is enough for a switch, and a subscription follows it', {
   const command = commandOf(source, target, env);
   const describeSource = () =>
     run('env', [...env, 'bin/odradek', 'cluster', 'describe', `--bootstrap=${source.bootstrap}`]);
-  started('env', command('run', '--standby'));
+  await eventually(started('env', command('run', '--standby')).output).toContain('Mirroring');
   const client = source.client({ sasl: { username: 'app', password: PASSWORD } });
   const producer = client.producer({ value: string });
   const subscription = client.subscribe('orders');

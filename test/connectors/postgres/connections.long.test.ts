@@ -255,6 +255,9 @@ describe.skipIf(!hasPostgres)('connections to PostgreSQL', () => {
 
     async function startStream() {
       const f = await servers.fixture(`${PLAIN} CREATE PUBLICATION p FOR TABLE t`);
+      // The fixture can drop the slot only after the WAL sender has released it.
+      const active = `SELECT 1 FROM pg_replication_slots WHERE slot_name = '${f.slot}' AND active`;
+      onTestFinished(() => vi.waitFor(async () => expect(await f.sql(active)).toEqual([]), PATIENCE));
       const proxy = await startProxy(f.postgres.port);
       const url = `postgres://postgres@${proxy.address}/${f.name}?sslmode=disable`;
       const [settings, signal] = [

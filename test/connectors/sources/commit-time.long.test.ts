@@ -1,11 +1,16 @@
 /** What the source knows about commits and snapshots reaches a streams application. PostgreSQL is the judge. */
 
-import { expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { progressTopicOf, TIME_HEADER } from '../../../src/protocol/progress.ts';
 import { count, type StreamsApp, streams, tumbling } from '../../../src/streams/index.ts';
 import { type Fixture, PLAIN, readTopic, useServers } from './support.ts';
 
 const servers = useServers();
+
+// An automatic ANALYZE takes a transaction id, which would look like a write of the source.
+beforeAll(async () => {
+  await servers.postgres.sql('ALTER SYSTEM SET autovacuum = off; SELECT pg_reload_conf()');
+});
 
 type Row = { id: number; n: number };
 

@@ -42,6 +42,8 @@ describe.skipIf(!hasPostgres)('a lost slot (needs PostgreSQL)', () => {
     await primary.stop();
     await f.logged('may have been lost');
     await expect.poll(async () => (await f.status()).gap?.reason).toContain('lost in a failover');
+    // Messages are lost until the new slot is complete.
+    await expect.poll(async () => (await f.status()).gap?.untilMs).toBeDefined();
     await standby.sql(emit(f, 1), standby.url.replace(/postgres$/, f.name));
     await expect.poll(() => values(f)).toEqual(['1']);
     await expect.poll(() => f.client.get(`${f.name}.public.t`, '2')).toBeUndefined();

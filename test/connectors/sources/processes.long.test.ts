@@ -55,10 +55,9 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
     onTestFinished(() => pool.end());
     const transactions = fc.sample(fc.array(statement, { maxLength: 6 }), 600).entries();
     /** Runs transactions on three connections. Each that commits increments the counter. */
-    const load = () =>
+    const load = (connections: pg.PoolClient[]) =>
       Promise.all(
-        [1, 2, 3].map(async () => {
-          const db = await pool.connect();
+        connections.map(async (db) => {
           try {
             await db.query("SET deadlock_timeout = '20ms'");
             for (let left = 20; left > 0; left--) {
@@ -95,8 +94,9 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
       killSource,
     ];
     for (const fault of faults) {
+      const connections = await Promise.all([1, 2, 3].map(() => pool.connect()));
       const before = (await f.state()).position?.lsn;
-      const loading = load();
+      const loading = load(connections);
       await expect
         .poll(async () => (await f.state()).position?.lsn !== before || source.log, { interval: 5 })
         .toBe(true);

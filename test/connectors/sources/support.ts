@@ -235,8 +235,11 @@ export const failure = (code: string, part: string): object => ({
 /** Makes commits wait for a standby that does not exist, if they set `synchronous_commit = on`. Returns their release. */
 export async function holdCommits(f: Fixture, standbys = 'absent'): Promise<() => Promise<void>> {
   await f.sql(
-    `ALTER DATABASE ${f.name} SET synchronous_commit = local; ALTER SYSTEM SET synchronous_standby_names = ${standbys}; SELECT pg_reload_conf(); CHECKPOINT`,
+    `ALTER DATABASE ${f.name} SET synchronous_commit = local; ALTER SYSTEM SET synchronous_standby_names = ${standbys}; SELECT pg_reload_conf()`,
   );
+  // The reload is asynchronous, and commits wait only once the checkpointer has applied it.
+  await expect.poll(() => f.sql("SELECT current_setting('synchronous_standby_names') <> ''")).toEqual(['t']);
+  await f.sql('CHECKPOINT');
   const release = async () =>
     void (await f.sql('ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()'));
   onTestFinished(release);
