@@ -37,7 +37,8 @@ test('the admin creates, lists, describes and deletes topics', async () => {
     ];
     expect(await admin.createTopics({ topics })).toBe(true);
     expect(await admin.createTopics({ topics })).toBe(false);
-    expect(await admin.listTopics()).toEqual(expect.arrayContaining(['made', 'placed']));
+    // Any broker may respond, and brokers apply a change later than the controller.
+    await expect.poll(() => admin.listTopics()).toEqual(expect.arrayContaining(['made', 'placed']));
     const described = await admin.fetchTopicMetadata({ topics: ['made', 'placed'] });
     const partitionsOf = (name: string) => described.topics.find((each) => each.name === name)?.partitions;
     expect(partitionsOf('made')).toHaveLength(3);
@@ -66,14 +67,14 @@ test('the admin creates, lists, describes and deletes topics', async () => {
       validateOnly: false,
       resources: [{ type: ConfigResourceTypes.TOPIC, name: 'made', configEntries }],
     });
-    const made = await cluster.client.admin().describeConfigs({ topic: 'made' });
-    expect(made.filter(({ source }) => source === 'topic').map(({ name }) => name)).toEqual([
-      'min.insync.replicas',
-      'cleanup.policy',
-    ]);
+    const overrides = async () => {
+      const made = await cluster.client.admin().describeConfigs({ topic: 'made' });
+      return made.filter(({ source }) => source === 'topic').map(({ name }) => name);
+    };
+    await expect.poll(overrides).toEqual(['min.insync.replicas', 'cleanup.policy']);
 
     await admin.deleteTopics({ topics: ['made', 'placed'] });
-    expect(await admin.listTopics()).not.toContain('made');
+    await expect.poll(() => admin.listTopics()).not.toContain('made');
     await expect(admin.createTopics({ topics: [{ topic: 'bad/name' }] })).rejects.toMatchObject({
       errors: [{ type: 'INVALID_TOPIC_EXCEPTION' }],
     });

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
+import { isListening } from '../../src/cli/cluster/readiness.ts';
 import { string } from '../../src/client/index.ts';
 import { leaderOf, startCluster } from './support.ts';
 
@@ -54,6 +55,7 @@ test.skipIf(!hasMosquitto)(
     const listener = `listener ${devicesPort} 127.0.0.1\nallow_anonymous true\n`;
     writeFileSync(join(dir, 'conf'), listener + bridge.replace(/(?<=127.0.0.1:)\d+/, gatewayPort));
     await start('mosquitto', ['-c', join(dir, 'conf')]);
+    await expect.poll(() => isListening('127.0.0.1', Number(devicesPort))).toBe(true);
 
     const lines = (from: number) =>
       Array.from({ length: MESSAGES }, (_, index) => `${from + index}\n`).join('');

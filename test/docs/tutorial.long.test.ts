@@ -56,8 +56,13 @@ test.skipIf(!chromium || !hasPostgres)(
     const open = () => expect.poll(() => page.goto(shop).then(() => true, String)).toBe(true);
     const shown = () => page.locator('main').textContent();
     async function order(id: number, total: string): Promise<void> {
+      // The progress bar shows for under a second, so polling could miss it.
+      await page.evaluate(`globalThis.hasShownProgress = false;
+        new MutationObserver(() => {
+          hasShownProgress ||= document.querySelector('progress[value]') !== null;
+        }).observe(document, { subtree: true, childList: true, attributes: true })`);
       await page.getByRole('button', { name: 'Order a spool' }).click();
-      await page.locator('progress[value]').waitFor();
+      await expect.poll(() => page.evaluate('hasShownProgress')).toBe(true);
       await expect.poll(shown).toContain(`Your invoice: /invoices/${id}.pdf`);
       await expect.poll(shown).toContain(total);
     }

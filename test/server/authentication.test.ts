@@ -13,6 +13,7 @@ import { WsDialer } from '../../src/transport/ws-dialer.ts';
 import { errorName, metadataOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 import { owner, security } from './support/owner.ts';
+import { untilApplied } from './support/steady-cluster.ts';
 
 let cluster: TestCluster;
 
@@ -20,11 +21,13 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, config: { security } });
   // The first user is created by a client that has the cluster secret.
   await cluster.client(owner).admin().setPassword('admin', 'first');
+  await untilApplied(cluster);
   const admin = cluster.client({ sasl: { username: 'admin', password: 'first' } }).admin();
   await admin.createTopic({ name: 'orders' });
   await admin.setPassword('alice', 'secret, of = course');
   const entry = { permission: 'allow', principal: 'User:alice', resource: 'topic', name: 'orders' } as const;
   await admin.createAcls([{ ...entry, operation: 'write' }]);
+  await untilApplied(cluster);
 });
 
 afterAll(() => cluster?.stop());
@@ -38,6 +41,7 @@ test('a user is authorized by the ACLs of its principal', async () => {
   const admin = cluster.client({ sasl: { username: 'admin', password: 'first' } }).admin();
   const entry = { permission: 'allow', principal: 'User:alice', operation: 'write' } as const;
   await admin.createAcls([{ ...entry, resource: 'transactionalId', name: 'payments' }]);
+  await untilApplied(cluster);
   const producer = alice.producer({ transactionalId: 'payments' });
   await producer.transaction((tx) => tx.send({ topic: 'orders', value: 'two' }));
   expect(await alice.admin().listGroups()).toEqual([]);
@@ -48,12 +52,11 @@ test('a user is authorized by the ACLs of its principal', async () => {
 });
 
 test('a wrong password and an unknown user fail identically, and missing credentials fail too', async () => {
-  const failures = [
+  for (const sasl of [
     { username: 'alice', password: 'wrong' },
     { username: 'nobody', password: 'wrong' },
-  ].map((sasl) => cluster.client({ sasl }).admin().listTopics());
-  for (const failure of failures)
-    await expect(failure).rejects.toMatchObject({
+  ])
+    await expect(cluster.client({ sasl }).admin().listTopics()).rejects.toMatchObject({
       code: 'SASL_AUTHENTICATION_FAILED',
       message: 'invalid username or password',
     });

@@ -9,6 +9,7 @@ import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { STEADY_LIMITS } from './support/steady-cluster.ts';
 
 interface Line {
   readonly level: string;
@@ -38,7 +39,12 @@ function recorder(): { readonly logger: Logger; of(message: string): Line['field
 
 test('each election, fencing, ISR change, recovery, rebalance and rejection logs one line with its ids', async () => {
   const { logger, of } = recorder();
-  await using cluster = await startCluster({ nodes: 3, logger, topics: [{ name: 'orders', partitions: 1 }] });
+  await using cluster = await startCluster({
+    nodes: 3,
+    logger,
+    topics: [{ name: 'orders', partitions: 1 }],
+    config: { limits: { electionTimeoutMs: STEADY_LIMITS.electionTimeoutMs } },
+  });
   const client = cluster.client();
   await client.producer().send({ topic: 'orders', value: 'one' });
   expect(of('Elected leader of the metadata quorum')).toHaveLength(1);

@@ -11,6 +11,7 @@ import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { hasOpenssl, testCertificate } from '../transport/support/certificates.ts';
 import { RawClient, startForEndUsers, tokenOf } from './support/end-users.ts';
 import { metadataOf } from './support/kafka-listener.ts';
+import { STEADY_LIMITS } from './support/steady-cluster.ts';
 
 const NGINX = '/usr/sbin/nginx';
 /** nginx connects from this address, so that the nodes do not trust the clients of the test. */
@@ -66,7 +67,8 @@ async function startNginx(nodeUrls: readonly string[]) {
 }
 
 test.skipIf(!existsSync(NGINX) || !hasOpenssl)('users behind nginx (needs nginx and openssl)', async () => {
-  const config = { security: { trustedProxies: [PROXY] }, limits: { connectionsPerAddressMax: 60 } };
+  const limits = { ...STEADY_LIMITS, connectionsPerAddressMax: 60 };
+  const config = { security: { trustedProxies: [PROXY] }, limits };
   const { cluster, logged } = await startForEndUsers(config, 3);
   await expect.poll(() => cluster.nodes.every(({ image }) => image?.acls.size === 2)).toBe(true);
   const { ca, request, url } = await startNginx(cluster.nodes.map((node) => node.url));

@@ -9,6 +9,7 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { WsDialer } from '../../src/transport/ws-dialer.ts';
 import { owner, security } from './support/owner.ts';
+import { untilApplied } from './support/steady-cluster.ts';
 
 const alice = { username: 'alice', password: 'secret' };
 
@@ -29,6 +30,7 @@ beforeAll(async () => {
     { ...all, resource: 'group', name: 'billing', operation: 'all' },
     { ...all, resource: 'transactionalId', name: 'payments', operation: 'all' },
   ]);
+  await untilApplied(cluster);
   await cluster.untilHealthy();
 });
 

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Job, Worker } from '../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
+import { STEADY_LIMITS } from '../server/support/steady-cluster.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -9,7 +10,7 @@ beforeAll(async () => {
   cluster = await startCluster({
     nodes: 3,
     topics: ['orders'],
-    config: { limits: { retentionCheckMs: 100 } },
+    config: { limits: { ...STEADY_LIMITS, retentionCheckMs: 100 } },
   });
 });
 afterAll(() => cluster.stop());

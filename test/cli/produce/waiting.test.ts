@@ -8,6 +8,9 @@ test('undeliverable records are reported with the reason, and do not block Ctrl-
     topics: [{ name: 'careful', configs: { 'min.insync.replicas': '3' } }],
   });
   await cluster.nodes.find((node) => node !== cluster.leaderOf('careful'))?.kill();
+  // The leader rejects records only once it knows that the ISR has shrunk.
+  const isr = () => cluster.leaderOf('careful').image?.topicByName('careful')?.partitions[0]?.isr;
+  await expect.poll(isr).toHaveLength(2);
   const { child, ended } = startBin(
     'odradek',
     ['produce', 'careful', '--bootstrap', cluster.bootstrap],

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Admin, Odradek, OffsetResetTarget, PlannedReassignment } from '../../../src/client/node.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { STEADY_LIMITS } from '../../server/support/steady-cluster.ts';
 
 const START_MS = Date.now() - 60_000;
 const orders = (partition: number) => ({ topic: 'orders', partition });
@@ -12,6 +13,7 @@ let admin: Admin;
 beforeAll(async () => {
   cluster = await startCluster({
     nodes: 3,
+    config: { limits: { electionTimeoutMs: STEADY_LIMITS.electionTimeoutMs } },
     topics: [{ name: 'orders', partitions: 6, replicationFactor: 2 }],
   });
   client = cluster.client();

@@ -151,7 +151,10 @@ test("many end users' half-sent bodies fill only the buffers of end users", asyn
     const sending = request(`${origin}/v1/topics/t/values?key=${user}`, { method: 'POST', headers });
     onTestFinished(() => void sending.destroy());
     sending.write(' '.repeat(190_000));
-    return { sending, response: once(sending, 'response') };
+    const response = once(sending, 'response');
+    // The node may close this connection while other requests still wait for their tokens.
+    response.catch(() => {});
+    return { sending, response };
   };
   const service = await begin('root');
   const others = await Promise.all(Array.from({ length: 14 }, (_, at) => begin(`slow-${at}`)));

@@ -72,6 +72,7 @@ export const valuesAt = async (url: string, headers?: Headers): Promise<unknown[
 /** Opens an event stream. The result returns the next event that has data, or undefined at the end. */
 export async function follow(url: string, headers: Headers = {}): Promise<() => Promise<Json>> {
   const response = await fetch(url, { headers });
+  if (!response.ok) expect.fail(`${response.status} ${await response.text()}`);
   expect(response.headers.get('content-type')).toBe('text/event-stream');
   const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
   onTestFinished(() => reader.cancel().catch(() => {}));

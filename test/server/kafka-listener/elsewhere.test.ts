@@ -8,15 +8,17 @@ import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { startCluster } from '../../../src/testing/start-cluster.ts';
 import { batch, errorName, fetchOf, produceOf } from '../support/kafka-listener.ts';
 import { KafkaPeer } from '../support/kafka-peer.ts';
+import { STEADY_LIMITS, untilApplied } from '../support/steady-cluster.ts';
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3 });
+  cluster = await startCluster({ nodes: 3, config: { limits: STEADY_LIMITS } });
 });
 afterAll(() => cluster.stop());
 
 test('a broker without a replica redirects to the leader, and reports only nonexistent partitions as unknown', async () => {
   await cluster.client().admin().createTopic({ name: 'one', partitions: 1, replicationFactor: 1 });
+  await untilApplied(cluster);
   const responses = await Promise.all([1, 2, 3].map((id) => ask(cluster.node(id).kafkaAddress, 'one')));
   const elsewhere = Array.from({ length: 4 }, () => 'NOT_LEADER_OR_FOLLOWER');
   const here = Array.from({ length: 4 }, () => 'NONE');
@@ -29,6 +31,7 @@ test('a broker without a replica redirects to the leader, and reports only nonex
 test("any broker returns a group's committed offsets, wherever its coordinator is", async () => {
   const admin = cluster.client().admin();
   await admin.createTopic({ name: 'read', partitions: 1 });
+  await untilApplied(cluster);
   await admin.alterOffsets('readers', [{ topic: 'read', partition: 0, offset: 7 }]);
   const topics = [{ name: 'read', topicId: ZERO_UUID, partitionIndexes: [0] }];
   const groups = [{ groupId: 'readers', memberId: null, memberEpoch: -1, topics }];
