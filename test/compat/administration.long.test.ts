@@ -2,13 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { DescribeQuorum } from '../../src/protocol/messages/describe-quorum.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
-import { PATIENCE } from '../patience.ts';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { KafkaTools } from './kafka-tools.ts';
 import { type CompatCluster, startCluster } from './support.ts';
@@ -32,23 +26,8 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     await cluster?.stop();
   });
 
-  /** Waits until every running node has applied the committed metadata, because a tool may read from any node. */
-  async function untilApplied(): Promise<void> {
-    const ports = { dialer: new WsDialer(), clock: nodeClock, timers: nodeTimers };
-    for (const { url } of cluster.local.nodes.filter(({ pid }) => pid !== null)) {
-      const client = new RpcClient({ ...ports, url, clientId: 'test' });
-      const confirm = () => client.call(DescribeQuorum, { isLinearizable: true });
-      await vi.waitFor(confirm, PATIENCE).finally(() => client.close());
-    }
-  }
-
-  async function tool(name: string, ...args: string[]): Promise<string> {
-    await untilApplied();
-    return tools.run(`org.apache.kafka.tools.${name}`, ...args);
-  }
-
-  const topics = (...args: string[]) => tool('TopicCommand', ...args);
-  const configs = (...args: string[]) => tool('ConfigCommand', ...args);
+  const topics = (...args: string[]) => tools.run('org.apache.kafka.tools.TopicCommand', ...args);
+  const configs = (...args: string[]) => tools.run('org.apache.kafka.tools.ConfigCommand', ...args);
   const elections = (...args: string[]) => tools.run('org.apache.kafka.tools.LeaderElectionCommand', ...args);
   const quorum = (what: string) =>
     tools.run('org.apache.kafka.tools.MetadataQuorumCommand', 'describe', what);
@@ -121,7 +100,6 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     expect(await configs('--describe', ...others)).toContain('consumer_byte_rate=2048.0');
     await configs('--alter', ...greedy, '--delete-config', 'producer_byte_rate,request_percentage');
     await configs('--alter', ...others, '--delete-config', 'consumer_byte_rate');
-    await untilApplied();
     expect(await cluster.client.admin().describeQuotas()).toEqual([]);
     await expect(configs('--alter', ...greedy, '--add-config', 'producer_byte_rate=0')).rejects.toThrow(
       'above 0',
@@ -174,8 +152,8 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
   test('kafka-log-dirs, kafka-metadata-quorum and kafka-features describe the cluster', async () => {
     const admin = cluster.client.admin();
     await admin.createTopic({ name: 'c', replicationFactor: 3 });
-    const dirs = () => tool('LogDirsCommand', '--describe', '--topic-list', 'c');
-    await expect.poll(async () => (await dirs()).match(/"partition":"c-0"/g)).toHaveLength(3);
+    const dirs = await tools.run('org.apache.kafka.tools.LogDirsCommand', '--describe', '--topic-list', 'c');
+    expect(dirs.match(/"partition":"c-0"/g)).toHaveLength(3);
 
     const { clusterId } = await admin.describeCluster();
     const status = await quorum('--status');
@@ -196,7 +174,8 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
       writeFileSync(join(dir, name), JSON.stringify(content));
       return join(dir, name);
     };
-    const reassign = (...args: string[]) => tool('reassign.ReassignPartitionsCommand', ...args);
+    const reassign = (...args: string[]) =>
+      tools.run('org.apache.kafka.tools.reassign.ReassignPartitionsCommand', ...args);
     const to = (replicas: number[]) =>
       file('plan', { version: 1, partitions: [{ topic: 'e', partition: 0, replicas }] });
     try {

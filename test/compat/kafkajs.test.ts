@@ -37,8 +37,7 @@ test('the admin creates, lists, describes and deletes topics', async () => {
     ];
     expect(await admin.createTopics({ topics })).toBe(true);
     expect(await admin.createTopics({ topics })).toBe(false);
-    // Any broker may respond, and brokers apply a change later than the controller.
-    await expect.poll(() => admin.listTopics()).toEqual(expect.arrayContaining(['made', 'placed']));
+    expect(await admin.listTopics()).toEqual(expect.arrayContaining(['made', 'placed']));
     const described = await admin.fetchTopicMetadata({ topics: ['made', 'placed'] });
     const partitionsOf = (name: string) => described.topics.find((each) => each.name === name)?.partitions;
     expect(partitionsOf('made')).toHaveLength(3);
@@ -67,14 +66,14 @@ test('the admin creates, lists, describes and deletes topics', async () => {
       validateOnly: false,
       resources: [{ type: ConfigResourceTypes.TOPIC, name: 'made', configEntries }],
     });
-    const overrides = async () => {
-      const made = await cluster.client.admin().describeConfigs({ topic: 'made' });
-      return made.filter(({ source }) => source === 'topic').map(({ name }) => name);
-    };
-    await expect.poll(overrides).toEqual(['min.insync.replicas', 'cleanup.policy']);
+    const made = await cluster.client.admin().describeConfigs({ topic: 'made' });
+    expect(made.filter(({ source }) => source === 'topic').map(({ name }) => name)).toEqual([
+      'min.insync.replicas',
+      'cleanup.policy',
+    ]);
 
     await admin.deleteTopics({ topics: ['made', 'placed'] });
-    await expect.poll(() => admin.listTopics()).not.toContain('made');
+    expect(await admin.listTopics()).not.toContain('made');
     await expect(admin.createTopics({ topics: [{ topic: 'bad/name' }] })).rejects.toMatchObject({
       errors: [{ type: 'INVALID_TOPIC_EXCEPTION' }],
     });

@@ -149,7 +149,6 @@ test('Vitest runs a test with a cluster in it', async () => {
     join(root, 'node_modules/vitest/vitest.mjs'),
     'run',
     '--testTimeout=60000',
-    '--hookTimeout=60000',
   );
   expect(output).toMatch(/Tests +(\d+) passed \(\1\)/);
 });

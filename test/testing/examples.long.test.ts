@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { TEST_TIMEOUT_MS } from '../patience.ts';
 
 const root = join(import.meta.dirname, '../..');
 const examples = 'docs/examples/testing';
@@ -20,7 +19,7 @@ async function run(...args: string[]): Promise<string> {
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, {
     cwd: root,
     env: { ...env, NO_COLOR: '1' },
-    timeout: TEST_TIMEOUT_MS,
+    timeout: 50_000,
   });
   return stdout + stderr;
 }
@@ -30,13 +29,12 @@ test('the example for node:test runs', async () => {
 });
 
 test('the examples for Vitest run, one of them under fake timers', async () => {
-  const options = ['--root', `${examples}/vitest`, '--testTimeout=60000', '--hookTimeout=60000'];
-  const output = await run('node_modules/vitest/vitest.mjs', 'run', ...options);
+  const output = await run('node_modules/vitest/vitest.mjs', 'run', '--root', `${examples}/vitest`);
   expect(output).toMatch(/Tests +2 passed \(2\)/);
 });
 
 test('the examples for Jest run, with kafkajs as the client and under fake timers', async () => {
-  const options = ['--config', `${examples}/jest/jest.config.js`, '--testTimeout=60000'];
-  const output = await run('--experimental-vm-modules', 'node_modules/jest/bin/jest.js', ...options);
+  const config = `${examples}/jest/jest.config.js`;
+  const output = await run('--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--config', config);
   expect(output).toMatch(/Tests: +2 passed, 2 total/);
 });

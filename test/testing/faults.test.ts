@@ -1,4 +1,4 @@
-import { rename, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { string } from '../../src/client/index.ts';
@@ -161,15 +161,11 @@ describe('unsynced data', () => {
 test('a disk failure crashes only its own node, and stop reports it', async () => {
   const cluster = await startCluster({ nodes: 3, storage: 'folder', topics: ['orders'] });
   const client = cluster.client();
-  // Wait until the log exists, because creating it would also recreate the data directory.
-  await client.producer().send({ topic: 'orders', value: 'before' });
   const leader = cluster.leaderOf('orders');
   const dataDir = leader.dataDir ?? '';
-  await rename(dataDir, `${dataDir}-moved`);
+  await rm(dataDir, { recursive: true });
   await writeFile(dataDir, 'in the way');
-  // Two replicas, because a background write may have crashed the node already.
-  await client.admin().createTopic({ name: 'more', partitions: 6, replicationFactor: 2 });
-  await expect.poll(() => leader.state).toBe('failed');
+  await client.admin().createTopic({ name: 'more', partitions: 6 });
   await client.producer().send({ topic: 'orders', value: 'one' });
   expect([leader.state, leader.failure?.message]).toEqual([
     'failed',

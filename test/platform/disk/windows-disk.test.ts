@@ -50,16 +50,6 @@ async function play(disk: Disk, batches: readonly number[][]): Promise<unknown[]
   const results: unknown[] = [];
   let directory = '/log';
   let moves = 0;
-  const names = new Map<DiskFile, number>();
-  let accesses: { file: DiskFile; isWrite: boolean }[] = [];
-  /** POSIX does not order a write and a concurrent access through another handle, so no result could be expected. */
-  const unlessRacing = (file: DiskFile | undefined, isWrite: boolean) => {
-    if (!file) return undefined;
-    const rivals = accesses.filter((each) => each.file !== file && names.get(each.file) === names.get(file));
-    if (rivals.some((each) => each.isWrite || isWrite)) return undefined;
-    accesses.push({ file, isWrite });
-    return file;
-  };
   const run = async (step: number): Promise<unknown> => {
     const choice = Math.floor(step / 8);
     const path = `${directory}/${choice % 2}`;
@@ -68,15 +58,12 @@ async function play(disk: Disk, batches: readonly number[][]): Promise<unknown[]
     const from = directory;
     switch (step % 8) {
       case 0:
-      case 1: {
-        const opened = await disk.open(path, { create: true });
-        names.set(opened, choice % 2);
-        return opened;
-      }
+      case 1:
+        return disk.open(path, { create: true });
       case 2:
-        return unlessRacing(file, true)?.write(choice % 5, [Uint8Array.of(choice)]);
+        return file?.write(choice % 5, [Uint8Array.of(choice)]);
       case 3:
-        return unlessRacing(file, false)?.read(0, 5);
+        return file?.read(0, 5);
       case 4:
         return files.splice(at, 1)[0]?.close();
       case 5:
@@ -90,7 +77,6 @@ async function play(disk: Disk, batches: readonly number[][]): Promise<unknown[]
   };
   await disk.mkdir(directory);
   for (const batch of batches) {
-    accesses = [];
     const outcomes = await Promise.all(batch.map(run));
     for (const [index, outcome] of outcomes.entries())
       if (batch[index] % 8 < 2) files.push(outcome as DiskFile);

@@ -64,9 +64,7 @@ test('an incompatible schema is rejected, unless the subject allows it', async (
     { compatibilityLevel: 'NONE' },
   ]);
   expect(await ask('POST', `${subject}/versions`, { schema: withAge }, 3)).toMatchObject([200, {}]);
-  expect(await ask('GET', `${subject}/versions`, undefined, 3)).toEqual([200, [1, 2]]);
-  // Other nodes read the new version in the background.
-  await expect.poll(() => ask('GET', `${subject}/versions`)).toEqual([200, [1, 2]]);
+  expect(await ask('GET', `${subject}/versions`)).toEqual([200, [1, 2]]);
 });
 
 test.each(['another node', 'a node that registers'])(

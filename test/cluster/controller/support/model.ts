@@ -194,19 +194,6 @@ export class Model {
     const isReduced = replicationFactorOf(p) === 1 && replicationFactorOf(before) > 1;
     if (isReduced && topic.config.flush === 'os')
       this.#acked.set(key(p), [...this.#log(p, p.isr[0] ?? NO_LEADER)]);
-    // Cancelling or replacing the move of a sole replica is such a reduction if it deletes every other copy.
-    const [sole = NO_LEADER] = before.reassignment?.original ?? [];
-    const copies = before.isr.filter((id) => id !== sole);
-    const isUndone = copies.length > 0 && copies.every((id) => !p.replicas.includes(id));
-    if (
-      isUndone &&
-      replicationFactorOf(before) === 1 &&
-      p.isr.includes(sole) &&
-      topic.config.flush === 'os'
-    ) {
-      const kept = (this.#acked.get(key(p)) ?? []).filter((value) => this.#log(p, sole).has(value));
-      this.#acked.set(key(p), kept);
-    }
     // A removed replica deletes its log.
     const removed = before.replicas.filter((id) => !p.replicas.includes(id));
     for (const id of removed) this.#log(p, id).clear();
