@@ -112,15 +112,15 @@ export class WindowsDisk implements Disk {
   }
 
   #use<T>(file: OpenFile, act: (opened: DiskFile) => Promise<T>): Promise<T> {
-    return this.#turns.together(async () => {
+    return this.#turns.after(() => {
       if (!this.#files.has(file))
         throw new DiskError('ENOENT', file.path, `${file.path} is closed, or its directory was removed`);
       file.handle ??= this.#disk.open(file.path, { durable: file.durable }).catch((error: unknown) => {
         file.handle = undefined;
         throw error;
       });
-      return act(await file.handle);
-    });
+      return file.handle;
+    }, act);
   }
 
   #close(file: OpenFile): Promise<void> {
@@ -174,10 +174,21 @@ async function release(file: OpenFile): Promise<void> {
 /** A readers-writer lock that serves its callers in order. */
 class Turns {
   readonly #running = new Set<Promise<unknown>>();
-  #lastAlone: Promise<unknown> = Promise.resolve();
+  /** Resolves when the next caller may start. */
+  #gate: Promise<unknown> = Promise.resolve();
 
   together<T>(act: () => Promise<T>): Promise<T> {
-    const result = this.#lastAlone.then(act);
+    return this.#track(this.#gate.then(act));
+  }
+
+  /** Like `together`, but later callers wait for `prepare`, so that none of them overtakes `act`. */
+  after<P, T>(prepare: () => Promise<P>, act: (prepared: P) => Promise<T>): Promise<T> {
+    const prepared = this.#gate.then(prepare);
+    this.#gate = prepared.catch(() => {});
+    return this.#track(prepared.then(act));
+  }
+
+  #track<T>(result: Promise<T>): Promise<T> {
     const forget = () => this.#running.delete(result);
     this.#running.add(result);
     result.then(forget, forget);
@@ -185,8 +196,8 @@ class Turns {
   }
 
   alone<T>(act: () => Promise<T>): Promise<T> {
-    const result = Promise.allSettled([this.#lastAlone, ...this.#running]).then(act);
-    this.#lastAlone = result.catch(() => {});
+    const result = Promise.allSettled([this.#gate, ...this.#running]).then(act);
+    this.#gate = result.catch(() => {});
     return result;
   }
 }

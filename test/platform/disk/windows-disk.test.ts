@@ -101,6 +101,14 @@ test('open files behave as on POSIX during concurrent renames and removals, and 
   );
 });
 
+test('a call that must reopen its file is not overtaken by a later call on another handle', async () => {
+  const { disk, file } = await setUp();
+  await disk.rename('/log/a', '/log/b');
+  const reader = await disk.open('/log/b');
+  const [, size] = await Promise.all([file.write(1, [Uint8Array.of(2)]), reader.size()]);
+  expect(size).toBe(2);
+});
+
 test('a file is replaced once its reader has closed it', async () => {
   const { disk, file } = await setUp();
   await (await disk.open('/log/a.tmp', { create: true })).close();
