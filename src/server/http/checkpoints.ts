@@ -11,13 +11,13 @@ import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { LruMap } from '../../platform/lru-map.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { atMost } from '../../platform/time/retry.ts';
-import { compressionOf, splitBatches } from '../../protocol/record-batch.ts';
+import { compressionOf } from '../../protocol/record-batch.ts';
 import { decodeRecords } from '../../protocol/record-decoder.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
 import type { Position } from '../subscriptions/delivery.ts';
 import { batched } from './batched.ts';
 import { type Cursor, cursorText, parseCursor } from './cursor.ts';
-import { outOfRange, unavailable } from './errors.ts';
+import { outOfRange } from './errors.ts';
 import type { HttpApiHost } from './host.ts';
 import { appendInternal, openInternalTopic } from './internal-topics.ts';
 import type { Leaders } from './leaders.ts';
@@ -137,11 +137,7 @@ export class Checkpoints {
     if (!topic) throw expired();
     const [digits, hash] = name.split('.');
     const offset = Number(digits);
-    const { records, logStartOffset } = await this.#leaders.fetch(topic.id, offset, 1);
-    const [batch] = records.flatMap(splitBatches);
-    // A new leader's high watermark may lag, and it lists the end of the log only once that is current.
-    if (!batch && offset >= logStartOffset && offset < (await this.#leaders.offsetAt(topic.id, 0, -1, 0)))
-      throw unavailable(`${CURSORS_TOPIC} is changing its leader`);
+    const batch = await this.#leaders.batchAt(topic.id, offset);
     const stored = batch && compressionOf(batch) === 0 ? decodeRecords(batch) : [];
     const value = stored.find((record) => record.offset === offset)?.value;
     if (!value || hashOf(value) !== hash) throw expired();

@@ -9,6 +9,7 @@ import { backoffMs, sleep } from '../../platform/time/retry.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { LOOKUP_RECORDS_MAX } from '../../protocol/messages/lookup-keys.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
+import { splitBatches } from '../../protocol/record-batch.ts';
 import { verifyFetched } from '../../protocol/verify-fetched.ts';
 import type { Batch } from './batches.ts';
 import { HttpError, httpErrorOf } from './errors.ts';
@@ -59,6 +60,18 @@ export class Leaders {
       verifyFetched(result?.records ?? [], `${topicId}-0`);
       if (result && (result.errorCode === ERROR_CODE.NONE || result.logStartOffset > offset)) return result;
       throw errorFor(result?.errorCode ?? response.errorCode);
+    });
+  }
+
+  /** Reads the batch at an offset of partition 0. Returns undefined if the offset is outside of the log. */
+  batchAt(topicId: string, offset: number): Promise<Uint8Array | undefined> {
+    return this.#retry(topicId, 0, async () => {
+      const { records, logStartOffset } = await this.fetch(topicId, offset, 1);
+      const [batch] = records.flatMap(splitBatches);
+      // A new leader's high watermark may lag, and it lists the end of the log only once that is current (KIP-207).
+      if (!batch && offset >= logStartOffset && offset < (await this.offsetAt(topicId, 0, FROM.latest, 0)))
+        throw new KafkaError('OFFSET_NOT_AVAILABLE');
+      return batch;
     });
   }
 

@@ -1,0 +1,56 @@
+import { createHash } from 'node:crypto';
+import { expect, test } from 'vitest';
+import { SimWorld } from '../../../chaos/sim/world.ts';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import { LeaderClient, type SendToNode } from '../../../src/cluster/metadata/leader-client.ts';
+import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { Checkpoints, CURSORS_TOPIC } from '../../../src/server/http/checkpoints.ts';
+import { cursorText } from '../../../src/server/http/cursor.ts';
+import type { HttpApiHost } from '../../../src/server/http/host.ts';
+import { Leaders } from '../../../src/server/http/leaders.ts';
+import { topicRecords } from '../../cluster/coordinator/support/fakes.ts';
+
+const topicId = 'AQEBAQEBAQEBAQEBAQEBAQ';
+const cursor = { topicId, positions: new Map([[3, { offset: 7, leaderEpoch: 1 }]]) };
+
+/** Resolves the checkpoint at offset 0, through a leader whose first response to Fetch is empty. */
+function resume(endOffset: number) {
+  const world = new SimWorld({ seed: 1 });
+  const { clock, timers } = world.node('n').platform;
+  const image = () =>
+    MetadataImage.EMPTY.apply(topicRecords(CURSORS_TOPIC, topicId, 1, { replicas: [1], leader: 1 }), 1);
+  const value = Buffer.from(cursorText(cursor));
+  const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
+  builder.tryAppend({ timestamp: 0, key: null, value });
+  const fetched = [[], [builder.build()]];
+  const send = (async (_, api) =>
+    api.name === 'Fetch'
+      ? { responses: [{ partitions: [{ errorCode: 0, logStartOffset: 0, records: fetched.shift() }] }] }
+      : { topics: [{ partitions: [{ errorCode: 0, offset: endOffset }] }] }) as SendToNode;
+  const host = {
+    meter: silentMeter,
+    context: { clock, image, logger: silentLogger, catchUp: { until: async () => {} } },
+    leaders: new LeaderClient({
+      clock,
+      timers,
+      image,
+      send,
+      timeoutMs: 1000,
+      isConnectionError: () => false,
+    }),
+  } as unknown as HttpApiHost;
+  const checkpoint = `0.${createHash('sha256').update(value).digest().toString('base64url', 0, 12)}`;
+  return world.settle(
+    new Checkpoints(host, new Leaders(host)).resolve({ topicId, checkpoint, positions: new Map() }),
+  );
+}
+
+test('a stream resumes once the high watermark of a new leader has reached its checkpoint', async () => {
+  expect(await resume(1)).toEqual(cursor);
+});
+
+test('a checkpoint beyond the end of the log is rejected', async () => {
+  await expect(resume(0)).rejects.toMatchObject({ status: 410 });
+});
