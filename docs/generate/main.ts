@@ -1,8 +1,12 @@
-/** `make docs`: regenerates the client reference and the generated sections of all other pages. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** `make docs`: regenerates the configs of connectors, the client reference and the generated sections of all other pages. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { CLIENT_REFERENCE, writeClientReference } from './client-reference.ts';
+import { connectorConfigFiles } from './connector-configs.ts';
 import { fill } from './fill.ts';
 import { manualPages } from './markdown.ts';
+
+for (const [file, text] of await connectorConfigFiles())
+  if (!existsSync(file) || readFileSync(file, 'utf8') !== text) writeFileSync(file, text);
 
 for (const name of await writeClientReference(CLIENT_REFERENCE)) console.warn(`${name} has no docstring`);
 

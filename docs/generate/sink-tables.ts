@@ -30,6 +30,7 @@ function valuesOf({ enum: choices, type, minimum, maximum }: z.core.JSONSchema.B
   if (type === 'array') return 'a list';
   if (type === 'object') return 'a map';
   if (type !== 'integer') return type === 'string' ? 'text' : 'text or a list';
+  if (minimum === maximum) return `${minimum}`;
   return maximum === Number.MAX_SAFE_INTEGER ? `${minimum} or more` : `${minimum} to ${maximum}`;
 }
 

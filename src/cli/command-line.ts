@@ -1,4 +1,5 @@
 import type { Argv } from 'yargs';
+import { EDITION } from '../platform/editions.ts';
 import { packageVersion } from '../platform/process/package.ts';
 import { aclsCommand } from './commands/acls.ts';
 import { backupCommand } from './commands/backup.ts';
@@ -25,7 +26,7 @@ import { streamsCommand } from './commands/streams.ts';
 import { topicsCommand } from './commands/topics.ts';
 import { transactionsCommand } from './commands/transactions.ts';
 import { usersCommand } from './commands/users.ts';
-import { DEFAULT_BOOTSTRAP, oneText } from './options.ts';
+import { commandEdition, DEFAULT_BOOTSTRAP, EDITION_ENV, oneText, optional } from './options.ts';
 import { usage } from './run.ts';
 
 const EXIT_STATUSES =
@@ -44,6 +45,15 @@ export function odradekCommandLine(args: Argv): Argv {
       describe: 'Bootstrap node URLs, separated by commas',
     })
     .option('json', { type: 'boolean', default: false, describe: 'Print JSON' })
+    .option('edition', {
+      type: 'string',
+      nargs: 1,
+      coerce: optional('--edition', (text) => commandEdition(text, '--edition')),
+      describe: `Use the safe defaults of this edition: ${EDITION} (default: $${EDITION_ENV})`,
+    })
+    .middleware(({ edition }) => {
+      if (edition) process.env[EDITION_ENV] = `${edition}`;
+    })
     .version(packageVersion())
     .epilogue(EXIT_STATUSES)
     .demandCommand(

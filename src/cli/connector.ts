@@ -6,7 +6,7 @@ import { ConnectorError } from '../connectors/runtime/errors.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger } from '../platform/ports.ts';
 import { printable } from '../platform/text/printable.ts';
-import { expandHome, integer, NUMERIC, oneText } from './options.ts';
+import { commandEdition, expandHome, integer, NUMERIC, oneText } from './options.ts';
 import { MultilineError, UsageError } from './run.ts';
 import { textOf } from './text-encoding.ts';
 
@@ -62,7 +62,7 @@ export async function withConfigFile(
   const advice = `${REFERENCE[kind]} lists every key.`;
   const config = file === undefined ? {} : await readConfig(file, advice);
   try {
-    await work(config);
+    await work({ edition: commandEdition(), ...config });
   } catch (error) {
     if (!(error instanceof ConnectorError)) throw error;
     if (error.code === 'INVALID_CONFIG')

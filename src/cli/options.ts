@@ -1,10 +1,12 @@
 /** Parses and validates option values. An invalid value causes a usage error that states what is expected. */
 import { homedir } from 'node:os';
+import { EDITION } from '../platform/editions.ts';
 import { UsageError } from './run.ts';
 
 export const BOOTSTRAP_ENV = 'ODRADEK_BOOTSTRAP';
 /** If this variable is `true`, all nodes are reached through the bootstrap address, such as a forwarded port. */
 export const ONE_ADDRESS_ENV = 'ODRADEK_ONE_ADDRESS';
+export const EDITION_ENV = 'ODRADEK_EDITION';
 /** The default value of --bootstrap. */
 export const DEFAULT_BOOTSTRAP = process.env[BOOTSTRAP_ENV] || 'ws://127.0.0.1:7001';
 
@@ -12,6 +14,16 @@ export const DEFAULT_BOOTSTRAP = process.env[BOOTSTRAP_ENV] || 'ws://127.0.0.1:7
 export interface CommonOptions {
   readonly bootstrap: string;
   readonly json: boolean;
+}
+
+/** Returns the edition of the command. `--edition` sets the variable, so that nodes and child processes have it too. */
+export function commandEdition(
+  text = process.env[EDITION_ENV] || undefined,
+  source = EDITION_ENV,
+): number | undefined {
+  if (text === undefined) return undefined;
+  if (text !== `${EDITION}`) throw new UsageError(`${source} must be ${EDITION}, not "${text}"`);
+  return EDITION;
 }
 
 /** Expands a leading `~` to the home directory. Shells do not expand it in quotes or in --config=~/node.yaml. */

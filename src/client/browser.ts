@@ -1,6 +1,7 @@
 /** The client for browsers, in pages and workers: `OdradekClient` with the browser's WebSocket and timers. */
 
 import { browserClock, browserRandom, browserTimers, onOnline } from '../platform/browser.ts';
+import type { EditionOption } from '../platform/editions.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../transport/web-socket-dialer.ts';
 import { OdradekClient } from './index.ts';
@@ -19,14 +20,14 @@ const CONNECT_TIMEOUT_MS = 7_000;
  * The client for browsers. It creates producers, consumers and admin clients, which share its connections.
  *
  * ```ts
- * const client = new Odradek({ bootstrap: 'ws://127.0.0.1:7001' });
+ * const client = new Odradek({ edition: 2027, bootstrap: 'ws://127.0.0.1:7001' });
  * ```
  */
-export class Odradek extends OdradekClient {
+export class Odradek<E extends number = number> extends OdradekClient<E> {
   /**
    * Creates a client, which connects on its first request. Throws `INVALID_CONFIG` for an invalid option.
    */
-  constructor(options: OdradekOptions) {
+  constructor(options: OdradekOptions & EditionOption<E>) {
     super(
       { connectTimeoutMs: CONNECT_TIMEOUT_MS, ...options },
       {

@@ -7,7 +7,7 @@ import type { OdradekClient, Producer } from './index.ts';
 
 /** Looks before it creates, so that a principal whose topics exist needs no permission to create them. */
 export async function ensureTopic(
-  client: OdradekClient,
+  client: Pick<OdradekClient, 'admin'>,
   name: string,
   purpose: Purpose,
   configs: NewTopic['configs'] = {},

@@ -73,6 +73,10 @@ function mayBeRounded(text: string): boolean {
   return false;
 }
 
+/** True if `JSON.parse` would round an integer in a text. */
+export const hasLongInteger = (text: string): boolean =>
+  mayBeRounded(text) && (text.match(TOKENS) ?? []).some((token) => INTEGER.test(token) && isRounded(token));
+
 /** Returns a prefix that no string of a JSON text starts with. */
 function markerFor(text: string): string {
   let marker = '#0#';
@@ -136,6 +140,8 @@ function problemOf(given: unknown, value: unknown): string | undefined {
   if (typeof value === 'number' && !Number.isFinite(value))
     return `${value} would be serialized as null; convert it to null or a string`;
   if (given instanceof Date && value === null) return 'the Date is invalid';
+  if (ArrayBuffer.isView(given) && Object(value).type === 'Buffer')
+    return 'a Buffer would be read back as { type, data }; convert it to base64, or use the serde for bytes';
   if (typeof value !== 'object' || value === null) return undefined;
   const tag = tagOf(value);
   if (ArrayBuffer.isView(value))

@@ -10,6 +10,7 @@
  * requests through `cluster/cluster.ts`.
  */
 
+import { type WithoutSerde, withEdition } from '../platform/editions.ts';
 import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Clock, Dialer, Digests, Isolate, Logger, Random, Timers } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
@@ -21,20 +22,21 @@ import type { ClientEvents } from './client-events.ts';
 import { type Closable, OpenParts } from './closing.ts';
 import { CLUSTER_DEFAULTS, Cluster } from './cluster/cluster.ts';
 import { RpcLink } from './cluster/node-links.ts';
-import { silentLogger } from './cluster/rpc.ts';
+import { type ClientRuntime, silentLogger } from './cluster/rpc.ts';
 import { Consumer } from './consumer/consumer.ts';
-import type { ConsumerOptions, ConsumerRecord } from './consumer/options.ts';
+import { consumerOptionsFor } from './consumer/edition.ts';
+import type { ConsumerOptions, ConsumerRecord, Deserializers } from './consumer/options.ts';
 import { ClientError, closedError } from './errors.ts';
 import { jsonOptions } from './json-options.ts';
 import { addKafkaJsStubs } from './kafkajs-hints.ts';
 import { withLimits } from './limits.ts';
 import { LiveConnection, type LiveRuntime } from './live/connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './live/lookups.ts';
-import type { SubscribeOptions, TableOptions } from './live/options.ts';
+import type { DefaultValue, SubscribeOptions, TableOptions } from './live/options.ts';
 import { Subscription } from './live/subscription.ts';
 import { Table } from './live/table.ts';
 import type { ClientMetrics } from './metrics.ts';
-import { check, knownOptions } from './option-rules.ts';
+import { check, editionRule, knownOptions } from './option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
@@ -42,7 +44,7 @@ import { TransactionalProducer } from './producer/transactional-producer.ts';
 import { Queue } from './queue/queue.ts';
 import type { QueueOptions } from './queue/types.ts';
 import type { RunningTime } from './running-time.ts';
-import type { TextOrBytes } from './serde.ts';
+import type { Deserializer, TextOrBytes } from './serde.ts';
 import { ShareConsumer } from './share/share-consumer.ts';
 import type { ShareConsumerOptions } from './share/types.ts';
 import { TokenSource } from './token-source.ts';
@@ -148,6 +150,8 @@ export interface ClientPorts {
   readonly softwareName?: string | undefined;
   /** @internal Replaces the option `sasl` on the connections to one address. */
   readonly loginFor?: ((url: string) => ClientAuthenticator) | undefined;
+  /** @internal Set by a test cluster. */
+  readonly onClusterDeleted?: ClientRuntime['onClusterDeleted'];
   /** The source of random numbers and bytes. */
   readonly random: Random;
   /** Receives log messages. Without it, only warnings are printed, to the console. */
@@ -168,7 +172,9 @@ const QUEUE_OBJECTS_WARNING = 100;
 const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 };
 
 /** A client for one cluster. Its producers, consumers and admin clients share connections and metadata. */
-export class OdradekClient {
+export class OdradekClient<E extends number = number> {
+  /** The edition that the client was created with. */
+  readonly edition: E | undefined;
   readonly #cluster: Cluster;
   readonly #runningTime: RunningTime | undefined;
   readonly #open = new OpenParts();
@@ -190,8 +196,10 @@ export class OdradekClient {
     const dialer = this.#runningTime ? withoutTimeout(ports.dialer) : ports.dialer;
     const warnings = ports.logger ?? consoleLogger;
     if (codecs !== undefined) setCodecLoader(codecs);
-    const { clientId = 'odradek-client', tracing, json } = options;
-    check('client', knownOptions({ json: jsonOptions }), options);
+    const { clientId = 'odradek-client', tracing, edition } = options;
+    check('client', knownOptions({ json: jsonOptions, edition: editionRule }), options);
+    this.edition = edition as E | undefined;
+    const json = withEdition(edition, 'json', options.json);
     if (tracing !== undefined && !tracing?.forClient)
       throw new ClientError('INVALID_CONFIG', 'client: tracing must be openTelemetry() from odradek/otel');
     const link = withLimits('client', LINK_DEFAULTS, options);
@@ -234,7 +242,9 @@ export class OdradekClient {
       logger,
       warnings,
       json,
+      edition,
       captureContext: ports.captureContext,
+      onClusterDeleted: ports.onClusterDeleted,
       tracer: tracing?.forClient(clientId),
     });
     this.#liveRuntime = {
@@ -247,6 +257,7 @@ export class OdradekClient {
       login,
       warnings,
       json,
+      edition,
       requestTimeoutMs: limits.requestTimeoutMs,
     };
     for (const problem of problems) this.#cluster.warnOnce(problem);
@@ -266,8 +277,10 @@ export class OdradekClient {
   producer(options?: ProducerOptions): Producer;
   producer(options: ProducerOptions = {}): Producer {
     const cluster = this.#ready('producer', options);
-    const Kind = options.transactionalId === undefined ? Producer : TransactionalProducer;
-    return this.#open.add(new Kind(cluster, options));
+    if (options.transactionalId === undefined) return this.#open.add(new Producer(cluster, options));
+    const producer = new TransactionalProducer(cluster, options);
+    producer.warnsOfAbort = true;
+    return this.#open.add(producer);
   }
 
   /**
@@ -282,7 +295,11 @@ export class OdradekClient {
   consumer(options: ConsumerOptions = {}): Consumer {
     const cluster = this.#ready('consumer', options);
     return this.#open.addReader(
-      new Consumer(cluster, options, cluster.runtime.tracer?.consumer(options.group)),
+      new Consumer(
+        cluster,
+        consumerOptionsFor(this.edition, options),
+        cluster.runtime.tracer?.consumer(options.group),
+      ),
     );
   }
 
@@ -292,7 +309,16 @@ export class OdradekClient {
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
-  subscribe<K = string, V = string>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
+  subscribe<K = string, V = DefaultValue<E>>(
+    topic: string,
+    options: SubscribeOptions<K, V> & { readonly key: Deserializer<K> },
+  ): Subscription<K, V>;
+  /** Follows a topic whose keys are strings. The type of the values is the second type argument. */
+  subscribe<K extends WithoutSerde<E, string> = string, V = DefaultValue<E>>(
+    topic: string,
+    options?: SubscribeOptions<K, V>,
+  ): Subscription<K, V>;
+  subscribe<K, V>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
     return this.#open.add(new Subscription(this.#liveConnection(), topic, options));
   }
 
@@ -301,7 +327,7 @@ export class OdradekClient {
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
-  table<V = string>(topic: string, options: TableOptions<V> = {}): Table<V> {
+  table<V = DefaultValue<E>>(topic: string, options: TableOptions<V> = {}): Table<V> {
     return this.#open.add(new Table(this.#liveConnection(), topic, options));
   }
 
@@ -313,7 +339,7 @@ export class OdradekClient {
    * @throws KafkaError if the topic is missing or access is denied, or `UNSUPPORTED_VERSION` below feature level 14
    * @throws ClientError `TIMED_OUT`, `SERIALIZATION_FAILED`, `INVALID_CONFIG`, `ABORTED` or `CLOSED`
    */
-  get<K = TextOrBytes, V = string>(
+  get<K = TextOrBytes, V = DefaultValue<E>>(
     topic: string,
     key: NoInfer<K>,
     options: LookupOptions<K, V> = {},
@@ -325,7 +351,7 @@ export class OdradekClient {
    * Returns the last `count` records of a key, at most 10,000, oldest first. A tombstone has the value null. It sees
    * the same writes as `get`, and fails in the same ways.
    */
-  getLast<K = TextOrBytes, V = string>(
+  getLast<K = TextOrBytes, V = DefaultValue<E>>(
     topic: string,
     key: NoInfer<K>,
     count: number,
@@ -370,7 +396,15 @@ export class OdradekClient {
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
-  shareConsumer<K = Uint8Array, V = Uint8Array>(options: ShareConsumerOptions<K, V>): ShareConsumer<K, V> {
+  shareConsumer<K = Uint8Array, V = Uint8Array>(
+    options: ShareConsumerOptions<K, V> & Deserializers<K, V>,
+  ): ShareConsumer<K, V>;
+  /** Creates a member of a share group that returns keys and values as bytes. */
+  shareConsumer<
+    K extends WithoutSerde<E, Uint8Array> = Uint8Array,
+    V extends WithoutSerde<E, Uint8Array> = Uint8Array,
+  >(options: ShareConsumerOptions<K, V>): ShareConsumer<K, V>;
+  shareConsumer<K, V>(options: ShareConsumerOptions<K, V>): ShareConsumer<K, V> {
     return this.#open.add(new ShareConsumer(this.#ready('shareConsumer', options), options));
   }
 

@@ -1,5 +1,6 @@
 /** The options of JSON values, and what they do about a value that JSON would lose. */
 
+import { EDITION } from '../platform/editions.ts';
 import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { OnLoss } from './exact-json.ts';
@@ -11,22 +12,25 @@ export interface JsonOptions {
    * How to read a number that has more digits than a JavaScript number holds. With `exact`, such an integer becomes a
    * bigint, and such a fraction keeps its digits if its object is written again. With `rounded`, both become the
    * nearest number, as in `JSON.parse`. Default `exact`. The progress and the result in a job's status are exact only
-   * if the client sets this option, or for the result, if the queue has the option `result`.
+   * if the client sets an edition or this option, or for the result, if the queue has the option `result`.
    */
   readonly numbers?: 'exact' | 'rounded' | undefined;
   /**
    * What to do with a value that JSON would lose, such as NaN, `Infinity`, an invalid `Date`, an `Error` in a field or
-   * a `Uint8Array`. With `warn`, it is written as `JSON.stringify` writes it, and a rate-limited warning names the
-   * field. With `throw`, it is rejected. A `Set` or `Map` is always rejected. Default `warn`.
+   * a `Buffer`. With `warn`, it is written as `JSON.stringify` writes it, and a rate-limited warning names the
+   * field. With `throw`, it is rejected. A `Set` or `Map` is always rejected. Default `warn`, or `throw` with an edition.
    */
   readonly onLoss?: 'warn' | 'throw' | undefined;
 }
 
-/** What a client contributes to its JSON serdes. */
+/** What a client contributes to its serdes. */
 export interface JsonContext {
   /** The client's option `json`. */
   readonly json?: JsonOptions | undefined;
   readonly warnings?: Logger | undefined;
+  readonly edition?: number | undefined;
+  /** Called for a serde that leaves `logicalTypes`, and so the form of its values, to the client's edition. */
+  readonly onLogicalTypes?: () => void;
 }
 
 const RULES: Rules<JsonOptions> = { numbers: oneOf('exact', 'rounded'), onLoss: oneOf('warn', 'throw') };
@@ -50,7 +54,7 @@ export function lossHandler({ json, warnings = consoleLogger }: JsonContext, top
     if (/^10*$/.test(`${count}`))
       warnings.warn(
         { topic, count },
-        `JSON loses data: ${problem}. To reject such values, set onLoss: 'throw'`,
+        `JSON loses data: ${problem}. To reject such values, ${json?.onLoss ? '' : `adopt edition ${EDITION}, or `}set onLoss: 'throw'`,
       );
   };
 }

@@ -3,6 +3,7 @@
 import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
+import type { EditionOption } from '../platform/editions.ts';
 import { captureContext } from '../platform/process/async-context.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
@@ -31,17 +32,17 @@ const processLoop = new LoopClock({ clock: nodeClock, timers: nodeTimers });
  * connections.
  *
  * ```ts
- * const client = new Odradek({ bootstrap: 'ws://127.0.0.1:7001' });
+ * const client = new Odradek({ edition: 2027, bootstrap: 'ws://127.0.0.1:7001' });
  * ```
  */
-export class Odradek extends OdradekClient {
+export class Odradek<E extends number = number> extends OdradekClient<E> {
   /**
    * Creates a client, which connects on its first request. `ports` overrides platform services such as timers
    * or the WebSocket dialer.
    *
    * @throws ClientError `INVALID_CONFIG` if an option is invalid
    */
-  constructor(options: OdradekOptions, ports: Partial<ClientPorts> = {}) {
+  constructor(options: OdradekOptions & EditionOption<E>, ports: Partial<ClientPorts> = {}) {
     if (!triedNativeCrc32c) {
       triedNativeCrc32c = true;
       const install = { js: crc32cJs, install: setCrc32c };

@@ -1,5 +1,6 @@
 /** The option checker of the client and of streams. Each API declares a table with one rule per option. */
 
+import { EDITION } from '../platform/editions.ts';
 import { didYouMean } from '../platform/text/nearest.ts';
 import { ClientError } from './errors.ts';
 import { stringifyExact } from './exact-json.ts';
@@ -36,6 +37,8 @@ export const integer = (min: number, max = Number.MAX_SAFE_INTEGER): Rule =>
 
 export const oneOf = (...values: readonly unknown[]): Rule =>
   rule(values.map(shown).join(' or '), (value) => values.includes(value));
+
+export const editionRule: Rule = oneOf(EDITION);
 
 export const keyOf = (table: object): Rule =>
   rule(`one of ${Object.keys(table).join(', ')}`, (name: string) => Object.hasOwn(table, name));

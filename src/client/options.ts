@@ -1,3 +1,4 @@
+import type { EditionOption } from '../platform/editions.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { ClusterLimits } from './cluster/cluster.ts';
 import { ClientError } from './errors.ts';
@@ -44,7 +45,7 @@ export type TokenResult =
     };
 
 /** The connection options of a client, in both Node.js and browsers. */
-export interface ClientOptions extends Partial<ClusterLimits> {
+export interface ClientOptions extends Partial<ClusterLimits>, EditionOption {
   /**
    * The URLs of one or more nodes, as an array or a comma-separated string (Kafka: `bootstrap.servers`). Use
    * `ws://host:port`, or `wss://host:port` for TLS.

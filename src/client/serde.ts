@@ -102,14 +102,21 @@ export const bytes: Serde<Uint8Array> = {
 
 export { tagOf } from './exact-json.ts';
 
-/** The options of the serdes that `json` made, by function, so that a serde with an overridden one does not match. */
-const optionsOfJson = new WeakMap<object, JsonOptions>();
+/** It is registered, because in a browser a serde and its client can come from different bundles. */
+const FOR_CLIENT = Symbol.for('odradek.forClient');
+
+/** Lets a serde take defaults from its client. The mark is on its functions, so a copy that overrides one is left alone. */
+export function inheriting<T>(serde: Serde<T>, variantFor: (client: JsonContext) => Serde<T>): Serde<T> {
+  for (const method of [serde.serialize, serde.deserialize])
+    Object.assign(method, { [FOR_CLIENT]: variantFor });
+  return serde;
+}
 
 /**
  * Creates a JSON serde. Deserialized values are not validated against `T`. By default, an integer that a number would
  * round is read as a bigint. A bigint is written with all its digits. Serialization throws a `TypeError` for a `Set` or
- * `Map` at any depth, and for a value that would become `{}` as a whole, such as a `Promise`. It warns of other values
- * that JSON would lose, such as NaN.
+ * `Map` at any depth, and for a value that would become `{}` as a whole, such as a `Promise`. Other values that
+ * JSON would lose, such as NaN, follow `onLoss`.
  *
  * @param options Overrides the option `json` of the client that uses this serde.
  * @throws ClientError `INVALID_CONFIG` for an invalid option
@@ -129,15 +136,16 @@ function jsonSerde<T>(own: JsonOptions, client: JsonContext): Serde<T> {
         ? JSON.parse(decoder.decode(value))
         : parseExact(decoder.decode(value), lossHandler(context, topic)),
   };
-  optionsOfJson.set(serde.serialize, own).set(serde.deserialize, own);
-  return serde;
+  return inheriting(serde, (other) => jsonSerde(own, other));
 }
 
-/** Gives a `json()` serde the defaults and the logger of a client. Returns any other serde, or undefined, unchanged. */
+/** Gives a JSON or schema serde the defaults and the logger of a client. Returns any other, or undefined, unchanged. */
 export function forClient<S>(serde: S, client: JsonContext): S {
   const { serialize, deserialize } = Object(serde);
-  const own = optionsOfJson.get(serialize);
-  return own && own === optionsOfJson.get(deserialize) ? { ...serde, ...jsonSerde(own, client) } : serde;
+  const variantFor = serialize?.[FOR_CLIENT];
+  if (!variantFor || variantFor !== deserialize?.[FOR_CLIENT]) return serde;
+  const variant = variantFor(client);
+  return variant.serialize === serialize ? serde : { ...serde, ...variant };
 }
 
 /** The keys and values of a producer without serializers: text is sent as UTF-8, bytes as they are. */

@@ -3,13 +3,11 @@
 import { didYouMean } from '../platform/text/nearest.ts';
 import type { AdminOptions, NewTopic } from './admin/types.ts';
 import { CLUSTER_DEFAULTS, type Cluster } from './cluster/cluster.ts';
-import type { ConsumerOptions, ConsumerRecord } from './consumer/options.ts';
-import { consumerSettings } from './consumer/options.ts';
+import { type ConsumerOptions, type ConsumerRecord, consumerSettings } from './consumer/options.ts';
 import { OTHER_OPTIONS } from './kafkajs-hints.ts';
 import { unknownIn } from './option-rules.ts';
 import type { OdradekOptions } from './options.ts';
-import type { ProducerOptions } from './producer/options.ts';
-import { producerSettings } from './producer/options.ts';
+import { type ProducerOptions, producerSettings } from './producer/options.ts';
 import type { ProducerRecord } from './producer/record.ts';
 import type { ShareConsumerOptions } from './share/types.ts';
 import type { Abortable } from './waiting.ts';
@@ -29,6 +27,7 @@ const client: Names<OdradekOptions> = {
   oneAddress: 0,
   tracing: 0,
   json: 0,
+  edition: 0,
 };
 const producer: Names<ProducerOptions> = {
   ...producerSettings({}).limits,

@@ -1,6 +1,7 @@
 /** The client for Cloudflare Workers, where a connection can be used only by the request that opened it. */
 
 import { browserClock, browserRandom } from '../platform/browser.ts';
+import type { EditionOption } from '../platform/editions.ts';
 import { zstdOfZlib } from '../platform/native-codecs.ts';
 import type { Connection, Dialer } from '../platform/ports.ts';
 import { currentRequest, workerdTimers } from '../platform/workerd.ts';
@@ -36,10 +37,10 @@ class WorkerdDialer extends WebSocketDialer {
  * Within the request that created it, this is an ordinary client. In any other request, each producer, queue or other
  * object gets connections of its own, so that the client can be kept at module scope.
  */
-export class Odradek extends OdradekClient {
+export class Odradek<E extends number = number> extends OdradekClient<E> {
   readonly #isOwnRequest = currentRequest();
 
-  constructor(options: OdradekOptions) {
+  constructor(options: OdradekOptions & EditionOption<E>) {
     const ports: ClientPorts = {
       dialer: new WorkerdDialer(),
       clock: browserClock,

@@ -87,6 +87,7 @@ export class ActiveController {
         defaultPartitions: topicDefaults.partitions,
         defaultReplicationFactor: topicDefaults.replicationFactor,
         defaultMinInsyncReplicas: topicDefaults.minInsyncReplicas,
+        raisesMinIsr: options.config.edition !== undefined,
         allowTopicDeletion: options.config.allowTopicDeletion,
         topicPolicy: options.config.topicPolicy,
         autoLeaderRebalance: options.config.autoLeaderRebalance,

@@ -4,6 +4,7 @@
  * docs/reference/configuration.md, `odradek config` and the validation messages are all derived from it.
  */
 import * as z from 'zod';
+import { EDITION } from '../platform/editions.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import { subnetOf } from '../transport/trusted-proxies.ts';
@@ -199,6 +200,11 @@ const security = z.strictObject({
 
 export const configSchema = z
   .strictObject({
+    edition: count(EDITION, EDITION)
+      .optional()
+      .describe(
+        'Selects [safe defaults](editions.md) for the cluster. Set the same value on every node. Clients do not inherit it.',
+      ),
     nodeId: count(0, 2 ** 31 - 1).describe(
       'The id of this node, unique in the cluster. Keep it when you replace the disk or the machine, and never give it to an unrelated node.',
     ),

@@ -21,13 +21,16 @@ import { type StreamsEvents, type StreamsMetrics, Telemetry } from './runtime/te
  *
  * @throws ClientError `INVALID_CONFIG` for an invalid option
  */
-export function streams(client: OdradekClient, options: StreamsOptions): StreamsApp {
+export function streams<E extends number = number>(
+  client: OdradekClient<E>,
+  options: StreamsOptions,
+): StreamsApp<E> {
   checkOption(typeof client?.attach === 'function', 'the first argument must be an Odradek client');
-  return new StreamsApp(client, settingsOf(options));
+  return new StreamsApp(client, settingsOf(options, client.edition));
 }
 
 /** One instance of a stream processing application. Create it with `streams()`. */
-export class StreamsApp extends StreamsBuilder {
+export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
   readonly #cluster: Cluster;
   readonly #settings: Settings;
   readonly #telemetry: Telemetry;

@@ -1,9 +1,11 @@
 import type { NewTopic } from '../client/index.ts';
+import type { EditionOption } from '../platform/editions.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { NodeConfigInput } from '../server/config.ts';
 
 /** The keys of a node's config that the cluster sets itself. */
 type OwnKeys =
+  | 'edition'
   | 'nodeId'
   | 'dataDir'
   | 'host'
@@ -18,8 +20,8 @@ type OwnKeys =
   | 'logLevel'
   | 'logPretty';
 
-/** The options of `startCluster`. All are optional. */
-export interface ClusterOptions {
+/** The options of `startCluster`. All are optional. `edition` applies to the nodes and to `cluster.client()`. */
+export interface ClusterOptions extends EditionOption {
   /** The number of nodes. One node starts fastest; three replicate data and tolerate one failure. Default 1. */
   readonly nodes?: 1 | 3;
   /**

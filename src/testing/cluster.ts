@@ -1,11 +1,14 @@
 import { Odradek, type OdradekOptions } from '../client/node.ts';
-import type { MetadataImage, PartitionImage } from '../cluster/metadata/image.ts';
-import { NO_LEADER } from '../cluster/metadata/image.ts';
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '../cluster/metadata/image.ts';
+import { asError } from '../platform/as-error.ts';
+import type { EditionOption } from '../platform/editions.ts';
+import { consoleLogger } from '../platform/logging/console-logger.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { jobTimeMs } from '../platform/time/job-time.ts';
 import { atMost } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import type { ClusterNode } from './cluster-node.ts';
+import type { ClusterOptions } from './cluster-options.ts';
 import type { ClusterStorage } from './node-storage.ts';
 import type { SkippedTime } from './test-clock.ts';
 import { TrackedTimers } from './tracked-timers.ts';
@@ -21,7 +24,7 @@ const HEALTHY_TIMEOUT_MS = 30_000;
 const DATE_MS_MAX = 8.64e15;
 
 /** A cluster that runs in the current process until `stop` is called. Create one with `startCluster`. */
-export class TestCluster {
+export class TestCluster<E extends number = number> {
   /** The nodes in the order of their ids: node 1 is `nodes[0]`. */
   readonly nodes: readonly ClusterNode[];
   /** The addresses for an Odradek client: `ws://127.0.0.1:port,...` */
@@ -31,11 +34,19 @@ export class TestCluster {
   readonly #skipped: SkippedTime;
   readonly #storage: ClusterStorage;
   readonly #clients = new Set<Odradek>();
+  readonly #options: ClusterOptions;
+  readonly #cleanUps: (() => Promise<void>)[] = [];
   readonly #timers = new TrackedTimers();
   #stopping: Promise<void> | undefined;
 
   /** @internal Use `startCluster`. */
-  constructor(nodes: readonly ClusterNode[], storage: ClusterStorage, skipped: SkippedTime) {
+  constructor(
+    nodes: readonly ClusterNode[],
+    storage: ClusterStorage,
+    skipped: SkippedTime,
+    options: ClusterOptions,
+  ) {
+    this.#options = options;
     this.#skipped = skipped;
     this.nodes = nodes;
     this.bootstrap = nodes.map(({ url }) => url).join(',');
@@ -59,9 +70,19 @@ export class TestCluster {
    *
    * @throws Error if the cluster is stopped
    */
-  client(options: Omit<OdradekOptions, 'bootstrap'> = {}): Odradek {
+  client<Own extends number = E>(
+    options: Omit<OdradekOptions, 'bootstrap'> & EditionOption<Own> = {},
+  ): Odradek<Own> {
     if (this.#stopping) throw new Error('the cluster is stopped');
-    const client = new Odradek({ ...options, bootstrap: this.bootstrap }, { timers: this.#timers });
+    const edition = (options.edition ?? this.#options.edition) as Own | undefined;
+    const cleansUp = edition !== undefined && this.#options.dataDir === undefined;
+    const client = new Odradek<Own>(
+      { ...options, edition, bootstrap: this.bootstrap },
+      {
+        timers: this.#timers,
+        onClusterDeleted: cleansUp ? (cleanUp) => this.#cleanUps.push(cleanUp) : undefined,
+      },
+    );
     this.#clients.add(client);
     return client;
   }
@@ -161,6 +182,13 @@ export class TestCluster {
     const failures = this.nodes.flatMap(({ failure }) => failure ?? []);
     await Promise.all(this.nodes.map((node) => node.dispose()));
     await closing;
+    for (const cleanUp of this.#cleanUps)
+      await cleanUp().catch((error) =>
+        consoleLogger.warn(
+          { reason: asError(error).message },
+          'The replication slot of a source was not removed',
+        ),
+      );
     this.#timers.end();
     await this.#storage.close();
     if (failures.length > 0) throw new AggregateError(failures, `a node failed: ${failures[0]?.message}`);

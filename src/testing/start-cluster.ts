@@ -2,6 +2,7 @@ import { silentLogger } from '../client/cluster/rpc.ts';
 import type { NewTopic } from '../client/index.ts';
 import { asError } from '../platform/as-error.ts';
 import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
+import type { EditionOption } from '../platform/editions.ts';
 import type { Logger } from '../platform/ports.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { setCodecLoader } from '../protocol/compression.ts';
@@ -27,23 +28,25 @@ interface NodePorts {
  * Starts a cluster in the current process on loopback ports. Resolves once every node is ready.
  *
  * ```ts
- * await using cluster = await startCluster({ nodes: 3, topics: ['orders'] });
+ * await using cluster = await startCluster({ edition: 2027, nodes: 3, topics: ['orders'] });
  * await cluster.client().producer().send({ topic: 'orders', value: 'one' });
  * ```
  *
  * @throws Error if an option is invalid or the cluster is not ready in time; all resources are then released
  * @throws ConfigError if `config` is invalid
  */
-export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
+export async function startCluster<E extends number = number>(
+  options: ClusterOptions & EditionOption<E> = {},
+): Promise<TestCluster<E>> {
   const { nodes = 1, topics = [] } = options;
   checkNames(options);
   if (nodes !== 1 && nodes !== 3) throw new Error(`nodes must be 1 or 3, not ${nodes}`);
   await useNativeParts();
   const storage = await openStorage(options);
-  let cluster: TestCluster | undefined;
+  let cluster: TestCluster<E> | undefined;
   try {
     const skipped = new SkippedTime();
-    cluster = new TestCluster(await createNodes(options, storage, skipped), storage, skipped);
+    cluster = new TestCluster(await createNodes(options, storage, skipped), storage, skipped, options);
     await Promise.all(cluster.nodes.map((node) => node.launch()));
     await cluster.untilReady();
     if (topics.length > 0) await createTopics(cluster, topics);
@@ -71,6 +74,7 @@ function checkNames(options: ClusterOptions): void {
     acceptAnyToken: true,
     logger: true,
     startTimeoutMs: true,
+    edition: true,
   };
   for (const name of Object.keys(options)) {
     if (!Object.hasOwn(known, name))
@@ -128,13 +132,14 @@ function configOf(
   nodeId: number,
   held: readonly NodePorts[],
   { dir: dataDir, isOnDisk }: NodeStorage,
-  { config }: ClusterOptions,
+  { config, edition }: ClusterOptions,
 ): NodeConfig {
   // Disable the free disk space check for in-memory storage. Such a disk reports the machine's free memory as
   // its free space, which is often below the default minimum, so the node would reject writes.
   const limits = isOnDisk ? {} : { diskFreeBytesMin: 0 };
   return nodeConfig({
     ...config,
+    edition,
     limits: { ...limits, ...config?.limits },
     topicDefaults: {
       replicationFactor: held.length,

@@ -25,6 +25,8 @@ export const KEY_FIELDS_HEADER = 'odradek.key.fields';
 export const KEY_WINDOW_HEADER = 'odradek.key.window';
 /** On a row or tombstone of streams whose group, or a field of it, is null: `all` if that is the whole key, or `part`. */
 export const KEY_NULL_HEADER = 'odradek.key.null';
+/** On a row of a view: the application and the output that have written it. */
+export const VIEW_HEADER = 'odradek.view';
 
 /**
  * The placeholder that Debezium writes for an unchanged TOAST value (the default of

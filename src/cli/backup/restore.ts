@@ -13,11 +13,12 @@ import {
   runRestore,
 } from '../../connectors/backup/restore/restore.ts';
 import { asError } from '../../platform/as-error.ts';
+import { editionAdvice, withEdition } from '../../platform/editions.ts';
 import { collectLessOften } from '../../platform/process/v8-flags.ts';
 import { readOnly } from '../../storage/object-store/object-store.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { keyValues } from '../options.ts';
+import { commandEdition, keyValues } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
@@ -59,7 +60,7 @@ export async function restore(options: Arguments): Promise<void> {
   if (options.cancel) return connected((cluster) => cancel(cluster, options));
   if (!options.location)
     throw new UsageError('specify the location of the backup: a directory, or s3://bucket/prefix');
-  const requested = restoreOptionsOf(options);
+  const requested = withEdition(commandEdition(), 'restore', restoreOptionsOf(options));
   await withStore(options, (store) =>
     connected(async (cluster) => {
       const line = new ProgressLine();
@@ -78,6 +79,11 @@ export async function restore(options: Arguments): Promise<void> {
       );
       showPlan(plan, json);
       for (const loss of plan.losses) note(`accepted: ${loss}`);
+      if (
+        requested.uniqueJobIds === undefined &&
+        plan.topics.some(({ config }) => config.queueGroup !== undefined)
+      )
+        note(`new jobs can get the ids of lost ones. ${editionAdvice('--unique-job-ids')}`);
       const result = dryRun ? undefined : await execute(cluster, plan, line, onRetry);
       if (json) sayJson(summaryOf(plan, result));
       else say(result ? resultText(plan, result) : 'this was a dry run; nothing has changed');

@@ -4,6 +4,7 @@ import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/lo
 import type { EndGoal } from '../../client/consumer/end-watch.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
+import { withEdition } from '../../platform/editions.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';
 import type { CsvOutputOptions } from '../consume/csv-format.ts';
@@ -15,6 +16,7 @@ import { checkOffset, InitialSeek, parseEnd, parseStart, type Start } from '../c
 import { interruption } from '../interrupt.ts';
 import {
   type CommonOptions,
+  commandEdition,
   csvSeparatorOption,
   example,
   integer,
@@ -35,7 +37,7 @@ interface ConsumeOptions extends CommonOptions, CsvOutputOptions {
   readonly partition: number | undefined;
   readonly maxRecords: number | undefined;
   readonly exitAtEnd: boolean;
-  readonly isolationLevel: (typeof ISOLATION_LEVELS)[number];
+  readonly isolationLevel: (typeof ISOLATION_LEVELS)[number] | undefined;
   readonly skipUnreadable: boolean;
   readonly format: string;
   readonly schemas: boolean;
@@ -113,7 +115,7 @@ export function consumeCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         .option('isolation-level', {
           choices: ISOLATION_LEVELS,
           nargs: 1,
-          default: 'read_uncommitted' as const,
+          defaultDescription: 'read_committed with an edition, else read_uncommitted',
           describe:
             'read_committed skips aborted transactions and reads only up to the first open transaction',
         })
@@ -200,7 +202,8 @@ export function consumeCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
  * Runs `consume`. It is async so that an invalid option rejects the promise, which is reported as a usage
  * error.
  */
-async function consume(options: ConsumeOptions): Promise<void> {
+async function consume(given: ConsumeOptions): Promise<void> {
+  const options = withEdition(commandEdition(), 'consumer', given);
   const { topic, group, grep } = options;
   check(options);
   const matches = grep === undefined ? undefined : recordFilter(grep, note, options.grepIn);
@@ -212,7 +215,7 @@ async function consume(options: ConsumeOptions): Promise<void> {
         ...(group !== undefined && { group }),
         ...(options.schemas && (await deserializers(options))),
         autoOffsetReset: 'earliest',
-        isolationLevel: options.isolationLevel,
+        ...(options.isolationLevel && { isolationLevel: options.isolationLevel }),
         onDeserializationError: (error) => onUnreadable(error, options.skipUnreadable),
         autoCommitIntervalMs: COMMIT_INTERVAL_MS,
         pollRecordsMax: matches ? POLL_RECORDS_MAX : Math.min(recordsMax, POLL_RECORDS_MAX),
@@ -266,7 +269,7 @@ function check(options: ConsumeOptions): void {
 }
 
 async function planConsume(connection: Connection, options: ConsumeOptions): Promise<ConsumePlan> {
-  const { topic, group, isolationLevel } = options;
+  const { topic, group, isolationLevel = 'read_uncommitted' } = options;
   const format =
     formatOf(options) === 'csv'
       ? (await import('../consume/csv-format.ts')).csvFormat(options, noteOnce())

@@ -188,7 +188,8 @@ const runOptions = (command: Argv<CommonOptions>) =>
     })
     .option('standby', {
       type: 'boolean',
-      describe: 'Also follow the metadata of an Odradek source, and hold a consistent cut of it',
+      describe:
+        'Also follow the metadata of an Odradek source, and hold a consistent cut of it (default with an edition)',
     })
     .option('delete-delay', {
       ...NUMERIC,

@@ -93,7 +93,8 @@ const restoreOptions = (command: Argv<CommonOptions>) =>
     })
     .option('unique-job-ids', {
       type: 'boolean',
-      describe: 'Skip offsets in the topics of queues, so that no new job gets the id of a lost one',
+      describe:
+        'Skip offsets in the topics of queues, so that no new job gets the id of a lost one (default with an edition)',
     })
     .option('replication-factor', {
       ...NUMERIC,

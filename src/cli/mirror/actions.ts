@@ -17,11 +17,12 @@ import {
 import { STANDBY_DEFAULTS } from '../../connectors/mirror/standby/follower.ts';
 import { verifyMigration, verify as verifyTopics } from '../../connectors/mirror/verify.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
+import { warnOfDefault, withEdition } from '../../platform/editions.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { collectLessOften } from '../../platform/process/v8-flags.ts';
 import { printable } from '../../platform/text/printable.ts';
-import type { MirrorsDescription } from '../../protocol/messages/mirror.ts';
+import { MIRROR_STATE, type MirrorsDescription } from '../../protocol/messages/mirror.ts';
 import { ProgressLine } from '../backup/progress-line.ts';
 import { overridesOf, withConfigFile, withHealthCheck } from '../connector.ts';
 import { interruption } from '../interrupt.ts';
@@ -87,7 +88,39 @@ export const promote = withConnectionKeys(makeWritable);
 /** Runs `odradek mirror reverse`. */
 export const reverse = withConnectionKeys<Options & SaveFlags>(reverseLink);
 
-async function copy(bootstrap: string, settings: MirrorSettings, logger: Logger): Promise<void> {
+/** A standby also deletes topics and replaces users and ACLs, so an existing mirror never becomes one by default. */
+async function withStandbyDefault(
+  bootstrap: string,
+  settings: MirrorSettings,
+  logger: Logger,
+): Promise<MirrorSettings> {
+  const { edition, standby, from = '', name = DEFAULT_NAME } = settings;
+  if (standby !== undefined || !/^\s*wss?:/.test(from)) return settings;
+  if (edition === undefined) {
+    warnOfDefault(
+      logger,
+      { name },
+      'After a promotion of this mirror, finished jobs run again, and transactions and ACLs can be incomplete',
+      '--standby or --no-standby',
+    );
+    return settings;
+  }
+  const { standbys = [], topics } = await withTarget(bootstrap, (target) => describeMirrors(target, name));
+  // `mirror reverse` prepares a standby. It dates its copies to the promotion, and they have not been in sync since.
+  const isReversed = topics.some(
+    ({ state, syncedMs, createdMs, lineage }) =>
+      state !== MIRROR_STATE.promoted && syncedMs < 0 && createdMs <= lineage.restoredMs,
+  );
+  const isStandby = isReversed || standbys.some(({ mirror }) => mirror === name);
+  if (!isStandby && (topics.length > 0 || !settings.topic.includes('*')))
+    throw new UsageError(
+      `the mirror ${name} ${topics.length > 0 ? 'exists and is not a standby' : 'selects topics'}, so the edition requires --standby or --no-standby; a standby also follows all users and ACLs`,
+    );
+  return withEdition(edition, 'mirror', settings);
+}
+
+async function copy(bootstrap: string, given: MirrorSettings, logger: Logger): Promise<void> {
+  const settings = await withStandbyDefault(bootstrap, given, logger);
   const { name = DEFAULT_NAME, topic, excludeTopic, group, excludeGroup, throttle } = settings;
   const wrong = [...topic, ...excludeTopic].find(
     (pattern) => !/^[\w.*-]{1,249}$/.test(pattern) || pattern === '.*',

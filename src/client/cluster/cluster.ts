@@ -84,7 +84,7 @@ export class Cluster {
   constructor(bootstrap: readonly string[], limits: ClusterLimits, runtime: ClientRuntime) {
     this.limits = limits;
     this.runtime = runtime;
-    this.events = new Emitter(runtime.logger);
+    this.events = new Emitter(runtime.warnings);
     this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats, () =>
       this.#refresh.resetBackoff(),
     );

@@ -63,6 +63,9 @@ export interface ClientRuntime extends Time {
   readonly tracer?: ClientTracer | undefined;
   /** The defaults of JSON serdes. Pass the runtime to `forClient` to apply them. */
   readonly json?: JsonOptions | undefined;
+  readonly edition?: number | undefined;
+  /** Registers a clean-up for the moment when a test cluster deletes its data. */
+  readonly onClusterDeleted?: ((cleanUp: () => Promise<void>) => void) | undefined;
 }
 
 /** The default logger, which discards everything. */

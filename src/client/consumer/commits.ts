@@ -2,7 +2,7 @@
 
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { ClientError, closedError } from '../errors.ts';
+import { ClientError, closedError, mustRejoin } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import {
@@ -101,17 +101,17 @@ export class ConsumerCommits {
   }
 
   #call(callback: ((error: Error | undefined) => void) | undefined, error: Error | undefined): void {
-    const { logger } = this.#cluster.runtime;
+    const { warnings } = this.#cluster.runtime;
     const { group } = this.#settings;
     if (callback === undefined) {
-      if (error) logger.warn({ group, err: error }, 'An offset commit failed');
+      if (error) warnings.warn({ group, err: error }, 'An offset commit failed');
       return;
     }
     try {
       callback(error);
     } catch (err) {
       // Only log the error, so that the callbacks of later commits still run.
-      logger.error({ group, err }, 'The callback of an offset commit failed');
+      warnings.error({ group, err }, 'The callback of an offset commit failed');
     }
   }
 
@@ -153,6 +153,15 @@ export class ConsumerCommits {
     } catch (error) {
       const level = error instanceof KafkaError ? 'warn' : 'info';
       logger[level]({ group: this.#settings.group, err: error }, 'An automatic commit failed');
+      if (
+        logger !== this.#cluster.runtime.warnings &&
+        error instanceof KafkaError &&
+        !error.retriable &&
+        !mustRejoin(error)
+      )
+        this.#cluster.warnOnce(
+          `consumer: an automatic commit of the group ${this.#settings.group} failed (${error.code}), so records may be processed again`,
+        );
     }
   }
 

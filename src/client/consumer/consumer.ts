@@ -7,6 +7,7 @@
  * records.
  */
 
+import { warnOfDefault } from '../../platform/editions.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
@@ -42,7 +43,10 @@ import { SubscriptionState } from './subscription-state.ts';
 
 const CLOSE_TIMEOUT_MS = 10_000;
 
-/** The options of `poll`, besides its timeout. */
+/**
+ * The options of `poll`, besides its timeout.
+ * @deprecated Use `Abortable`.
+ */
 export type PollOptions = Abortable;
 
 /**
@@ -50,7 +54,7 @@ export type PollOptions = Abortable;
  * (`assign`). Create one with `client.consumer()`.
  *
  * ```ts
- * const consumer = client.consumer({ group: 'readers', value: json<Order>(), autoOffsetReset: 'earliest' });
+ * const consumer = client.consumer({ group: 'readers', value: json<Order>() });
  * consumer.subscribe('orders');
  * for await (const { value } of consumer) await handle(value);
  * ```
@@ -85,10 +89,24 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const { reset, limits } = this.#settings;
     const onChange = () => this.#onChange();
     this.#telemetry = {
-      events: new Emitter(cluster.runtime.logger, cluster.events),
+      events: new Emitter(cluster.runtime.warnings, cluster.events),
       stats: new ConsumerStats(),
     };
     this.#positions = new FetchPositions(reset.strategy, (error) => this.#onTruncation(error), limits);
+    const { warnings } = cluster.runtime;
+    this.#positions.onExpired = ({ topic, partition, next }) =>
+      warnings.warn(
+        { group: options.group, topic, partition, offset: next.offset, reset: reset.strategy },
+        'Records were deleted before the consumer read them, so it skips them',
+      );
+    if (!options.isolationLevel)
+      this.#positions.onTransactional = ({ topic }) =>
+        warnOfDefault(
+          warnings,
+          { topic },
+          'The consumer reads records of transactions even if they abort',
+          'the isolation level',
+        );
     this.#lookups = new OffsetLookups(cluster, this.#settings, this.#positions);
     this.#changes = new ChangeSignal(cluster.runtime.realTime);
     this.#fetcher = new Fetcher(
@@ -210,7 +228,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * during another `poll`
    * @throws KafkaError if a fetch or heartbeat failed with a non-retriable error
    */
-  poll(timeoutMs = 1_000, { signal }: PollOptions = {}): Promise<ConsumerRecord<K, V>[]> {
+  poll(timeoutMs = 1_000, { signal }: Abortable = {}): Promise<ConsumerRecord<K, V>[]> {
     const polling = this.#loop.poll(timeoutMs, signal);
     return this.#tracer?.poll(polling, this.#cluster.runtime.clock.wallMs()) ?? polling;
   }
@@ -553,11 +571,17 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   #onTruncation(error: LogTruncationError): void {
     const { topic, partition, offset, divergentOffset } = error;
     const { reset } = this.#settings;
-    this.#cluster.runtime.logger.warn(
+    const { logger, warnings } = this.#cluster.runtime;
+    const hasListener = this.#telemetry.events.emit('truncated', {
+      topic,
+      partition,
+      offset,
+      divergentOffset,
+    });
+    (hasListener ? logger : warnings).warn(
       { group: this.#settings.group, topic, partition, offset, divergentOffset, reset: reset.strategy },
       'The partition was truncated and lost records that had already been consumed',
     );
-    this.#telemetry.events.emit('truncated', { topic, partition, offset, divergentOffset });
   }
 
   #onClusterReset(isSwitch: boolean): void {

@@ -41,6 +41,10 @@ import {
 } from './partition-state.ts';
 
 export class FetchPositions {
+  /** Called for each batch of a transaction that is returned to the application. */
+  onTransactional: ((state: PartitionState) => void) | undefined;
+  /** Called before a position is reset because its records have been deleted. */
+  onExpired: ((state: PartitionState) => void) | undefined;
   readonly #reset: ResetStrategy | 'none';
   readonly #onTruncation: (error: LogTruncationError) => void;
   readonly #decodeLimits: DecodeLimits;
@@ -442,6 +446,7 @@ export class FetchPositions {
    */
   #decode(state: PartitionState, batch: Uint8Array, header: RecordBatchHeader): RecordData[] {
     if (state.aborted.delete(batch) || (header.attributes & ATTRIBUTE.control) !== 0) return [];
+    if ((header.attributes & ATTRIBUTE.transactional) !== 0) this.onTransactional?.(state);
     try {
       return decodeRecords(batch, this.#decodeLimits);
     } catch (cause) {
@@ -471,8 +476,8 @@ export class FetchPositions {
   }
 
   #onExpired(state: PartitionState): void {
-    if (this.#reset === 'none') this.#onBeyondEnd(state);
-    else this.seekTo(state, this.#reset);
+    if (this.#reset !== 'none') this.onExpired?.(state);
+    this.#onBeyondEnd(state);
   }
 
   #onBeyondEnd(state: PartitionState): void {

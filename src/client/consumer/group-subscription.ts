@@ -3,7 +3,9 @@
  * rebalancer.
  */
 
-import { uuidFrom } from '../../protocol/uuid.ts';
+import { ERROR_CODE } from '../../protocol/errors.ts';
+import { Metadata } from '../../protocol/messages/metadata.ts';
+import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import type { ConsumerCommits } from './commits.ts';
@@ -17,6 +19,8 @@ import { Rebalancer } from './rebalancer.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 const MEMBER_ID_BYTES = 16;
+/** Another process of the same deployment may be about to create a topic. */
+const TOPIC_WAIT_MS = 10_000;
 
 export class GroupSubscription {
   readonly member: MemberStateMachine;
@@ -28,6 +32,7 @@ export class GroupSubscription {
   readonly #rebalancer: Rebalancer;
   readonly #newPartitions: NewPartitions;
   readonly #startsAtLatest: boolean;
+  #topicCheck: { readonly names: readonly string[]; readonly atMs: number } | undefined;
 
   constructor(
     cluster: Cluster,
@@ -65,7 +70,10 @@ export class GroupSubscription {
       telemetry,
       this.#newPartitions,
     );
-    this.#heartbeats = new HeartbeatSender(cluster, group, this.member, telemetry, polledAtMs, onChange);
+    this.#heartbeats = new HeartbeatSender(cluster, group, this.member, telemetry, polledAtMs, () => {
+      this.#checkTopics();
+      onChange();
+    });
   }
 
   /** The member id and epoch sent with offset commits, or undefined while the consumer is not a group member. */
@@ -83,6 +91,10 @@ export class GroupSubscription {
   subscribe(subscription: Subscription, listener: RebalanceListener): void {
     this.#rebalancer.listener = listener;
     if (this.#startsAtLatest) void this.#newPartitions.subscribe(subscription);
+    this.#topicCheck = {
+      names: subscription.names,
+      atMs: this.#cluster.runtime.clock.monotonicMs() + TOPIC_WAIT_MS,
+    };
     this.member.subscribe(subscription, this.#cluster.runtime.realTime.clock.monotonicMs());
     this.#heartbeats.pump();
   }
@@ -114,5 +126,27 @@ export class GroupSubscription {
   leave(deadlineMs: number): Promise<void> {
     this.#newPartitions.unsubscribe();
     return this.#heartbeats.leave(deadlineMs);
+  }
+
+  /** The coordinator waits for a missing topic without an error, so a misspelt name would look like an idle topic. */
+  #checkTopics(): void {
+    const cluster = this.#cluster;
+    if (!this.#topicCheck || cluster.runtime.clock.monotonicMs() < this.#topicCheck.atMs) return;
+    const topics = this.#topicCheck.names.flatMap((name) =>
+      cluster.metadata.topic(name) ? [] : { topicId: ZERO_UUID, name },
+    );
+    this.#topicCheck = undefined;
+    if (topics.length === 0) return;
+    cluster.sendHedged(Metadata, { topics, allowAutoTopicCreation: false }).then(
+      (response) => {
+        for (const { name, errorCode } of response.topics)
+          if (errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION)
+            cluster.warnOnce(
+              `consumer: the group ${this.#groupId} waits for the topic ${name}, which does not exist`,
+            );
+      },
+      // The heartbeats report an outage.
+      () => {},
+    );
   }
 }

@@ -12,6 +12,7 @@ import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Alarm } from '../waiting.ts';
 import type { MemberStateMachine } from './member-state-machine.ts';
+import { warnIfStalled } from './position-retry.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 export class HeartbeatSender {
@@ -48,13 +49,13 @@ export class HeartbeatSender {
   /** Sends a heartbeat if one is due, and schedules the next one. */
   pump(): void {
     if (this.#closed) return;
-    const { realTime, logger } = this.#cluster.runtime;
+    const { realTime, warnings } = this.#cluster.runtime;
     const nowMs = realTime.clock.monotonicMs();
     if (this.#member.expire(nowMs)) this.#onChange();
     const request = this.#member.heartbeat(nowMs, this.#polledAtMs());
     if (request !== undefined) this.#inFlight = this.#send(request);
     if (request !== undefined && request.memberEpoch < 0)
-      logger.warn({ group: this.#groupId }, 'Leaving the group: no poll within maxPollIntervalMs');
+      warnings.warn({ group: this.#groupId }, 'Leaving the group: no poll within maxPollIntervalMs');
     this.#alarm.set(Math.min(this.#member.nextHeartbeatMs, this.#member.lostAtMs));
   }
 
@@ -95,6 +96,7 @@ export class HeartbeatSender {
     } catch (error) {
       logger.info({ group: this.#groupId, err: error }, 'A heartbeat failed and will be retried');
       this.#member.onFailure(error, clock.monotonicMs(), retryAtMs());
+      warnIfStalled(this.#cluster, this.#failures, `the group ${this.#groupId}`, error);
       this.#telemetry.stats.retries++;
       this.#cluster.noteRetry('heartbeat', error, this.#failures, {}, this.#telemetry.events);
     }

@@ -106,7 +106,7 @@ export interface RebalanceListener {
   onLost?(partitions: readonly TopicPartition[]): void | Promise<void>;
 }
 
-/** The start position: the group's committed offset, or the start or end of the log regardless of commits. */
+/** The start position: the group's committed offset, or the start or end of the log. */
 export type StartFrom = 'committed' | 'earliest' | 'latest';
 
 /** The values of the consumer option `onDeserializationError`. */
@@ -215,7 +215,7 @@ const RULES = knownOptions({
 });
 
 /** The key and value deserializers. Each is optional for `Uint8Array` and required for any other type. */
-type Deserializers<K, V> = (Uint8Array extends K
+export type Deserializers<K, V> = (Uint8Array extends K
   ? { readonly key?: Deserializer<K> }
   : { readonly key: Deserializer<K> }) &
   (Uint8Array extends V ? { readonly value?: Deserializer<V> } : { readonly value: Deserializer<V> });
@@ -231,14 +231,15 @@ export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = Partial<ConsumerLi
     /** The consumer group id (Kafka: `group.id`). Required for `subscribe` and for committing offsets. */
     readonly group?: string;
     /**
-     * The position at which each newly assigned partition starts. Default `committed`, which falls back to
-     * `autoOffsetReset` if there is no group or no committed offset.
+     * Where to start. A group continues from its committed offsets, so this applies only to a partition without one.
+     * Without an edition, `earliest` and `latest` ignore those offsets. Default `committed`, which falls back to
+     * `autoOffsetReset`.
      */
     readonly from?: StartFrom;
     /**
      * The position to use when there is no committed offset or the offset is out of range (Kafka:
      * `auto.offset.reset`): `earliest`, `latest`, a duration such as `{ durationMs }`, or `none`. With `none`,
-     * `poll` throws an `OffsetResetError`. Default `latest`.
+     * `poll` throws an `OffsetResetError`. Default `latest`, or `earliest` with a group and an edition.
      *
      * If a topic is recreated while it is being consumed, every strategy except `none` reads the new topic from
      * the beginning. If consumed records are truncated from the log, the consumer emits `truncated` and resumes
@@ -247,7 +248,8 @@ export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = Partial<ConsumerLi
     readonly autoOffsetReset?: OffsetReset;
     /**
      * The visibility of transactional records (Kafka: `isolation.level`). `read_committed` skips aborted
-     * records and reads only up to the first open transaction. Default `read_uncommitted`.
+     * records and reads only up to the first open transaction. Default `read_uncommitted`, or `read_committed`
+     * with an edition.
      */
     readonly isolationLevel?: keyof typeof ISOLATION;
     /**

@@ -31,10 +31,20 @@ export function retryOrFail(
   state.retryAtMs = clock.monotonicMs() + retryDelayMs(cluster.limits, state.failures, random);
   const { topic, partition, phase, failures } = state;
   stats.retries++;
+  warnIfStalled(cluster, failures, `the topic ${topic}`, error);
   cluster.noteRetry(phase === 'fetching' ? 'fetch' : 'offset', error, failures, { topic, partition }, events);
   logger.info(
     { topic, partition, phase, failures, err: error },
     'A fetch or offset lookup failed and will be retried',
   );
   cluster.requestUpdate();
+}
+
+/** More consecutive failures than a failover causes. */
+const STALLED_FAILURES = 15;
+
+/** A consumer retries without a limit, so an outage would otherwise look like an idle topic. */
+export function warnIfStalled(cluster: Cluster, failures: number, what: string, error: unknown): void {
+  if (failures === STALLED_FAILURES)
+    cluster.warnOnce(`consumer: cannot reach ${what} (${Object(error).code}), and keeps trying`);
 }

@@ -1,5 +1,6 @@
 /** Applies assignment changes to a consumer: revokes and adds partitions, and calls the rebalance listener. */
 
+import { warnOfDefault } from '../../platform/editions.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { keyOf, toTopicPartition } from '../topic-partition.ts';
 import type { ConsumerCommits } from './commits.ts';
@@ -121,6 +122,13 @@ export class Rebalancer {
     }
     for (const { topic, topicId } of partitions) this.#topicIds.set(topic, topicId);
     if (partitions.length === 0) return;
+    if (this.#from !== 'committed')
+      warnOfDefault(
+        this.#cluster.runtime.warnings,
+        { group: this.#group, from: this.#from },
+        "consumer: from ignores the group's committed offsets at every start and rebalance",
+        'autoOffsetReset instead',
+      );
     const assigned = partitions.map(toTopicPartition);
     this.#hasChanged = true;
     this.#telemetry.events.emit('assigned', { partitions: assigned });

@@ -1,6 +1,7 @@
 /** The entry point `odradek/live` for browsers, in pages and workers. */
 
 import { browserClock, browserRandom, browserTimers, onOnline } from '../../platform/browser.ts';
+import type { EditionOption } from '../../platform/editions.ts';
 import { javascriptCodecs } from '../../protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../../transport/web-socket-dialer.ts';
 import { LiveClient, type LiveOptions } from './live-client.ts';
@@ -8,9 +9,9 @@ import { LiveClient, type LiveOptions } from './live-client.ts';
 export * from './live-client.ts';
 
 /** The small client, which subscribes, keeps tables and sends. */
-export class OdradekLive extends LiveClient {
+export class OdradekLive<E extends number = number> extends LiveClient<E> {
   /** Creates a client, which connects when it is first used. Throws `INVALID_CONFIG` for an invalid option. */
-  constructor(options: LiveOptions) {
+  constructor(options: LiveOptions & EditionOption<E>) {
     super(options, {
       dialer: new WebSocketDialer(),
       clock: browserClock,

@@ -28,7 +28,7 @@ const DENIED_RETRY_MS = 30_000;
 
 export interface LiveRuntime
   extends Omit<RpcClientOptions, 'url'>,
-    Pick<ClientRuntime, 'warnings' | 'json' | 'captureContext'> {
+    Pick<ClientRuntime, 'warnings' | 'json' | 'edition' | 'captureContext'> {
   readonly bootstrap: readonly string[];
   readonly oneAddress: boolean;
   readonly random: Random;

@@ -1,5 +1,6 @@
 /** The small client of `odradek/live`. A test limits the size of its bundle, so it does not use `cluster/cluster.ts`. */
 
+import { type WithoutSerde, withEdition } from '../../platform/editions.ts';
 import { consoleLogger } from '../../platform/logging/console-logger.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
 import { type RecordInput, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
@@ -7,15 +8,15 @@ import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { ClientPorts } from '../index.ts';
 import { jsonOptions } from '../json-options.ts';
-import { checkedLater, integer, ofType, type Rules } from '../option-rules.ts';
+import { checkedLater, editionRule, integer, ofType, type Rules } from '../option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslTokenOptions } from '../options.ts';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.ts';
 import { headersOf } from '../producer/record-serializer.ts';
-import { type TextOrBytes, tagOf, textOrBytes } from '../serde.ts';
+import { type Deserializer, type TextOrBytes, tagOf, textOrBytes } from '../serde.ts';
 import { TokenSource } from '../token-source.ts';
 import { LiveConnection } from './connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './lookups.ts';
-import { checkOptions, type SubscribeOptions, type TableOptions } from './options.ts';
+import { checkOptions, type DefaultValue, type SubscribeOptions, type TableOptions } from './options.ts';
 import { Subscription } from './subscription.ts';
 import { Table } from './table.ts';
 import { TopicSender } from './topic-sender.ts';
@@ -42,7 +43,7 @@ export type { Subscription, SubscriptionEvents } from './subscription.ts';
 export type { Table, TableEvents } from './table.ts';
 
 /** The options of `new OdradekLive`. */
-export interface LiveOptions extends Pick<ClientOptions, 'bootstrap' | 'clientId' | 'json'> {
+export interface LiveOptions extends Pick<ClientOptions, 'bootstrap' | 'clientId' | 'json' | 'edition'> {
   /** Opens all connections to the bootstrap address, such as a load balancer. Default false. */
   readonly oneAddress?: boolean;
   /** The token provider. Authentication with a password requires the full client. */
@@ -68,10 +69,13 @@ const CLIENT_RULES: Rules<LiveOptions> = {
   deliveryTimeoutMs: integer(0),
   bufferBytesMax: integer(0),
   json: jsonOptions,
+  edition: editionRule,
 };
 
 /** A client that subscribes, keeps tables, looks up keys and sends. */
-export class LiveClient {
+export class LiveClient<E extends number = number> {
+  /** The edition that the client was created with. */
+  readonly edition: E | undefined;
   readonly #connection: LiveConnection;
   readonly #lookups: Lookups;
   readonly #options: LiveOptions;
@@ -85,9 +89,10 @@ export class LiveClient {
   constructor(options: LiveOptions, ports: ClientPorts) {
     const bootstrap = addressesOf(options?.bootstrap, []);
     checkOptions('client', CLIENT_RULES, options);
-    const { sasl, oneAddress = false, clientId = 'odradek-live' } = options;
+    const { sasl, edition, oneAddress = false, clientId = 'odradek-live' } = options;
     if (ports.codecs) setCodecLoader(ports.codecs);
     this.#options = options;
+    this.edition = edition as E | undefined;
     const warnings = ports.logger ?? consoleLogger;
     this.#tokens = sasl && new TokenSource(sasl, { ...ports, warnings });
     this.#connection = new LiveConnection({
@@ -99,7 +104,8 @@ export class LiveClient {
       connectTimeoutMs: 7_000,
       requestTimeoutMs: 15_000,
       warnings,
-      json: options.json,
+      json: withEdition(edition, 'json', options.json),
+      edition,
       login: this.#tokens,
     });
     this.#lookups = new Lookups(this.#connection);
@@ -115,7 +121,16 @@ export class LiveClient {
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
-  subscribe<K = string, V = string>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
+  subscribe<K = string, V = DefaultValue<E>>(
+    topic: string,
+    options: SubscribeOptions<K, V> & { readonly key: Deserializer<K> },
+  ): Subscription<K, V>;
+  /** Follows a topic whose keys are strings. The type of the values is the second type argument. */
+  subscribe<K extends WithoutSerde<E, string> = string, V = DefaultValue<E>>(
+    topic: string,
+    options?: SubscribeOptions<K, V>,
+  ): Subscription<K, V>;
+  subscribe<K, V>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
     return this.#track(new Subscription(this.#open(), topic, options));
   }
 
@@ -124,7 +139,7 @@ export class LiveClient {
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
-  table<V = string>(topic: string, options: TableOptions<V> = {}): Table<V> {
+  table<V = DefaultValue<E>>(topic: string, options: TableOptions<V> = {}): Table<V> {
     return this.#track(new Table(this.#open(), topic, options));
   }
 
@@ -136,7 +151,7 @@ export class LiveClient {
    * @throws KafkaError if the topic is missing or access is denied, or `UNSUPPORTED_VERSION` below feature level 14
    * @throws ClientError `TIMED_OUT`, `SERIALIZATION_FAILED`, `INVALID_CONFIG`, `ABORTED` or `CLOSED`
    */
-  get<K = TextOrBytes, V = string>(
+  get<K = TextOrBytes, V = DefaultValue<E>>(
     topic: string,
     key: NoInfer<K>,
     options: LookupOptions<K, V> = {},
@@ -148,7 +163,7 @@ export class LiveClient {
    * Returns the last `count` records of a key, at most 10,000, oldest first. A tombstone has the value null. It sees
    * the same writes as `get`, and fails in the same ways.
    */
-  getLast<K = TextOrBytes, V = string>(
+  getLast<K = TextOrBytes, V = DefaultValue<E>>(
     topic: string,
     key: NoInfer<K>,
     count: number,

@@ -13,7 +13,7 @@ import { forClient, type Serializer, string, type TextOrBytes, tagOf } from '../
 import { type Abortable, abortable } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 import { LookupBatches } from './lookup-batches.ts';
-import { READ_RULES, type ReadOptions } from './options.ts';
+import { READ_RULES, type ReadOptions, skipUnreadable, valueDeserializerOf } from './options.ts';
 
 /** The options of `client.get` and `client.getLast`. */
 export interface LookupOptions<K = TextOrBytes, V = string> extends ReadOptions<V>, Abortable {
@@ -69,9 +69,10 @@ export class Lookups {
   ): Promise<CurrentRecord<K, V> | undefined> {
     const query = queryOf('get', topic, options);
     const { runtime } = this.#connection;
-    const preparing = options.key?.prepare?.(topic);
+    const serializer = forClient(options.key, runtime);
+    const preparing = serializer?.prepare?.(topic);
     if (preparing) await abortable(preparing, options.signal);
-    const bytes = keyBytes('get', topic, key, forClient(options.key, runtime));
+    const bytes = keyBytes('get', topic, key, serializer);
     const finding = this.#batches.add(
       `${query.isolationLevel} ${query.timeoutMs} ${topic}`,
       bytes,
@@ -96,9 +97,10 @@ export class Lookups {
     const query = queryOf('getLast', topic, options);
     const { runtime } = this.#connection;
     checkArgument('getLast', COUNT(count, 'count'));
-    const preparing = options.key?.prepare?.(topic);
+    const serializer = forClient(options.key, runtime);
+    const preparing = serializer?.prepare?.(topic);
     if (preparing) await abortable(preparing, options.signal);
-    const bytes = keyBytes('getLast', topic, key, forClient(options.key, runtime));
+    const bytes = keyBytes('getLast', topic, key, serializer);
     const finding = this.#run(query, (lookup) => findLast(lookup, bytes, count));
     const records: ConsumerRecord<K, V>[] = [];
     for (const found of await abortable(finding, options.signal)) {
@@ -190,27 +192,26 @@ async function recordOf<K, V>(
   topic: string,
   key: K,
   found: FoundRecord,
-  { value: deserializer, onDeserializationError: policy = 'throw' }: LookupOptions<K, V>,
+  { value: given, onDeserializationError: policy = 'throw' }: LookupOptions<K, V>,
   client: JsonContext,
 ): Promise<ConsumerRecord<K, V> | undefined> {
   const { partition, offset, timestamp, headers, leaderEpoch, value: bytes } = found;
+  const deserializer = valueDeserializerOf(given, client);
   let retriable = false;
   try {
-    const preparing = bytes && deserializer?.prepareFor?.(bytes, topic, headers);
+    const preparing = bytes && deserializer.prepareFor?.(bytes, topic, headers);
     if (preparing)
       await preparing.catch((cause) => {
         // The record may be valid if only its schema could not be loaded, so it must not be skipped.
         retriable = cause?.retriable !== false;
         throw cause;
       });
-    const value =
-      bytes && (forClient(deserializer ?? string, client).deserialize(bytes, topic, headers) as V);
+    const value = bytes && (deserializer.deserialize(bytes, topic, headers) as V);
     return { topic, partition, offset, timestamp, key, value, headers, leaderEpoch };
   } catch (cause) {
     const unreadable = { ...found, topic, nextOffset: offset + 1, part: 'value', batch: null } as const;
     const error = new DeserializationError(unreadable, cause, retriable);
-    if (retriable || policy === 'throw') throw error;
-    if (policy !== 'skip') await policy(error);
+    await skipUnreadable(error, retriable ? 'throw' : policy, client);
     return undefined;
   }
 }

@@ -1,8 +1,11 @@
 /** The options of subscriptions and tables, and their validation. */
 
+import { type ByEdition, warnOfDefault } from '../../platform/editions.ts';
+import { consoleLogger, warnOnce } from '../../platform/logging/console-logger.ts';
 import { FROM, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import type { DeserializationPolicy } from '../consumer/options.ts';
-import { ClientError } from '../errors.ts';
+import { ClientError, type DeserializationError } from '../errors.ts';
+import type { JsonContext } from '../json-options.ts';
 import type { KeyFilterOptions } from '../key-filter.ts';
 import {
   check,
@@ -14,7 +17,7 @@ import {
   type Rules,
   rule,
 } from '../option-rules.ts';
-import type { Deserializer } from '../serde.ts';
+import { type Deserializer, forClient, json, string } from '../serde.ts';
 
 /** The state of a subscription or table. `closed` is final, and `error` then holds the cause, if any. */
 export type LiveStatus = 'connecting' | 'live' | 'reconnecting' | 'closed';
@@ -54,7 +57,7 @@ export type SubscriptionStart =
 
 /** The options that subscriptions, tables and lookups have in common. */
 export interface ReadOptions<V = string> {
-  /** The value deserializer. Default `string`. */
+  /** The value deserializer. Default `string`, or `json()` with an edition. */
   readonly value?: Deserializer<V>;
   /** The visibility of transactional records. Default `read_committed`. */
   readonly isolationLevel?: 'read_committed' | 'read_uncommitted';
@@ -88,6 +91,41 @@ export interface SubscribeOptions<K = string, V = string> extends TableOptions<V
    * listed start at their beginning. Default `latest`.
    */
   readonly from?: SubscriptionStart | readonly SubscriptionPosition[];
+}
+
+/** The type of values that have neither a deserializer nor a type argument. */
+export type DefaultValue<E extends number> = ByEdition<E, unknown, string>;
+
+/** Returns the deserializer of a subscription, table or lookup. */
+export function valueDeserializerOf(
+  given: Deserializer<unknown> | undefined,
+  client: JsonContext,
+): Deserializer<unknown> {
+  if (given || client.edition) return forClient(given ?? json(), client);
+  return {
+    deserialize(bytes, topic) {
+      const text = string.deserialize(bytes, topic);
+      if (/^(\{\s*"|\[\s*["{\d].*]$)/.test(text))
+        warnOfDefault(
+          client.warnings ?? consoleLogger,
+          { topic },
+          'JSON values are returned as strings',
+          'value to json() or string',
+        );
+      return text;
+    },
+  };
+}
+
+/** Skips a record that cannot be deserialized. @throws error if the policy does not allow that */
+export async function skipUnreadable(
+  error: DeserializationError,
+  policy: DeserializationPolicy,
+  { warnings = consoleLogger }: JsonContext,
+): Promise<void> {
+  if (policy === 'throw') throw error;
+  if (policy !== 'skip') await policy(error);
+  else warnOnce(warnings, {}, `Skipping records of ${error.topic} that cannot be deserialized`);
 }
 
 const isNatural = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;

@@ -33,8 +33,10 @@ import {
   type SubscribeOptions,
   type SubscriptionPosition,
   type SubscriptionStart,
+  skipUnreadable,
   startFields,
   startOf,
+  valueDeserializerOf,
 } from './options.ts';
 
 /** The credit of a subscription, which bounds its buffer. */
@@ -136,7 +138,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     const { key, value } = options;
     this.#deserializers = {
       key: forClient(key ?? string, connection.runtime),
-      value: forClient(value ?? string, connection.runtime),
+      value: valueDeserializerOf(value, connection.runtime),
     };
     this.#filter = keyFilterOf(options);
     this.#observer = observer;
@@ -462,8 +464,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         const error = new DeserializationError(unreadable, cause, retriable);
         const { onDeserializationError: policy = 'throw' } = this.#options;
         if (retriable) this.#abandon(error);
-        else if (policy === 'throw') throw error;
-        else if (policy !== 'skip') await policy(error);
+        else await skipUnreadable(error, policy, this.#connection.runtime);
         // A table must not keep the value that this record replaces, because a reload would not find it.
         const isDeletion = this.#observer && part === 'value' && !retriable;
         return isDeletion ? (record as ConsumerRecord<K, V>) : undefined;

@@ -1,5 +1,6 @@
 /** A live map of a compacted topic. Where a subscription would fail with a gap, a table loads the topic again. */
 
+import { warnOnce } from '../../platform/logging/console-logger.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { Emitter } from '../emitter.ts';
@@ -166,8 +167,11 @@ export class Table<V = string> implements Iterable<[string, V]> {
     }
   }
 
-  #apply({ key, value, partition, offset, timestamp }: ConsumerRecord<string, V>): void {
-    if (key === null) return;
+  #apply({ topic, key, value, partition, offset, timestamp }: ConsumerRecord<string, V>): void {
+    if (key === null) {
+      warnOnce(this.#connection.runtime.warnings, {}, `The table of ${topic} ignores records without a key`);
+      return;
+    }
     const rows = this.#loading ?? this.#rows;
     const previous = rows.values.get(key);
     const newest = rows.apply(key, { partition, offset, timestamp, value: value ?? undefined });

@@ -75,7 +75,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   constructor(cluster: Cluster, options: ProducerOptions<K, V>) {
     this.#cluster = cluster;
     this.#settings = producerSettings(options);
-    this.#events = new Emitter(cluster.runtime.logger, cluster.events);
+    this.#events = new Emitter(cluster.runtime.warnings, cluster.events);
     this.#serializer = new RecordSerializer(options, cluster.runtime);
     const { limits } = this.#settings;
     const telemetry = { events: this.#events, stats: this.#stats };

@@ -52,6 +52,8 @@ export const ENLIST: unique symbol = Symbol('enlist');
  * whether the transaction committed before you repeat it.
  */
 export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Producer<K, V> {
+  /** @internal False for the producers of streams and workers, whose input is processed again after an abort. */
+  warnsOfAbort = false;
   readonly #cluster: Cluster;
   readonly #limits: ProducerLimits;
   readonly #transactionalId: string;
@@ -225,9 +227,11 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   async #abortAndClose(options: { readonly timeoutMs?: number }): Promise<void> {
     const { runtime } = this.#cluster;
     const { timeoutMs = this.#limits.deliveryTimeoutMs } = options;
-    const ended = this.#call.then(() =>
-      this.#core.allows('abort') ? this.abort().catch(() => {}) : undefined,
-    );
+    const ended = this.#call.then(() => {
+      if (!this.#core.allows('abort')) return undefined;
+      if (this.warnsOfAbort) this.#cluster.warnOnce('producer: closing aborts the open transaction');
+      return this.abort().catch(() => {});
+    });
     await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, ended);
     await super.close(options);
   }

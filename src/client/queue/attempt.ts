@@ -437,7 +437,7 @@ export class Attempt<V, R> {
     }
     if (error !== undefined && type !== ACKNOWLEDGE_TYPE.accept) {
       if (!events.emit('failed', { job, error, willRetry: this.#willRetry }) && !this.#isCancelled)
-        this.#host.warn('A job failed', error);
+        this.#host.warn(this.#willRetry ? 'A job failed' : 'A job failed permanently', error);
       return;
     }
     // The handler failed after its transaction had committed, which cannot undo the acknowledgement.

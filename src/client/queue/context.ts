@@ -31,6 +31,8 @@ export class QueueContext<V = unknown, R = unknown> {
   readonly hasValueSerde: boolean;
   /** True once a job that is not tracked was added with an id, which its caller may then try to look up. */
   hasUntrackedIds = false;
+  /** The group configs that the calls of `work` and `configure` on this object have named. */
+  readonly namedConfigs = new Set<string>();
   /** True if jobs without a `jobId` are tracked too. */
   readonly tracksAll: boolean;
   /** Sends serialized jobs and replies. It does not linger, so that a job on an idle queue starts at once. */

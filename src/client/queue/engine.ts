@@ -94,7 +94,7 @@ export class QueueEngine<V, R> {
   }
 
   waitForJob(id: string, { timeoutMs, signal }: WaitForJobOptions): Promise<R> {
-    return this.#within(timeoutMs, signal, (limit) => this.tracked.resultOf(id, limit));
+    return this.#within(timeoutMs, signal, (limit) => this.tracked.resultOf(id, limit, timeoutMs));
   }
 
   /** Creates the queue, so that it can be paused or drained before its first job. */

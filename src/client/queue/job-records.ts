@@ -2,7 +2,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { jsonSafe } from '../../platform/text/json-safe.ts';
-import { sleep } from '../../platform/time/retry.ts';
+import { atMost, sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { JOB_NAME_HEADER, type JobContent } from '../../protocol/job-tracking.ts';
 import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
@@ -47,6 +47,8 @@ const CLEAN = object(
 const LOOKUP_SCAN_MAX = 1_000;
 /** Every denial is audited, so a caller that may read only statuses asks for content once in this time. */
 const DENIED_MS = 60_000;
+/** Counting all jobs requires several requests, so a caller of `countJobs` rarely waits for it, and only briefly. */
+const UNTRACKED_CHECK_MS = { interval: 60_000, wait: 1_000 };
 const LETTER_WAIT_MS = 2_000;
 const DENIALS: readonly string[] = ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED'];
 const isDenied = (error: unknown) => error instanceof KafkaError && DENIALS.includes(error.code);
@@ -58,6 +60,7 @@ export class JobRecords<V, R> {
   /** By queue, because the children of a flow have their dead letters in their own queues. */
   readonly #letters = new Map<string, LetterRetries>();
   #deniedUntilMs = 0;
+  #nextCheckMs = 0;
 
   constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>) {
     this.#queue = queue;
@@ -72,6 +75,7 @@ export class JobRecords<V, R> {
 
   async list(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
     check('listJobs', LIST, options);
+    await this.#warnOfUntracked();
     const { state, limit = 100, from = null, order } = options;
     const query = { state, limit, from, isNewestFirst: order === 'newest' };
     // A job can be deleted between the reads of its status and its content.
@@ -93,6 +97,7 @@ export class JobRecords<V, R> {
   }
 
   async count(): Promise<JobStateCounts> {
+    await this.#warnOfUntracked();
     return (await this.#tracked.topicOf().count()).counts;
   }
 
@@ -175,6 +180,35 @@ export class JobRecords<V, R> {
     }
     if (job) await this.#tracked.topicOf().requireRecords();
     return job !== undefined && (await this.#change(JOB_COMMAND.rerun, job, {}));
+  }
+
+  async #warnOfUntracked(): Promise<void> {
+    const { admin, cluster, name } = this.#queue;
+    const { clock, timers } = cluster.runtime;
+    if (clock.monotonicMs() < this.#nextCheckMs) return;
+    this.#nextCheckMs = clock.monotonicMs() + UNTRACKED_CHECK_MS.interval;
+    const compare = async (): Promise<void> => {
+      const topic = this.#tracked.topicOf();
+      const { counts: before } = await topic.count();
+      const { waiting, running, retrying, delayed, dead } = await admin.describeQueue(name);
+      const { counts } = await topic.count();
+      // The counts are not one snapshot, so they are comparable only while no tracked job changes its state.
+      if (JOB_STATES.some((state) => counts[state] !== before[state])) return;
+      if (
+        waiting + retrying + delayed > counts.waiting + counts.retrying + counts.delayed ||
+        dead > counts.failed ||
+        (running > 0 && JOB_STATES.every((state) => counts[state] === 0))
+      )
+        cluster.warnOnce(
+          `queue: countJobs and listJobs omit the jobs of ${name} that are not tracked; use describe() and deadLetters, or give each job a jobId`,
+        );
+    };
+    // The call itself reports an outage or a denial.
+    await atMost(
+      timers,
+      UNTRACKED_CHECK_MS.wait,
+      compare().catch(() => {}),
+    );
   }
 
   /** `lacking` has the tokens of the jobs whose content should be stored, but was not found. */

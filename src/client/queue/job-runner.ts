@@ -74,7 +74,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
   readonly #settingsAlarm: Alarm;
   readonly #progress: ChangeSignal;
   readonly #stopListening: () => void;
-  readonly #warnedAtMs = new Map<string, number>();
+  readonly #warned = new Map<string, { atMs: number; count: number }>();
   /** Exists once a heartbeat has said that the queue may have claimable jobs. */
   #claimer: Claimer<V, R> | undefined;
   /** Fetched and claimable jobs take turns while there are both. */
@@ -197,9 +197,13 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
 
   warn(message: string, err?: Error): void {
     const nowMs = this.time.clock.monotonicMs();
-    if (nowMs < (this.#warnedAtMs.get(message) ?? Number.NEGATIVE_INFINITY) + REPEAT_MS) return;
-    this.#warnedAtMs.set(message, nowMs);
-    this.queue.cluster.runtime.warnings.warn({ queue: this.queue.name, err }, message);
+    const last = this.#warned.get(message) ?? { atMs: Number.NEGATIVE_INFINITY, count: 0 };
+    const count = ++last.count;
+    this.#warned.set(message, last);
+    // The powers of ten show the size of a burst that ends within the interval.
+    if (nowMs < last.atMs + REPEAT_MS && !/^10+$/.test(`${count}`)) return;
+    last.atMs = nowMs;
+    this.queue.cluster.runtime.warnings.warn({ queue: this.queue.name, err, count }, message);
   }
 
   get isActive(): boolean {
@@ -239,7 +243,12 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
         // Only older nodes do not report the limit with each fetch.
         if (this.#member.deliveryCountLimit === 0) this.attemptsMax = await readAttempts(this.queue);
       } else {
-        this.attemptsMax = await configureQueue(this.queue, this.#spec.options);
+        // A BullMQ worker has no options with which it could name the settings.
+        this.attemptsMax = await configureQueue(
+          this.queue,
+          this.#spec.options,
+          !unclaimingHandlers.has(this.#spec.handler),
+        );
         if (this.#closing !== undefined) return;
         this.#isConfigured = true;
         this.#member.start();

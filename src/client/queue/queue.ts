@@ -173,7 +173,7 @@ export class Queue<V = unknown, R = unknown> {
     return this.#call(options, ({ records }, kept) => records.list(kept));
   }
 
-  /** Counts the jobs that `listJobs` lists, by state. Requires feature level 18. */
+  /** Counts the tracked jobs by state. `describe` counts all jobs. Requires feature level 18. */
   countJobs(): Promise<JobStateCounts> {
     return this.#call(undefined, ({ records }) => records.count());
   }
@@ -201,14 +201,18 @@ export class Queue<V = unknown, R = unknown> {
     return this.#call(id, ({ records }) => records.retry(id));
   }
 
-  /** Yields the status of a tracked job and each change of it, and ends with the final one. Without a status, it ends at once. */
+  /**
+   * Yields the status of a tracked job and each change of it, and ends with the final one. For an unknown job, it ends
+   * after 10 s, or at once without an edition.
+   */
   async *watchJob<P = unknown>(id: string, options: Abortable = {}): AsyncIterable<JobStatus<R, P>> {
     checkOptions('watchJob', options);
     yield* (await this.#load()).tracked.watch(id, options) as AsyncIterable<JobStatus<R, P>>;
   }
 
   /**
-   * Waits until a tracked job has finished, and returns its result.
+   * Waits until a tracked job has finished, and returns its result. It waits up to 10 s for an unknown job, which may
+   * be on its way from an outbox. Give such a job a new id, or the call can return the result of an earlier job with that id.
    *
    * @throws ClientError `JOB_FAILED`, `JOB_CANCELLED`, `JOB_NOT_FOUND` or `TIMED_OUT`
    */
@@ -307,7 +311,7 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /**
-   * Counts the jobs by state.
+   * Counts all jobs by state, whether or not they are tracked.
    *
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the queue has not been created yet
    */

@@ -120,7 +120,10 @@ export class Requester<V, R> {
 
   #listen(): Promise<unknown> {
     if (this.#reader === undefined) {
-      const consumer: Consumer = new Consumer(this.#queue.cluster, { autoOffsetReset: 'earliest' });
+      const consumer: Consumer = new Consumer(this.#queue.cluster, {
+        autoOffsetReset: 'earliest',
+        isolationLevel: 'read_uncommitted',
+      });
       const positioned = this.#seekToEnd(consumer);
       this.#reader = { consumer, positioned };
       positioned

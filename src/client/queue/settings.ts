@@ -18,7 +18,11 @@ const RECORD_LOCKS = 10_000;
  * Creates what workers need, and returns the queue's attempt limit. Only configs that differ are altered, so a
  * worker of a prepared queue needs no ALTER_CONFIGS permission.
  */
-export async function configureQueue(queue: QueueContext, settings: QueueSettings): Promise<number> {
+export async function configureQueue(
+  queue: QueueContext,
+  settings: QueueSettings,
+  warnsOfUnnamed = false,
+): Promise<number> {
   const resource = { group: queue.name };
   const [stored, foreign] = await Promise.all([
     queue.admin.describeConfigs(resource),
@@ -66,6 +70,14 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
     const differs = source === 'dynamic-default' || String(next) !== value;
     if (next !== undefined && (next === null ? isSet : differs)) changes[name] = next;
   }
+  for (const [name, value] of Object.entries(wanted)) if (value !== undefined) queue.namedConfigs.add(name);
+  const unnamed = stored.filter(
+    ({ name, source }) => source === 'group' && name in wanted && !queue.namedConfigs.has(name),
+  );
+  if (warnsOfUnnamed && unnamed.length > 0)
+    queue.cluster.warnOnce(
+      `work: the queue ${queue.name} keeps stored settings that this worker does not name: ${unnamed.map(({ name, value }) => `${name}=${value}`).join(', ')}. They still apply. If one is left from an earlier deployment, remove it with admin.alterConfigs({ group }, { [name]: null })`,
+    );
   if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes);
   return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
 }

@@ -1,5 +1,6 @@
 /** Sends commands to the leader of a status topic, and reads the statuses that it stores. */
 
+import { warnOfDefault } from '../../platform/editions.ts';
 import type { Api, RequestOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -32,7 +33,7 @@ import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
 import type { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { parseExact } from '../exact-json.ts';
+import { hasLongInteger, parseExact } from '../exact-json.ts';
 import type { JsonContext } from '../json-options.ts';
 import { BATCH_KEYS_MAX, LookupBatches } from '../live/lookup-batches.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
@@ -103,10 +104,21 @@ export const isFinal = ({ state }: JobStatus): boolean =>
  * Returns undefined for a tombstone, or for a record that is not a status. Programs rely on statuses without bigints,
  * so numbers are exact only on request.
  */
-export function parseStatus(value: Uint8Array | null, { json }: JsonContext): StoredStatus | undefined {
+export function parseStatus(
+  value: Uint8Array | null,
+  { json, warnings }: JsonContext,
+): StoredStatus | undefined {
   const parse: typeof JSON.parse = json?.numbers === 'exact' ? (text) => parseExact(text) : JSON.parse;
   try {
-    const status = value && parse(readUtf8(value));
+    const text = value ? readUtf8(value) : 'null';
+    const status = parse(text);
+    if (warnings && !json?.numbers && hasLongInteger(text))
+      warnOfDefault(
+        warnings,
+        { queue: status?.queue },
+        "An integer in a job's result or progress was rounded",
+        'json.numbers',
+      );
     return typeof status?.tracking?.token === 'string' ? status : undefined;
   } catch {
     return undefined;

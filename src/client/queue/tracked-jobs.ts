@@ -1,6 +1,7 @@
 /** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
 
 import { jsonSafe } from '../../platform/text/json-safe.ts';
+import { backoffMs, sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { commandRecord } from '../../protocol/job-tracking.ts';
@@ -34,6 +35,7 @@ import type { JobStatus } from './job-status.ts';
 import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from './names.ts';
 import {
   type CommandResult,
+  type FoundStatus,
   hasStatusTopic,
   isFinal,
   parseStatus,
@@ -43,6 +45,8 @@ import {
 } from './status-topic.ts';
 
 const APPEND_CONFIG = 2;
+/** The time for which a job may be on its way, as after the commit of an outbox, and the pauses between lookups. */
+const ARRIVAL_MS = { wait: 10_000, pauseMin: 20, pauseMax: 500 };
 
 const isForbiddenTarget = (error: unknown) => error instanceof KafkaError && error.code === 'INVALID_CONFIG';
 
@@ -212,7 +216,7 @@ export class TrackedJobs<R> {
 
   /** Yields the current status of a job and each change, up to its final state. */
   async *watch(id: string, { signal }: Abortable): AsyncGenerator<JobStatus<R>> {
-    const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
+    const found = await this.#arrival(id, this.#queue.cluster.runtime.edition ? undefined : 0, signal);
     if (!found) return;
     const { status, offset } = found;
     yield await this.decode(status);
@@ -222,10 +226,12 @@ export class TrackedJobs<R> {
   }
 
   /** Returns the result of the last job that was added with an id so far, or of the one that an `add` has named. */
-  async resultOf(job: string | Holder, signal: AbortSignal): Promise<R> {
+  async resultOf(job: string | Holder, signal: AbortSignal, timeoutMs?: number): Promise<R> {
     const id = typeof job === 'string' ? job : job.id;
     const final =
-      typeof job === 'string' ? await this.#lastFinal(id, signal) : await this.#final(job, 0, signal);
+      typeof job === 'string'
+        ? await this.#lastFinal(id, signal, timeoutMs)
+        : await this.#final(job, 0, signal);
     const last = final && (await this.decode(final));
     const name = `the job ${id} of ${this.#queue.name}`;
     if (!last)
@@ -308,8 +314,32 @@ export class TrackedJobs<R> {
     return await this.topicOf().send(command, deadline);
   }
 
-  async #lastFinal(id: string, signal: AbortSignal): Promise<StoredStatus | undefined> {
-    const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
+  /** Looks a job up until it exists. It ends before `timeoutMs`, so that an unknown job is reported as such. */
+  async #arrival(
+    id: string,
+    timeoutMs: number | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<FoundStatus | undefined> {
+    const { clock, timers } = this.#queue.cluster.runtime.realTime;
+    const endMs =
+      clock.monotonicMs() + Math.min(ARRIVAL_MS.wait, 0.9 * (timeoutMs ?? Number.POSITIVE_INFINITY));
+    for (let misses = 1; ; misses++) {
+      const startMs = clock.monotonicMs();
+      const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
+      const nowMs = clock.monotonicMs();
+      const pauseMs = backoffMs(misses, ARRIVAL_MS.pauseMin, ARRIVAL_MS.pauseMax);
+      if (found || nowMs + pauseMs + 2 * (nowMs - startMs) > endMs) return found;
+      await abortable(sleep(timers, pauseMs), signal);
+      if (this.#closing.signal.aborted) throw closedError('queue');
+    }
+  }
+
+  async #lastFinal(
+    id: string,
+    signal: AbortSignal,
+    timeoutMs: number | undefined,
+  ): Promise<StoredStatus | undefined> {
+    const found = await this.#arrival(id, timeoutMs, signal);
     if (!found || isFinal(found.status)) return found?.status;
     const { token, followers = 0 } = found.status.tracking;
     return await this.#final({ id, token, statusOffset: found.offset + 1 }, followers, signal);

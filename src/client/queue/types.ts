@@ -50,7 +50,7 @@ export interface RateLimit {
 
 /**
  * The settings that apply to all workers of a queue, in any language. The cluster stores them as group
- * configs. An omitted setting keeps its stored value.
+ * configs. An omitted setting keeps its stored value, of which a worker warns.
  */
 export interface QueueSettings {
   /** The number of attempts after which a job becomes a dead letter. Default 5. */

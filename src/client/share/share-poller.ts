@@ -81,6 +81,10 @@ export class SharePoller<K, V> {
       },
       onError: (error) => {
         if (!isRetriable(error)) this.#error ??= error;
+        else
+          cluster.warnOnce(
+            `shareConsumer: the group ${options.group} cannot read (${Object(error).code}), and keeps trying`,
+          );
         this.#changed.notify();
       },
     });

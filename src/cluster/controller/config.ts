@@ -33,6 +33,8 @@ export interface ControllerConfig {
    * replication factor (`minIsrForReplicas`).
    */
   readonly defaultMinInsyncReplicas: number | undefined;
+  /** If true, an existing topic without `min.insync.replicas` gets it too (`unset-min-isr.ts`). */
+  readonly raisesMinIsr: boolean;
   /** If false, requests to delete or overwrite a topic are rejected. */
   readonly allowTopicDeletion: boolean;
   readonly topicPolicy: TopicPolicy;
@@ -68,6 +70,7 @@ export const CONTROLLER_DEFAULTS: ControllerConfig = {
   defaultPartitions: 1,
   defaultReplicationFactor: 1,
   defaultMinInsyncReplicas: undefined,
+  raisesMinIsr: false,
   allowTopicDeletion: true,
   topicPolicy: {},
   hasObjectStore: false,

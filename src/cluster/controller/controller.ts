@@ -7,6 +7,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert, InvariantError } from '../../platform/assert.ts';
+import { warnOfDefault } from '../../platform/editions.ts';
 import { type Isolation, isIsolated, isolate } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
@@ -27,6 +28,9 @@ import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
 import { PendingReplies, UnknownOutcomeError } from './pending-replies.ts';
 import type { Entropy } from './topics.ts';
+import { raiseMinIsr, topicsWithoutMinIsr } from './unset-min-isr.ts';
+
+const MIN_ISR_REVIEW_MS = 5_000;
 
 const TOPIC_ID_BYTES = 16;
 
@@ -79,6 +83,7 @@ export class Controller {
   readonly #config: ControllerConfig;
   readonly #events: ControllerEvents;
   readonly #leadership: Leadership<Term>;
+  #nextMinIsrReviewMs = 0;
 
   constructor(options: ControllerShellOptions) {
     this.#options = options;
@@ -238,12 +243,28 @@ export class Controller {
     const nowMs = this.#options.clock.monotonicMs();
     pending.expire(nowMs);
     this.#act(({ speculative }) => core.tick(speculative, nowMs));
+    if (nowMs >= this.#nextMinIsrReviewMs) this.#reviewMinIsr(nowMs);
     if (!this.#leadership.isCurrent(term)) return;
     const reason = core.reasonToResign(term.applied);
     if (reason !== undefined) this.#options.resign?.(reason);
     // An entry that is in flight makes the disks sync just as well.
     else if (term.speculative === term.applied && core.degraded.isComparisonDue(term.applied))
       this.#act(({ speculative }) => new Draft(speculative), true);
+  }
+
+  #reviewMinIsr(nowMs: number): void {
+    this.#nextMinIsrReviewMs = nowMs + MIN_ISR_REVIEW_MS;
+    const image = this.#leadership.term?.speculative;
+    const topics = image ? topicsWithoutMinIsr(image, this.#config) : [];
+    if (topics.length === 0) return;
+    if (this.#config.raisesMinIsr) this.#act(({ speculative }) => raiseMinIsr(speculative, topics));
+    else
+      warnOfDefault(
+        this.#options.logger,
+        { topics: topics.slice(0, 10).map(({ name }) => name) },
+        'One replica can acknowledge a write to these replicated topics',
+        'their min.insync.replicas',
+      );
   }
 
   /** Appends a metadata change that the controller initiates itself, so no request waits for the result. */

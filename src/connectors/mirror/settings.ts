@@ -2,7 +2,7 @@
 
 import * as z from 'zod';
 import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/standby-limits.ts';
-import { checkedConfig, endpointKeys } from '../runtime/config.ts';
+import { checkedConfig, editionKey, endpointKeys } from '../runtime/config.ts';
 import { SetupError } from '../runtime/errors.ts';
 
 const text = z.string().min(1);
@@ -28,6 +28,7 @@ const selection = texts.refine((patterns) => patterns.length > 0, 'list at least
 
 export const mirrorKeys = {
   ...connectionKeys,
+  edition: editionKey,
   topic: selection,
   excludeTopic: texts.default([]),
   group: selection,

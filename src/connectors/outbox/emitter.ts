@@ -6,6 +6,7 @@
  */
 
 import { ClientError } from '../../client/errors.ts';
+import { EDITION } from '../../platform/editions.ts';
 import type { Driver } from './drivers.ts';
 import { WAL_STATES } from './readers.ts';
 import {
@@ -100,13 +101,16 @@ export class Emitter {
       isInside ??= !inserted || inserted.xid === xid;
     } else {
       if (state !== 'read')
-        warn(database, `a message is lost: ${unreadProblem(state, prefix, report.tables ?? [])}`);
+        warn(
+          database,
+          `a message is lost: ${unreadProblem(state, prefix, report.tables ?? [])}. Edition ${EDITION} rejects such a call`,
+        );
       isInside ??= !driver.isPool && (await this.#isStillIn(xid));
     }
     if (!isInside)
       warn(
         database,
-        `a message was sent outside a transaction, so no rollback can undo it. Pass ${driver.remedy}, or set requireTransaction to true (reject such a call) or false (allow it)`,
+        `a message was sent outside a transaction, so no rollback can undo it. Pass ${driver.remedy}, or set requireTransaction to true (reject such a call, as edition ${EDITION} does) or false (allow it)`,
       );
   }
 

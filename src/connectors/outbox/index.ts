@@ -6,7 +6,7 @@
 import { ClientError } from '../../client/errors.ts';
 import { type OnLoss, stringifyExact } from '../../client/exact-json.ts';
 import { type JsonOptions, jsonOptions, lossHandler } from '../../client/json-options.ts';
-import { check, knownOptions, ofType } from '../../client/option-rules.ts';
+import { check, editionRule, knownOptions, ofType } from '../../client/option-rules.ts';
 import type { HeadersInput } from '../../client/producer/record.ts';
 import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { JobOptions } from '../../client/queue/add-types.ts';
@@ -15,30 +15,39 @@ import type { JobPriority } from '../../client/queue/types.ts';
 import { string, tagOf, text } from '../../client/serde.ts';
 import type { Tracing } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
+import { type EditionOption, withEdition } from '../../platform/editions.ts';
 import { base64Of } from '../../values/base64.ts';
 import { driverOf, type OutboxTransaction } from './drivers.ts';
 import { Emitter, type Encoded } from './emitter.ts';
-import { DEFAULT_PREFIX, PREFIX_PATTERN, parseMessage, TABLE_PATTERN, TABLE_RULE } from './message.ts';
+import {
+  DEFAULT_PREFIX,
+  DESTINATION_CHOICE,
+  PREFIX_PATTERN,
+  parseMessage,
+  TABLE_PATTERN,
+  TABLE_RULE,
+} from './message.ts';
 
 export type { OutboxTransaction } from './drivers.ts';
 
 /** The options of `outbox`. */
-export interface OutboxOptions {
+export interface OutboxOptions extends EditionOption {
   /**
    * The `outbox.table` of the source that delivers the messages. Without it, messages go to the write-ahead log. If no
    * source reads them there and `prefix` is not set, they go to the database's outbox table, if it has exactly one.
+   * An edition requires `table` or `prefix`.
    */
   readonly table?: string;
   /** The `outbox.prefix` of the source that delivers messages from the write-ahead log. Default `odradek`. */
   readonly prefix?: string;
   /**
-   * True rejects a call outside a transaction, whose message no rollback can undo, and false allows it. By default,
-   * such a call is rejected if `table` is set, and otherwise sent with a warning.
+   * True rejects a call outside a transaction, whose message no rollback can undo, and false allows it. Default true.
+   * Without an edition, such a call is rejected if `table` is set, and otherwise sent with a warning.
    */
   readonly requireTransaction?: boolean;
   /**
-   * True rejects a message that no source would read from the write-ahead log, which aborts the transaction. By
-   * default, the call succeeds and prints a warning. False skips the check, which saves the server about 1 ms per
+   * True rejects a message that no source would read from the write-ahead log, which aborts the transaction. That is the
+   * default; without an edition, the call prints a warning. False skips the check, which saves the server about 1 ms per
    * message. A message in a table waits for its source, and is never rejected.
    */
   readonly requireSource?: boolean;
@@ -80,13 +89,15 @@ type Content = Pick<OutboxRecord, 'value' | 'headers'>;
  * Returns the outbox of an open database transaction. It needs no connection to the cluster.
  *
  * ```ts
- * await outbox(tx).send({ topic: 'orders', key: order.id, value: order });
- * await outbox(tx).add('emails', { to }, { delayMs: 60_000 });
+ * const messages = outbox(tx, { edition: 2027, table: 'odradek.outbox' });
+ * await messages.send({ topic: 'orders', key: order.id, value: order });
+ * await messages.add('emails', { to }, { delayMs: 60_000 });
  * ```
  * @throws ClientError `INVALID_CONFIG` for an invalid option, or for a pool if a transaction is required
  */
 export function outbox(transaction: OutboxTransaction, options: OutboxOptions = {}): Outbox {
-  const { table, prefix = DEFAULT_PREFIX, requireTransaction, requireSource, tracing, json } = options;
+  const { table, prefix = DEFAULT_PREFIX, edition, tracing } = options;
+  const { requireTransaction, requireSource } = withEdition(edition, 'outbox', options);
   if (!PREFIX_PATTERN.test(prefix))
     throw new ClientError(
       'INVALID_CONFIG',
@@ -97,8 +108,12 @@ export function outbox(transaction: OutboxTransaction, options: OutboxOptions = 
     requireTransaction: ofType('boolean'),
     requireSource: ofType('boolean'),
     json: jsonOptions,
+    edition: editionRule,
   };
-  check('outbox', knownOptions(rules), { table, requireTransaction, requireSource, json });
+  check('outbox', knownOptions(rules), options);
+  const json = withEdition(edition, 'json', options.json);
+  if (edition && (table ?? options.prefix) === undefined)
+    throw new ClientError('INVALID_CONFIG', DESTINATION_CHOICE);
   if (table !== undefined && !TABLE_PATTERN.test(table))
     throw new ClientError('INVALID_CONFIG', `outbox: table: ${TABLE_RULE}`);
   const emitter = new Emitter(driverOf(transaction), {

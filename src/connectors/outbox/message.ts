@@ -12,6 +12,7 @@ import { TimeValue } from '../../values/times.ts';
 import { type Fields, isFields, type Value } from '../../values/value.ts';
 
 export const DEFAULT_PREFIX = 'odradek';
+export const DESTINATION_CHOICE = `outbox: the edition requires table, such as odradek.outbox, in the application and in its source. To use the write-ahead log instead, whose messages are lost with the replication slot, set prefix to ${DEFAULT_PREFIX}`;
 export const PREFIX_PATTERN = /^[\w.-]{1,100}$/;
 /** Some drivers would take other characters for placeholders. The length leaves room for the names of indexes. */
 export const TABLE_PATTERN = /^(\w{1,63}\.)?\w{1,50}$/;

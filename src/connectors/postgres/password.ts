@@ -10,7 +10,11 @@ import { SetupError } from '../runtime/errors.ts';
 const FILE_BYTES_MAX = 65_535;
 
 /** Returns the current password of a user on a host. It is called for each connection. */
-type PasswordFunction = (server: { host: string; port: number; user: string }) => string | Promise<string>;
+export type PasswordFunction = (server: {
+  host: string;
+  port: number;
+  user: string;
+}) => string | Promise<string>;
 
 export const passwordKeys = {
   passwordFile: z

@@ -1,7 +1,15 @@
 /** Validates the configuration of a source, a sink or a mirror. */
 
 import * as z from 'zod';
+import { EDITION } from '../../platform/editions.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
+
+export const editionKey = z
+  .int()
+  .min(EDITION, `expected ${EDITION}`)
+  .max(EDITION, `expected ${EDITION}`)
+  .optional()
+  .describe('Selects [safe defaults](editions.md); defaults to the edition of the client or the command');
 
 /** The keys of every connector's HTTP endpoint. */
 export const endpointKeys = {

@@ -1,4 +1,5 @@
 import { asError } from '../../platform/as-error.ts';
+import type { Logger } from '../../platform/ports.ts';
 
 /** The errors that stop a connector. */
 
@@ -56,4 +57,13 @@ function remedyFor(name: string, { code, message }: Error & { readonly code?: un
   if (message.startsWith('Dynamic require of "'))
     return 'it fails in this ES module bundle, so mark it as external or bundle as CommonJS';
   return undefined;
+}
+
+/** Reports the failure of a running connector, because an application need not await `done`. */
+export function logFailure(done: Promise<void>, logger: Logger, fields: object, message: string): void {
+  done.catch((error: unknown) => {
+    const { code, advice, message: reason } = Object(error);
+    // The application has closed the client itself.
+    if (code !== 'CLOSED') logger.error({ ...fields, code, reason, advice }, message);
+  });
 }

@@ -3,21 +3,23 @@
  * @packageDocumentation
  */
 
-import { silentLogger } from '../../client/cluster/rpc.ts';
 import type { Odradek } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
+import { logFailure } from '../runtime/errors.ts';
+import { checkChoices, tableWarner } from './choices.ts';
+import type { SinkConfig } from './config.ts';
 import { rethrowForSink, SinkError } from './errors.ts';
 import type { SinkKind } from './kind.ts';
-import { kinds, type SinkConfig } from './kinds.ts';
+import { kinds } from './kinds.ts';
 import { previewOf } from './preview.ts';
 import { retrying } from './retrying.ts';
 import { checkedSettings } from './settings.ts';
 import { Sink } from './sink.ts';
 
+export type { SinkConfig } from './config.ts';
 export { SINK_ADVICE, SinkError, type SinkErrorCode } from './errors.ts';
-export type { SinkConfig } from './kinds.ts';
 
 /** A handle to a sink that `sink` has started. */
 export interface RunningSink {
@@ -35,7 +37,7 @@ export interface RunningSink {
 
 /** Logging and metrics options for `sink`. */
 export interface SinkOptions {
-  /** Receives the sink's log messages. By default nothing is logged. */
+  /** Receives the sink's log messages. Defaults to the client's logger, or else to the console for warnings. */
   readonly logger?: Logger;
   /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
   readonly meter?: Meter;
@@ -49,9 +51,9 @@ export interface SinkOptions {
 export async function sink(
   client: Odradek,
   config: SinkConfig,
-  { logger = silentLogger, meter = ownMeter() }: SinkOptions = {},
+  { logger = client.internalCluster().runtime.warnings, meter = ownMeter() }: SinkOptions = {},
 ): Promise<RunningSink> {
-  const { kind, settings } = await parsed(config);
+  const { kind, settings } = await parsed(client, config);
   const endpoint = await serveEndpoint(meter, settings).catch(rethrowForSink);
   const store = await retrying(
     () => kind.open(settings, logger, meter),
@@ -64,11 +66,14 @@ export async function sink(
     endpoint.close();
     throw error;
   });
-  const running = new Sink(settings, { client, store, logger, meter }, kind.acceptsPartialRows);
+  const running = new Sink(
+    settings,
+    { client, store, logger, meter, inspect: tableWarner(config, logger) },
+    kind.acceptsPartialRows,
+  );
   endpoint.isReady = true;
   const done = running.run().finally(endpoint.close);
-  // Prevent an unhandled rejection. Callers that await `done` still receive the error.
-  done.catch(() => {});
+  logFailure(done, logger, { group: settings.group }, 'The sink has stopped');
   return {
     done,
     stop() {
@@ -85,7 +90,7 @@ export async function sink(
  * @throws SinkError if the configuration is invalid
  */
 export async function* preview(client: Odradek, config: SinkConfig): AsyncGenerator<string> {
-  const { kind, settings } = await parsed(config);
+  const { kind, settings } = await parsed(client, config);
   try {
     yield* previewOf(client, kind, settings);
   } catch (error) {
@@ -93,12 +98,15 @@ export async function* preview(client: Odradek, config: SinkConfig): AsyncGenera
   }
 }
 
-async function parsed({ kind: name, ...keys }: SinkConfig) {
+async function parsed(client: Odradek, config: SinkConfig) {
+  const { kind: name, ...keys } = config;
   const kind = Object.hasOwn(kinds, name) ? ((await kinds[name]()) as SinkKind) : undefined;
   if (!kind)
     throw new SinkError(
       'INVALID_CONFIG',
       `kind must be one of ${Object.keys(kinds).join(', ')}, not ${name}`,
     );
-  return { kind, settings: checkedSettings(kind.keys, keys) };
+  const settings = checkedSettings(kind.keys, keys);
+  if (settings.edition ?? client.edition) checkChoices(config);
+  return { kind, settings };
 }

@@ -2,7 +2,7 @@
 
 import * as z from 'zod';
 import { asError } from '../../platform/as-error.ts';
-import { checkedConfig, endpointKeys } from '../runtime/config.ts';
+import { checkedConfig, editionKey, endpointKeys } from '../runtime/config.ts';
 import { SinkError } from './errors.ts';
 
 const name = z.string().min(1);
@@ -25,6 +25,7 @@ const topics = z.union([name, z.array(name).min(1)]).transform((given, context):
  * `describe` texts.
  */
 export const commonKeys = {
+  edition: editionKey,
   topics: topics.describe('A topic, a list of topics, or `/PATTERN/` for all topics whose name matches'),
   group: name.describe('The consumer group; processes in the same group share the partitions'),
   keys: z

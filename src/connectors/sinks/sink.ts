@@ -5,8 +5,7 @@
 
 import { lineageOf } from '../../client/cluster/lineage.ts';
 import { isRetriable } from '../../client/errors.ts';
-import type { Consumer, Odradek, TopicPartition } from '../../client/node.ts';
-import { ClientError } from '../../client/node.ts';
+import { ClientError, type Consumer, type Odradek, type TopicPartition } from '../../client/node.ts';
 import {
   DEFERRED_PREFIX,
   deferredOf,
@@ -74,6 +73,8 @@ export interface SinkPorts {
   readonly store: Store;
   readonly logger: Logger;
   readonly meter: Meter;
+  /** Sees each record before it is decoded. */
+  readonly inspect?: ((record: PolledRecord) => void) | undefined;
 }
 
 export class Sink {
@@ -313,10 +314,11 @@ export class Sink {
     polled: ReadonlyMap<AssignedPartition, PolledRecord[]>,
     decoder: Decoder,
   ): Promise<void> {
-    const { store } = this.#ports;
+    const { store, inspect } = this.#ports;
     await all(
       this.#loop.partitions.map(async (owned) => {
         const sources = polled.get(owned) ?? [];
+        if (inspect) sources.forEach(inspect);
         const last = sources.at(-1);
         if (last) owned.read = last.offset + 1;
         if (store.retryDeferred) await this.#retrying(async () => store.retryDeferred?.(owned));

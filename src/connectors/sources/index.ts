@@ -3,21 +3,22 @@
  * @packageDocumentation
  */
 
-import { silentLogger } from '../../client/cluster/rpc.ts';
 import type { Odradek } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
+import { logFailure } from '../runtime/errors.ts';
+import type { SourceConfig } from './config.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { check, remove, replay, resync } from './postgres/maintenance.ts';
 import { PostgresSource } from './postgres/source.ts';
-import { type SourceConfig, settingsOf } from './settings.ts';
+import { settingsOf } from './settings.ts';
 import { checkWithTable, resyncTable, TableOutboxSource, tableOutboxOf } from './table-outbox/source.ts';
 import type { SourceContext } from './writer.ts';
 
+export type { SourceConfig } from './config.ts';
 export { SOURCE_ADVICE, SourceError, type SourceErrorCode } from './errors.ts';
-export type { SourceConfig } from './settings.ts';
 
 /** A handle to a source that `source` has started. */
 export interface RunningSource {
@@ -29,7 +30,7 @@ export interface RunningSource {
 
 /** Logging and metrics options for `source`. */
 export interface SourceOptions {
-  /** Receives the source's log messages. By default nothing is logged. */
+  /** Receives the source's log messages. Defaults to the client's logger, or else to the console for warnings. */
   readonly logger?: Logger;
   /** Receives the source's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
   readonly meter?: Meter;
@@ -46,10 +47,11 @@ export async function source(
   options: SourceOptions = {},
 ): Promise<RunningSource> {
   const context = contextOf(client, config, options);
+  const { onClusterDeleted } = client.internalCluster().runtime;
   const endpoint = await serveEndpoint(context.meter, context.settings).catch(rethrow);
   const outbox = tableOutboxOf(context.settings);
   const running = outbox ? new TableOutboxSource(context, outbox) : new PostgresSource(context);
-  return new Promise((resolve, reject) => {
+  const started = await new Promise<RunningSource>((resolve, reject) => {
     const stop = (): Promise<void> => {
       endpoint.isReady = false;
       return running.close().then(() => done);
@@ -61,6 +63,11 @@ export async function source(
     const done: Promise<void> = running.run(onStarted).finally(endpoint.close);
     done.then(onStarted, reject);
   });
+  logFailure(started.done, context.logger, { source: config.name }, 'The source has stopped');
+  // The slot would outlive its position, and so stop the source of the next test.
+  if (!outbox)
+    onClusterDeleted?.(() => Promise.allSettled([started.stop()]).then(() => remove(context.settings)));
+  return started;
 }
 
 /**
@@ -106,9 +113,14 @@ export async function removeSource(config: SourceConfig): Promise<void> {
 function contextOf(
   client: Odradek,
   config: SourceConfig,
-  { logger = silentLogger, meter = ownMeter() }: SourceOptions,
+  { logger = client.internalCluster().runtime.warnings, meter = ownMeter() }: SourceOptions,
 ): SourceContext {
-  return { client, settings: settingsOf(config), logger, meter };
+  return {
+    client,
+    settings: settingsOf({ ...config, edition: config?.edition ?? client.edition }),
+    logger,
+    meter,
+  };
 }
 
 function rethrow(cause: unknown): never {

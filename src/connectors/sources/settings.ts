@@ -3,9 +3,16 @@
 import * as z from 'zod';
 import { checkQueueName } from '../../client/queue/names.ts';
 import { asError } from '../../platform/as-error.ts';
-import { DEFAULT_PREFIX, PREFIX_PATTERN, TABLE_PATTERN, TABLE_RULE } from '../outbox/message.ts';
+import { withEdition } from '../../platform/editions.ts';
+import {
+  DEFAULT_PREFIX,
+  DESTINATION_CHOICE,
+  PREFIX_PATTERN,
+  TABLE_PATTERN,
+  TABLE_RULE,
+} from '../outbox/message.ts';
 import { passwordKeys } from '../postgres/password.ts';
-import { checkedConfig, endpointKeys, prepared } from '../runtime/config.ts';
+import { checkedConfig, editionKey, endpointKeys, prepared } from '../runtime/config.ts';
 import { DEFAULTS, type Defaults, IMPLIED_REVISION } from './defaults.ts';
 import { SourceError } from './errors.ts';
 
@@ -88,6 +95,7 @@ export const outboxKeys = {
 const tableSchema = z.strictObject(tableKeys);
 
 export const sourceKeys = {
+  edition: editionKey,
   name: z
     .string()
     .regex(/^[a-z0-9_]{1,55}$/, 'use 1 to 55 lowercase letters, digits and underscores')
@@ -121,7 +129,9 @@ export const sourceKeys = {
   jsonNull: z
     .enum(['reject', 'allow'])
     .default('reject')
-    .describe('`allow` lets the `rows` format write a `json` or `jsonb` value of `null` like SQL NULL'),
+    .describe(
+      '`allow` lets the `rows` format write a `json` or `jsonb` value of `null` like SQL NULL; it is the default of the edition',
+    ),
   unchangedToast: unchangedToast
     .optional()
     .describe(
@@ -134,7 +144,7 @@ export const sourceKeys = {
     .boolean()
     .optional()
     .describe(
-      'Whether an event trigger unpublishes a table whose writes a migration would break; by default, a superuser creates it with the publication',
+      'Whether an event trigger unpublishes a table whose writes a migration would break; true by default with the edition, and otherwise a superuser creates it with the publication',
     ),
   onSlotLost: z
     .enum(['stop', 'recreate'])
@@ -215,9 +225,6 @@ export const sourceKeys = {
 
 const schema = z.strictObject({ kind: z.literal('postgres'), ...sourceKeys });
 
-/** The configuration of a source: `kind: 'postgres'`, and the keys of its config file. */
-export type SourceConfig = z.input<typeof schema>;
-
 export interface TableSettings extends z.output<typeof tableSchema> {
   readonly schema: string;
   readonly topic: string;
@@ -252,12 +259,14 @@ export interface Settings extends z.output<typeof schema> {
  * @throws SourceError `INVALID_CONFIG`, with a message that names every invalid key
  */
 export function settingsOf(config: unknown): Settings {
-  const data = checkedConfig(schema, withTargetLists(config), invalid, ([key]) =>
+  const { edition, tables, outbox, onMigration, onRejectedRow } = Object(config);
+  const filled = tables?.length > 0 ? withEdition(edition, 'capture', Object(config)) : config;
+  const data = checkedConfig(schema, withTargetLists(filled), invalid, ([key]) =>
     Object.keys(key === 'tables' ? tableKeys : key === 'outbox' ? outboxKeys : sourceKeys),
   );
-  const { onMigration, onRejectedRow } = Object(config);
   const settings = withDefaults({ ...data, onMigration, onRejectedRow }, DEFAULTS[IMPLIED_REVISION]);
   const problems = [...conflictsOf(settings)];
+  if (edition && outbox && (outbox.table ?? outbox.prefix) === undefined) problems.push(DESTINATION_CHOICE);
   if (problems.length > 0) throw invalid(problems);
   return settings;
 }

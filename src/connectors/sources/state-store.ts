@@ -1,5 +1,6 @@
 /** The state of a source in memory, and the keys of its state topic that the next commit must write. */
 
+import { string } from '../../client/serde.ts';
 import { DEFAULTS, IMPLIED_REVISION } from './defaults.ts';
 import { withDefaults } from './settings.ts';
 import {
@@ -31,7 +32,7 @@ export class StateStore {
     settings: { stateTopic },
   }: Pick<SourceContext, 'client' | 'settings'>): Promise<StateStore | undefined> {
     const get = async (key: string): Promise<string | undefined> =>
-      (await client.get(stateTopic, key))?.value;
+      (await client.get(stateTopic, key, { value: string }))?.value;
     const text = await get(STATE_KEY);
     if (text === undefined) return undefined;
     const { version, position, tables = [] } = parseState(text, stateTopic);

@@ -125,6 +125,7 @@ export class RecordReader {
     this.error.value = undefined;
     await using consumer = theClient().consumer({
       autoOffsetReset: 'earliest',
+      isolationLevel: 'read_uncommitted',
       pollRecordsMax: POLL_RECORDS_MAX,
       fetchBytesMax: FETCH_BYTES_MAX,
       ...(key !== undefined && { keys: [key] }),
@@ -252,7 +253,11 @@ export async function readOne(
     admin().listOffsets([position], 'latest'),
   ]);
   if (!start || !end || position.offset < start.offset || position.offset >= end.offset) return undefined;
-  await using consumer = theClient().consumer({ autoOffsetReset: 'earliest', pollRecordsMax: 1 });
+  await using consumer = theClient().consumer({
+    autoOffsetReset: 'earliest',
+    isolationLevel: 'read_uncommitted',
+    pollRecordsMax: 1,
+  });
   await consumer.assign([position]);
   consumer.seek(position);
   const [record] = await consumer.poll(ONE_TIMEOUT_MS);

@@ -16,10 +16,17 @@ import { errorWithCauses } from '../../client/queue/error-report.ts';
 import { forClient } from '../../client/serde.ts';
 import { errorText } from '../../client/share/delivery.ts';
 import { asError } from '../../platform/as-error.ts';
+import { EDITION } from '../../platform/editions.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { topicOf } from '../../protocol/nest-names.ts';
-import { fromKafkaMessage, isKafkaMessage, type Message, strayFieldOf } from './kafka-message.ts';
+import {
+  fromKafkaMessage,
+  isKafkaMessage,
+  isMeantAsMessage,
+  type Message,
+  strayFieldOf,
+} from './kafka-message.ts';
 import { OdradekRecord, queueOf, type Reply, type Request } from './messages.ts';
 
 /** The options of `ClientOdradek`. */
@@ -30,8 +37,8 @@ export interface ClientOdradekOptions {
   readonly timeoutMs?: number;
   /**
    * With true, an object that has `key` or `value`, and otherwise only `headers`, `partition` and `timestamp`, describes
-   * a record, as in Nest's Kafka transport. With false, it is a payload like any other. By default it is a payload,
-   * and a warning is logged once for its pattern.
+   * a record, as in Nest's Kafka transport. With false, it is a payload like any other. With an edition, the
+   * default is true for a `value` with a `key` or `headers`. Any other such object is a payload, and causes one warning.
    */
   readonly kafkaMessages?: boolean;
 }
@@ -57,7 +64,7 @@ export class ClientOdradek extends ClientProxy {
     this.#client = new Odradek(options.client);
     this.#producer = this.#client.producer({ value: json() });
     onMissingTopic(this.#producer, (topic) => ensureTopic(this.#client, topic, 'toWrite'));
-    this.#json = forClient(json(), { json: options.client.json, warnings: options.client.logger });
+    this.#json = forClient(json(), this.#client.internalCluster().runtime);
   }
 
   /** Resolves at once, because the client connects and reconnects by itself. */
@@ -129,11 +136,14 @@ export class ClientOdradek extends ClientProxy {
     if (data instanceof OdradekRecord) return { ...data.options, value: data.data };
     if (this.#kafkaMessages === false) return { value: data };
     if (isKafkaMessage(data)) {
-      if (this.#kafkaMessages) return fromKafkaMessage(data, this.#json, topic);
+      const { edition } = this.#client;
+      if (this.#kafkaMessages ?? (edition && isMeantAsMessage(data)))
+        return fromKafkaMessage(data, this.#json, topic);
       this.#warnOnce(
         topic,
         'is sent as it is, without a key or headers. ' +
-          'Set the option kafkaMessages to true to unwrap such payloads, or to false if they are data',
+          'Set the option kafkaMessages to true to unwrap such payloads, or to false if they are data' +
+          (isMeantAsMessage(data) ? `. Edition ${EDITION} unwraps them` : ''),
       );
     }
     const stray = strayFieldOf(data);

@@ -118,5 +118,6 @@ export class DeadEvents implements EventTarget {
       );
     });
     logger.error(`The event ${positionOf(record)} failed and was moved to ${this.#topic}: ${message}`);
+    this.#host.onDead();
   }
 }

@@ -12,6 +12,8 @@ export type EventRecord = ConsumerRecord<Uint8Array, Uint8Array>;
 
 /** What the handling of events needs of the server. */
 export interface EventHost {
+  /** Called when an event has moved to the topic of dead events. */
+  onDead(): void;
   readonly client: Odradek;
   readonly group: string;
   readonly logger: { warn(message: string): unknown; error(message: unknown): unknown };

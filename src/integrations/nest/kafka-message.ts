@@ -24,10 +24,13 @@ export const isKafkaMessage = (data: unknown): data is KafkaMessage =>
   ('key' in data || 'value' in data) &&
   Object.keys(data).every((field) => (FIELDS as readonly string[]).includes(field));
 
+/** A lone `value` or `key` is more likely to be data. */
+export const isMeantAsMessage = (data: object): boolean =>
+  'value' in data && ('key' in data || 'headers' in data);
+
 /** Returns the field that alone keeps an object from being a Kafka message, if the object looks meant as one. */
 export function strayFieldOf(data: unknown): string | undefined {
-  if (typeof data !== 'object' || data === null || !('value' in data && ('key' in data || 'headers' in data)))
-    return undefined;
+  if (typeof data !== 'object' || data === null || !isMeantAsMessage(data)) return undefined;
   return Object.keys(data).find((field) => !(FIELDS as readonly string[]).includes(field));
 }
 

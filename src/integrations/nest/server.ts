@@ -16,6 +16,8 @@ import {
 import { check, knownOptions, ofType } from '../../client/option-rules.ts';
 import { headerText } from '../../client/queue/replies.ts';
 import { forClient } from '../../client/serde.ts';
+import { warnOfDefault, withEdition } from '../../platform/editions.ts';
+import { consoleLogger } from '../../platform/logging/console-logger.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
@@ -43,14 +45,14 @@ export interface ServerOdradekOptions {
   readonly retryBackoffMs?: number;
   /**
    * Runs events as jobs of the queue `GROUP.inbox`, in order by key, so that they get its retries, dead letters and
-   * redrives. An object has options of `queue.work()`, which take precedence. By default, events are retried in
-   * memory and then move to the topic `GROUP.dead-events`.
+   * redrives. An object has options of `queue.work()`, which take precedence. If false, events are retried in
+   * memory and then move to the topic `GROUP.dead-events`. Default false, or true with an edition.
    */
   readonly inbox?: boolean | WorkerOptions;
   /**
    * Makes `listen` fail, and close the server, if the cluster is unreachable, rejects the credentials, or denies a
-   * permission that the service needs. By default, such errors are logged, and `listen` fails only if it cannot find
-   * or create the topics of events.
+   * permission that the service needs. If false, such errors are logged, and `listen` fails only if it cannot find
+   * or create the topics of events. Default false, or true with an edition.
    */
   readonly failFast?: boolean;
   /**
@@ -100,6 +102,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
   override transportId: symbol = ServerOdradek.TRANSPORT;
   readonly #client: Odradek;
   readonly #host: EventHost;
+  readonly #options: ServerOdradekOptions;
   readonly #concurrency: number;
   readonly #failsFast: boolean;
   readonly #shutdownTimeoutMs: number;
@@ -117,13 +120,15 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
   #stopping: Promise<unknown> | undefined;
 
   /** @throws ClientError `INVALID_CONFIG` if an option is invalid */
-  constructor(options: ServerOdradekOptions) {
+  constructor(given: ServerOdradekOptions) {
     super();
+    const options = withEdition(given.client?.edition, 'nest', given);
     const { client, group } = options;
     if (!group)
       throw new ClientError('INVALID_CONFIG', 'nest: group is required; use the name of the service');
     check('nest', knownOptions({ failFast: ofType('boolean') }), options);
     const limits = withLimits('nest', DEFAULTS, options);
+    this.#options = options;
     this.#concurrency = limits.concurrency;
     this.#failsFast = options.failFast ?? false;
     this.#shutdownTimeoutMs = limits.shutdownTimeoutMs;
@@ -138,10 +143,11 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
       },
       handle: (data, record) => this.#handleEvent(data, record),
       failSpan: (error) => client.tracing?.failActiveSpan(error),
+      onDead: () => this.#warnOfDefault('inbox', 'nest: a dead event cannot be redriven, and expires'),
     };
     this.#events = options.inbox
       ? new Inbox(this.#host, inboxOptions(options, limits.concurrency))
-      : new DeadEvents(this.#host, limits, forClient(json(), { json: client.json, warnings: client.logger }));
+      : new DeadEvents(this.#host, limits, forClient(json(), this.#client.internalCluster().runtime));
     this.#reader = new EventReader(this.#host, limits.retryBackoffMs);
     beforeModuleDestroy(this, () => this.#beforeDestroy());
   }
@@ -235,11 +241,21 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
       await Promise.all(this.#workers.map((worker) => worker.ready()));
       await Promise.all(queues.map(({ queue }) => createReplyTopic(client, queue.name)));
       await checkGrants(client.admin(), needs);
-    } else checkGrants(client.admin(), needs).catch((error) => this.#stopping || this.logger.error(error));
+    } else
+      checkGrants(client.admin(), needs).catch((error) => {
+        if (this.#stopping) return;
+        this.logger.error(error);
+        this.#warnOfDefault('failFast', 'nest: the service has started although it cannot work');
+      });
     if (hasEvents) this.#reader.start(topics, events);
     if (hasEvents && this.#failsFast) await this.#reader.joined();
     for (const worker of this.#workers) worker.resume();
     this.#needs = needs;
+  }
+
+  #warnOfDefault(option: 'inbox' | 'failFast', problem: string): void {
+    const { client, group, [option]: chosen } = this.#options;
+    if (chosen === undefined) warnOfDefault(client.logger ?? consoleLogger, { group }, problem, option);
   }
 
   #addWorker<V, R>(worker: Worker<V, R>): void {

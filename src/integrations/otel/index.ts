@@ -19,7 +19,7 @@ export interface OpenTelemetryOptions {
  * Returns the value for the client option `tracing`. Several clients can share it.
  *
  * ```ts
- * const client = new Odradek({ bootstrap: 'ws://127.0.0.1:7001', tracing: openTelemetry() });
+ * const client = new Odradek({ edition: 2027, bootstrap: 'ws://127.0.0.1:7001', tracing: openTelemetry() });
  * ```
  */
 export function openTelemetry({ tracerProvider = trace }: OpenTelemetryOptions = {}): Tracing {

@@ -82,10 +82,11 @@ export function useJob<R = unknown, P = unknown>(
   queue: string,
   id: string | null | undefined,
 ): JobView<R, P> {
+  const { client } = useSession();
   const { rows, status, error } = useTable<JobStatus<R, P>>(`${queue}.status`, {
     keys: id ? [id] : [],
-    // Like `getJob`, so that a number never arrives as a bigint.
-    value: json({ numbers: 'rounded' }),
+    // Like `getJob`, which without an edition returns no bigint.
+    value: json(client?.edition ? {} : { numbers: 'rounded' }),
   });
   const job = id ? rows.get(id) : undefined;
   return useMemo(() => ({ job, status, error }), [job, status, error]);

@@ -2,6 +2,7 @@
 
 import type { LiveError, LiveStatus, OdradekLive } from '../../client/live/node.ts';
 import { browserTimers } from '../../platform/browser.ts';
+import { consoleLogger } from '../../platform/logging/console-logger.ts';
 import type { Timer } from '../../platform/ports.ts';
 import type { ProvidedClient } from './provider.ts';
 
@@ -64,6 +65,7 @@ export function readerStore<Data>(
         try {
           reader = open(client, schedule);
         } catch (error) {
+          consoleLogger.warn({ err: error }, 'A hook cannot start to read');
           snapshot = { ...initial, status: 'closed', error: error as Error };
           listener();
         }

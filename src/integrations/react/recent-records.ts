@@ -1,6 +1,7 @@
 /** Keeps the newest records of a subscription. */
 
 import type { ConsumerRecord, OdradekLive, SubscribeOptions } from '../../client/live/node.ts';
+import { consoleLogger } from '../../platform/logging/console-logger.ts';
 import { codeOf, isDenial, type Reader } from './reader-store.ts';
 
 /** After these errors a subscription cannot continue without a gap, so the list starts again, as a table would. */
@@ -39,6 +40,7 @@ export function recentRecords<K, V>(
       }
       return wasDenied;
     } catch (error) {
+      if (isOpen && !client.closed) consoleLogger.warn({ topic, err: error }, 'A subscription failed');
       // Requiring progress prevents a busy loop.
       return wasLive && RESTART_ON.includes(codeOf(error));
     }

@@ -22,3 +22,13 @@ function withoutStack(fields: { readonly err?: unknown }): object {
   const isExpected = err instanceof Error && 'code' in err && 'retriable' in err;
   return isExpected ? { ...fields, err: `${err.code}: ${err.message}` } : fields;
 }
+
+const warned = new WeakMap<Logger, Set<string>>();
+
+/** Logs each message once for each logger. The number of distinct messages must be bounded. */
+export function warnOnce(logger: Logger, fields: object, message: string): void {
+  const messages = warned.get(logger) ?? new Set();
+  if (messages.has(message)) return;
+  warned.set(logger, messages.add(message));
+  logger.warn(fields, message);
+}

@@ -1,6 +1,7 @@
 import type { Serde } from '../../client/index.ts';
 import { avro } from './avro.ts';
 import { Cache, SchemaCache } from './cache.ts';
+import { editionSerde } from './edition.ts';
 import { jsonSchema } from './json-schema.ts';
 import { protobuf } from './protobuf.ts';
 import { registryOf, type SchemaOptions } from './serde.ts';
@@ -12,6 +13,10 @@ import { idIn, NO_TAG, tagIn } from './wire-format.ts';
  * writes with the latest schema of the subject. Use it in tools that do not know the format in advance.
  */
 export function anySchema(options: Omit<SchemaOptions, 'register'>): Serde<unknown> {
+  return editionSerde(options, anySerde);
+}
+
+function anySerde(options: SchemaOptions): Serde<unknown> {
   const registry = registryOf(options.registry);
   const shared = { ...options, registry };
   const serdes = {

@@ -2,6 +2,7 @@ import type { Serde } from '../../client/index.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';
 import { decimalOf, floatOf, type NumberLiteral } from '../../values/numbers.ts';
 import { fromPlain, isOrdinary, toPlain } from '../../values/plain.ts';
+import { editionSerde } from './edition.ts';
 import { validatorOf } from './json-schema/validator.ts';
 import type { SchemaReference } from './registry-client.ts';
 import { parsedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
@@ -21,11 +22,11 @@ const MAYBE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/;
  * Creates a serde for JSON keys or values. Values are validated against the JSON Schema when they are
  * serialized, but not when they are deserialized. An integer that a `number` would round is read as a bigint.
  */
-export function jsonSchema<T = unknown>({
-  schema,
-  references = [],
-  ...options
-}: JsonSchemaOptions): Serde<T> {
+export function jsonSchema<T = unknown>(options: JsonSchemaOptions): Serde<T> {
+  return editionSerde(options, jsonSchemaSerde<T>);
+}
+
+function jsonSchemaSerde<T>({ schema, references = [], ...options }: JsonSchemaOptions): Serde<T> {
   const own = schema === undefined || typeof schema === 'string' ? schema : JSON.stringify(schema);
   const decoder = new TextDecoder('utf-8', { fatal: true });
   return schemaSerde<T>(

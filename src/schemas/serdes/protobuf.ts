@@ -1,5 +1,6 @@
 import { fromBinary } from '@bufbuild/protobuf';
 import type { Serde } from '../../client/index.ts';
+import { checkedWriter, editionSerde, type SerdeUser } from './edition.ts';
 import { encodeMessage } from './protobuf/encoder.ts';
 import { messageIndexes, SchemaFile } from './protobuf/file.ts';
 import { ObjectReader } from './protobuf/objects.ts';
@@ -21,12 +22,15 @@ export interface ProtobufOptions extends SchemaOptions {
  * uses: field names are camelCase, 64-bit integers are bigints, and bytes are a `Uint8Array`. The serializer
  * also accepts the field names of the .proto file and Protobuf's JSON mapping.
  */
-export function protobuf<T extends object = Record<string, unknown>>({
-  schema,
-  message,
-  references = [],
-  ...options
-}: ProtobufOptions): Serde<T> {
+export function protobuf<T extends object = Record<string, unknown>>(options: ProtobufOptions): Serde<T> {
+  // Protobuf has no logical types, so an edition does not change the values that are read.
+  return editionSerde<T, ProtobufOptions>({ ...options, logicalTypes: false }, protobufSerde<T>);
+}
+
+function protobufSerde<T extends object = Record<string, unknown>>(
+  { schema, message, references = [], ...options }: ProtobufOptions,
+  user: SerdeUser,
+): Serde<T> {
   return schemaSerde<T>(
     {
       own: schema === undefined ? undefined : { schema, schemaType: 'PROTOBUF', references },
@@ -36,11 +40,15 @@ export function protobuf<T extends object = Record<string, unknown>>({
       writer: (whole) => {
         const file = new SchemaFile(whole);
         const layout = file.message(message);
-        const isStrict = options.strict ?? false;
-        const objects = new ObjectReader(isStrict);
-        const conformOptions = { ignoreUnknownFields: !isStrict };
-        return (value, output, at) =>
-          output.raw(at, encodeMessage(file.layouts, layout, objects.message(layout, value), conformOptions));
+        return checkedWriter<T>(options, user, (isStrict) => {
+          const objects = new ObjectReader(isStrict);
+          const conformOptions = { ignoreUnknownFields: !isStrict };
+          return (value, output, at) =>
+            output.raw(
+              at,
+              encodeMessage(file.layouts, layout, objects.message(layout, value), conformOptions),
+            );
+        });
       },
       indexes: (whole) => messageIndexes(new SchemaFile(whole).message(message).desc),
       reader: (whole) => {

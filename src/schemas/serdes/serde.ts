@@ -3,6 +3,7 @@
 import type { Serde } from '../../client/index.ts';
 import { bufferReusingVariants } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
+import type { EditionOption } from '../../platform/editions.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { Input, Output, type Writer } from './bytes.ts';
 import { Cache, SchemaCache } from './cache.ts';
@@ -10,8 +11,8 @@ import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registr
 import { byTopic, type SubjectStrategy, subjectHints } from './subjects.ts';
 import { headerName, idBytes, idIn, NO_TAG, tagIn, tagOf } from './wire-format.ts';
 
-/** Options common to the Avro, JSON Schema and Protobuf serdes. */
-export interface SchemaOptions {
+/** Options common to the Avro, JSON Schema and Protobuf serdes. `edition` defaults to that of the client that uses the serde. */
+export interface SchemaOptions extends EditionOption {
   /** The schema registry: a URL, connection options, or an existing client. */
   readonly registry: string | RegistryOptions | SchemaRegistry;
   /**
@@ -34,13 +35,13 @@ export interface SchemaOptions {
   readonly idIn?: 'value' | 'header';
   /**
    * Rejects a value with a field that the Avro or Protobuf schema does not have, or with a number that would be rounded.
-   * By default such a field is left out, and a number is stored as the nearest float.
+   * If false, such a field is left out, and a number is stored as the nearest float. Default false, or true with an edition.
    */
   readonly strict?: boolean;
   /**
    * If true, Avro logical types map to `Decimal`, `Date`, `TimeValue` or `Interval` instead of their
    * underlying bytes or number, and a JSON fraction with more digits than a double holds is read as a
-   * `Decimal`. Defaults to false.
+   * `Decimal`. Default false, or true with an edition.
    */
   readonly logicalTypes?: boolean;
 }

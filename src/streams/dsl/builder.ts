@@ -2,7 +2,8 @@
 
 import type { JsonContext } from '../../client/json-options.ts';
 import { checkedLater, ofType } from '../../client/option-rules.ts';
-import { string } from '../../client/serde.ts';
+import { type Deserializer, string } from '../../client/serde.ts';
+import type { WithoutSerde } from '../../platform/editions.ts';
 import { checkingPartitions, globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
 import { type Key, keyFrom, textTokenOf } from '../state/keys.ts';
 import { describeGraph } from '../topology/describe.ts';
@@ -32,9 +33,15 @@ export function topologyOf(builder: StreamsBuilder): Topology {
   return (graphs.get(builder) as Graph).build();
 }
 
-/** Makes the JSON serdes of a builder follow the option `json` of a client. */
+/** Makes the serdes of a builder follow the options `json` and `edition` of a client. */
 export function useClient(builder: StreamsBuilder, client: JsonContext): void {
-  (graphs.get(builder) as Graph).client = client;
+  const graph = graphs.get(builder) as Graph;
+  graph.client = {
+    ...client,
+    onLogicalTypes() {
+      graph.inheritsLogicalTypes = true;
+    },
+  };
 }
 
 function checkedSource<V>(
@@ -53,7 +60,7 @@ function checkedSource<V>(
 }
 
 /** Defines a topology. Both an application and a `TestDriver` are builders, so one function can serve both. */
-export class StreamsBuilder {
+export class StreamsBuilder<E extends number = number> {
   readonly #graph: Graph;
 
   /** Creates an empty topology. The application ID prefixes the names of its internal topics. */
@@ -62,13 +69,23 @@ export class StreamsBuilder {
     graphs.set(this, this.#graph);
   }
 
-  /** Reads a topic as a stream, and ignores records with a null value. */
+  /** Reads a stream whose keys have a deserializer, and ignores records with a null value. */
   stream<V = unknown, K = string>(
+    topic: string,
+    options: SourceOptions<V, K> & { key: Deserializer<K>; tombstones?: false },
+  ): Stream<V, K | null>;
+  /** Reads a stream whose keys have a deserializer, and includes records with a null value. */
+  stream<V = unknown, K = string>(
+    topic: string,
+    options: SourceOptions<V, K> & { key: Deserializer<K>; tombstones: boolean },
+  ): Stream<V | null, K | null>;
+  /** Reads a topic as a stream, and ignores records with a null value. */
+  stream<V = unknown, K extends WithoutSerde<E, string> = string>(
     topic: string,
     options?: SourceOptions<V, K> & { tombstones?: false },
   ): Stream<V, K | null>;
   /** Reads a topic as a stream that includes records with a null value. */
-  stream<V = unknown, K = string>(
+  stream<V = unknown, K extends WithoutSerde<E, string> = string>(
     topic: string,
     options: SourceOptions<V, K> & { tombstones: boolean },
   ): Stream<V | null, K | null>;
@@ -87,8 +104,16 @@ export class StreamsBuilder {
     );
   }
 
+  /** Reads a table whose keys have a deserializer. */
+  table<V = unknown, K = string>(
+    topic: string,
+    options: TableSourceOptions<V, K> & { key: Deserializer<K> },
+  ): Table<V, NonNullable<K>>;
   /** Reads a topic as a table that is partitioned among the instances. A tombstone deletes its key. */
-  table<V = unknown, K = string>(topic: string, options?: TableSourceOptions<V, K>): Table<V, NonNullable<K>>;
+  table<V = unknown, K extends WithoutSerde<E, string> = string>(
+    topic: string,
+    options?: TableSourceOptions<V, K>,
+  ): Table<V, NonNullable<K>>;
   /** Reads a table whose value type is given, but not its key type. */
   table<V>(topic: string, options: TableSourceOptions<V, unknown>): Table<V, unknown>;
   table<V>(topic: string, options: TableSourceOptions<V, unknown> = {}): unknown {
@@ -100,7 +125,7 @@ export class StreamsBuilder {
    * Reads the topic of a PostgreSQL source as a table, in either format and with any key template. The key is the
    * primary key: the text of one column, or an object of several. Values are encoded as in `format: rows`.
    */
-  captured<Row = Record<string, unknown>, K = string>(
+  captured<Row = Record<string, unknown>, K extends WithoutSerde<E, string | object> = string>(
     topic: string,
     options?: CapturedOptions<Row>,
   ): Table<Row, K>;
@@ -108,8 +133,11 @@ export class StreamsBuilder {
     return capturedTableOf(this.#graph, topic, options);
   }
 
-  /** Reads the inserts, updates and snapshot rows of a PostgreSQL source as a stream, with the keys and values of `captured`. */
-  capturedStream<Row = Record<string, unknown>, K = string>(
+  /**
+   * Reads the inserts, updates and snapshot rows of a PostgreSQL source as a stream, with the keys and values of `captured`.
+   * A new snapshot, as after a migration, repeats every row, so compute totals from `captured`.
+   */
+  capturedStream<Row = Record<string, unknown>, K extends WithoutSerde<E, string | object> = string>(
     topic: string,
     options?: CapturedStreamOptions<Row>,
   ): Stream<Row, K>;

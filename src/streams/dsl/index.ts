@@ -1,5 +1,7 @@
 /** The public names of the DSL. */
 
+import type { StoreRow as Row } from '../topology/types.ts';
+
 export type { Semantics } from '../../client/admin/streams-semantics.ts';
 export { Decimal } from '../../values/numbers.ts';
 export { ProcessingError, StateLimitError, TopologyError } from '../errors.ts';
@@ -34,7 +36,6 @@ export type { Window } from '../operators/windows.ts';
 export type { Key, ScalarKey } from '../state/keys.ts';
 export { type Ascending, ascending, type Comparable, type Rank } from '../state/sort-keys.ts';
 export type { RecordCounts } from '../topology/anomalies.ts';
-export type { StoreRow } from '../topology/types.ts';
 export type {
   DistinctOptions,
   GlobalTable,
@@ -70,3 +71,9 @@ export type {
 } from './options.ts';
 export { cumulating, hopping, session, sliding, tumbling } from './options.ts';
 export { TestDriver, type TestDriverOptions, type TestInput, type TestOutput } from './test-driver.ts';
+
+/**
+ * An entry of a state store.
+ * @deprecated Use `KeyedRow<V, string>`.
+ */
+export interface StoreRow<V = unknown> extends Row<V> {}

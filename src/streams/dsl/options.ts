@@ -140,7 +140,8 @@ export function session(options: WindowOptions): Window<'session'> {
 export interface ViewOptions {
   /**
    * Makes every table a materialized view: its outputs equal the current query, also after the query has changed, an
-   * unchanged result is not written again, and groups follow SQL. Default false.
+   * unchanged result is not written again, and groups follow SQL. The aggregate of a stream keeps what it has counted.
+   * Default false, or true with an edition.
    */
   readonly views?: boolean;
   /** Makes views show only states that their source database had, at the cost of latency. Implies `views`. Default false. */

@@ -130,6 +130,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   keyBy(name: string, select: RowFunction<Key>): TableChain {
+    this.#graph.queriesTables = true;
     checkName('the name of keyBy', name);
     checkFunction('keyBy', select);
     const graph = this.#graph;
@@ -153,6 +154,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   groupBy(select: RowFunction<Key>): object {
+    this.#graph.queriesTables = true;
     checkFunction('groupBy', select);
     const graph = this.#graph;
     const top = (...args: TopArguments) => this.#groups(topRows(graph, this, select, ...args));
@@ -225,6 +227,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   to(topic: string, options?: TableSinkOptions<unknown, unknown>): void {
+    this.#graph.tableOutputs.add(topic);
     if (this.#graph.views) writeView(this.#graph, this, topic, options);
     else if (options?.exclusive) throw new TopologyError('the option exclusive requires views: true');
     else this.toStream().to(topic, options);
@@ -247,6 +250,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   #derive(label: string, derive: RowFunction): TableChain {
+    this.#graph.queriesTables = true;
     const [operator, lookup] = derivedTable(this.lookup, (value, id) => derive(value, keyIn(this.types, id)));
     return new TableChain(
       this.#graph,
@@ -257,6 +261,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   #join(kind: JoinKind, ...args: JoinArguments): TableChain {
+    this.#graph.queriesTables = true;
     checkJoin(kind, ...args);
     const [name, other, , options = {}] = args;
     if (!(other instanceof TableChain))

@@ -2,15 +2,15 @@
 
 import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import { type JsonContext, type JsonOptions, jsonOptions } from '../../client/json-options.ts';
-import { checkedLater, integer, ofType, rule } from '../../client/option-rules.ts';
+import { checkedLater, editionRule, integer, ofType, rule } from '../../client/option-rules.ts';
 import { type Deserializer, forClient, json, type Serializer, string } from '../../client/serde.ts';
+import { type EditionOption, withEdition } from '../../platform/editions.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { KEY_NULL_HEADER } from '../../values/column-headers.ts';
+import { KEY_NULL_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
 import { SINK_HEADERS } from '../operators/key-headers.ts';
 import { keyBytesOf } from '../operators/topics.ts';
-import { VIEW_HEADER } from '../operators/view-output.ts';
 import type { KeyedRow } from '../queries/store-view.ts';
 import { MemoryBackend, MemoryBudget } from '../state/backend.ts';
 import { idOf, type Key, keyFrom, tokenOf } from '../state/keys.ts';
@@ -34,7 +34,7 @@ import { TestSource } from './test-source.ts';
 import { TestTopics } from './test-topics.ts';
 
 /** The options of a `TestDriver`. */
-export interface TestDriverOptions extends ViewOptions {
+export interface TestDriverOptions extends ViewOptions, EditionOption {
   /** The partition count of every topic. The default is 1. */
   readonly partitions?: number;
   /** The initial wall clock in milliseconds since the epoch. The default is 0. */
@@ -95,7 +95,7 @@ function restore({ backend, rows }: { backend: MemoryBackend; rows: Map<string, 
 }
 
 /** Tests a topology synchronously. Define it on the driver as on an application, then `send` and `read`. */
-export class TestDriver extends StreamsBuilder {
+export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
   /** The failures that `onError: 'skip'` has skipped. */
   readonly errors: ProcessingError[] = [];
   readonly #partitions: number;
@@ -123,8 +123,10 @@ export class TestDriver extends StreamsBuilder {
   #now: number;
 
   /** Creates a driver with an empty topology. */
-  constructor(options: TestDriverOptions = {}) {
-    super('test', options);
+  constructor(options: TestDriverOptions & EditionOption<E> = {}) {
+    const { edition } = options;
+    const mode = withEdition(edition, 'streams', options);
+    super('test', mode);
     checkOptions('TestDriver', options, {
       partitions: (value, path) => integer(1)(value ?? 1, path),
       now: checkedLater,
@@ -133,16 +135,17 @@ export class TestDriver extends StreamsBuilder {
       timestampAheadMsMax: integer(0),
       semantics: SEMANTICS_RULE,
       json: jsonOptions,
+      edition: editionRule,
       previous: rule('a TestDriver', (value) => value instanceof TestDriver),
       reset: ofType('boolean'),
       keepRecords: ofType('boolean'),
       ...VIEW_RULES,
     });
-    this.#client = { json: options.json };
+    this.#client = { edition, json: withEdition(edition, 'json', options.json) };
     useClient(this, this.#client);
     this.#semantics = options.semantics ?? 2;
     const { previous, reset = false, keepRecords } = options;
-    const { views } = viewModeOf(options);
+    const { views } = viewModeOf(mode);
     if (previous) previous.#saveClocks();
     this.#partitions = options.partitions ?? (previous ? previous.#partitions : 1);
     this.#now = options.now ?? (previous ? previous.#now : 0);

@@ -124,11 +124,16 @@ export function capturedTable(name: string): Operator {
 
 export const capturedEvents =
   (topic: string): Operator =>
-  (context, emit): Emit[] => [
-    (_, value, timestamp) => {
-      if (value === null) return;
-      const { token, row, unchanged } = value as CapturedRow;
-      complete(context, topic, row, unchanged, null);
-      emit(token, row, timestamp);
-    },
-  ];
+  (context, emit): Emit[] => {
+    let lastTypes: string | undefined;
+    return [
+      (_, value, timestamp) => {
+        if (value === null) return;
+        const { token, row, unchanged, types } = value as CapturedRow;
+        if (lastTypes && types && types !== lastTypes) context.host.dropped('migrated-stream', topic);
+        lastTypes = types;
+        complete(context, topic, row, unchanged, null);
+        emit(token, row, timestamp);
+      },
+    ];
+  };

@@ -29,6 +29,8 @@ export interface CapturedRow {
   readonly unchanged: readonly string[];
   /** The columns whose value PostgreSQL considers equal to one with a simpler text. */
   readonly ambiguous: readonly Ambiguity[];
+  /** The column types as text, if the record describes them. A migration changes it. */
+  readonly types: string | undefined;
 }
 
 type Ambiguity = readonly [column: string, reason: 'unscaled-column' | 'caseless-column'];
@@ -97,6 +99,7 @@ function rowReader(values: Deserializer<unknown>): Deserializer<Decoded | null> 
   /** Consecutive records have the same description. */
   let header: string | undefined;
   let description: Description | undefined;
+  let types: string | undefined;
   let converters: ReturnType<typeof converterOf>[] = [];
   return {
     deserialize(bytes, topic, headers = []) {
@@ -104,6 +107,7 @@ function rowReader(values: Deserializer<unknown>): Deserializer<Decoded | null> 
       if (current !== header) {
         header = current;
         description = current === undefined ? undefined : parseDescription(current);
+        types = JSON.stringify(description?.types);
         const parse = (given: string): unknown => values.deserialize(utf8(given), topic);
         converters =
           description?.format === 'debezium' ? description.types.map((type) => converterOf(type, parse)) : [];
@@ -129,6 +133,7 @@ function rowReader(values: Deserializer<unknown>): Deserializer<Decoded | null> 
       return {
         row,
         unchanged,
+        types,
         ambiguous: known ? ambiguitiesOf(row, names, known) : [],
         primaryKey: (known?.identity ?? known?.key ?? []).map((at) => names[at]),
       };
@@ -171,11 +176,11 @@ export function capturedSourceOf(topic: string, options: Options, client: JsonCo
       const decoded = source.decode(record);
       if (decoded.key === null) throw new TypeError('the record of a captured table has no key');
       if (decoded.value === null) return decoded;
-      const { row, unchanged, ambiguous, primaryKey: named } = decoded.value as Decoded;
+      const { row, unchanged, ambiguous, types, primaryKey: named } = decoded.value as Decoded;
       const token = textTokenOf(keyOf(row, given ?? (named.length > 0 ? named : shownBy(decoded.key, row))));
       return {
         ...decoded,
-        value: { token: token as string, row, unchanged, ambiguous } satisfies CapturedRow,
+        value: { token: token as string, row, unchanged, ambiguous, types } satisfies CapturedRow,
       };
     },
     idOfPlainKey(recordKey) {

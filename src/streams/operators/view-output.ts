@@ -7,7 +7,7 @@ import { parseExact } from '../../client/exact-json.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
-import { KEY_FIELDS_HEADER } from '../../values/column-headers.ts';
+import { KEY_FIELDS_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
 import { digestOf } from '../state/digest.ts';
 import { INTERNAL_IDS, idOf, type KeyTypes } from '../state/keys.ts';
 import type { Store } from '../state/store.ts';
@@ -15,8 +15,6 @@ import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
 import type { RawRecord, TaskHost } from '../topology/types.ts';
 
-/** Holds `APPLICATION NAME GENERATION`, and then the ID of the row unless that is the text of the record's key. */
-export const VIEW_HEADER = 'odradek.view';
 const MARK = /^(\S+ \S+) (\S+)(?: (.*))?$/s;
 
 const STATUS_ID = `${INTERNAL_IDS.from}status`;

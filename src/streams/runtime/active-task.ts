@@ -201,6 +201,7 @@ export class ActiveTask {
       this.#changelogOffsets,
       this.#context.semantics,
       this.#upkeep.isOn && this.#upkeep.isRefreshed,
+      this.#context.settings.edition,
     );
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;

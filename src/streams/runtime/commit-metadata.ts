@@ -17,6 +17,8 @@ const FEEDS = '>';
 
 /** Says that the task has re-evaluated its tables since it started. */
 const REFRESHED = '+refreshed';
+/** Precedes the edition of the client that has written the state. */
+const EDITION = '+edition';
 
 export interface CommitMetadata {
   /** The member id of the task's owner, or an empty string if the owner released the task. */
@@ -26,6 +28,7 @@ export interface CommitMetadata {
   /** The hashed inputs of each store that the task feeds, by hashed name. Earlier releases did not record them. */
   readonly feeds: ReadonlyMap<string, string> | undefined;
   readonly isRefreshed: boolean;
+  readonly edition: number | undefined;
 }
 
 export const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
@@ -37,6 +40,7 @@ export function encodeMetadata(
   offsets: readonly number[],
   semantics: Semantics,
   isRefreshed = false,
+  edition?: number,
 ): string {
   const entries = subtopology.stores.map(
     ({ name, id = name, signature }, i) => `${hashOf(id)}:${hashOf(signature)}:${offsets[i]}`,
@@ -48,6 +52,7 @@ export function encodeMetadata(
     ...entries,
     FEEDS + feeds.join(),
     ...(isRefreshed ? [REFRESHED] : []),
+    ...(edition ? [EDITION + edition] : []),
     ...(semantics === 1 ? [SEMANTICS_1_WORD] : []),
   ].join(' ');
 }
@@ -70,6 +75,7 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
     owner,
     stores,
     isRefreshed: words.includes(REFRESHED),
+    edition: Number(words.find((word) => word.startsWith(EDITION))?.slice(EDITION.length)) || undefined,
     feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])),
   };
 }

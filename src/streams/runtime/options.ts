@@ -14,6 +14,7 @@ import {
   rule,
   withMethods,
 } from '../../client/option-rules.ts';
+import { withEdition } from '../../platform/editions.ts';
 import { COMPRESSION, type CompressionName } from '../../protocol/compression.ts';
 import { SEMANTICS_RULE, VIEW_RULES, type ViewOptions } from '../dsl/options.ts';
 import type { QueryTransport } from '../queries/transport.ts';
@@ -91,6 +92,10 @@ export type Settings = Required<StreamsOptions> & {
   readonly limitsTimestamps: boolean;
   /** True with `views`, unless the application has chosen its `commitIntervalMs`. */
   readonly commitsEarly: boolean;
+  /** False if `views` is a default. */
+  readonly hasChosenViews: boolean;
+  /** That of the client. With one, a start fails where it would otherwise only warn of an unsafe state. */
+  readonly edition: number | undefined;
 };
 
 const LIMITS: StreamsLimits = {
@@ -137,8 +142,9 @@ const OPTIONS = object(
 );
 
 /** Checks the options and fills in the defaults. */
-export function settingsOf(options: StreamsOptions): Settings {
-  check('streams', OPTIONS, options);
+export function settingsOf(given: StreamsOptions, edition?: number): Settings {
+  check('streams', OPTIONS, given);
+  const options = withEdition(edition, 'streams', given);
   const {
     applicationId,
     from = 'earliest',
@@ -174,6 +180,8 @@ export function settingsOf(options: StreamsOptions): Settings {
     views,
     consistent,
     limitsTimestamps: options.timestampAheadMsMax !== undefined,
+    hasChosenViews: given.views !== undefined || consistent,
+    edition,
     commitsEarly: views && options.commitIntervalMs === undefined,
   };
 }

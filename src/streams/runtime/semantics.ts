@@ -8,6 +8,7 @@ import {
   semanticsTopicOf,
 } from '../../client/admin/streams-semantics.ts';
 import { isRetriable } from '../../client/errors.ts';
+import { EDITION } from '../../platform/editions.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Committed } from './changes.ts';
 import { type Context, lookupDeadline } from './context.ts';
@@ -33,6 +34,12 @@ export async function decideSemantics(
   const current = all.filter(({ topic }) => inputs.includes(topic));
   const commits = (current.length > 0 ? current : all).map(({ text }) => text);
   const last = lastSemanticsOf(commits) ?? (hasTopic ? 1 : undefined);
+  if (last === 1 && settings.edition && !settings.semantics)
+    throw new StreamsError(
+      'INCOMPATIBLE_CHANGE',
+      'the state of the application has semantics 1, with which joins depend on timing, so the edition requires the option ' +
+        'semantics. Set it to 1 to keep the results, or stop all instances and start once with 2 (docs/reference/streams-upgrades.md)',
+    );
   const semantics = settings.semantics ?? last ?? 2;
   const hasBegun = commits.some((text) => semanticsOfCommit(text) === semantics);
   return { semantics, isChange: last !== undefined && last !== semantics && !hasBegun, hasTopic };
@@ -78,7 +85,7 @@ export async function adoptSemantics(context: Context, { semantics, hasTopic }: 
     { semantics },
     'The application keeps semantics 1, with which it was created: a table join sees the current row, toTable keeps ' +
       'the last record to arrive, and windows are partitioned by their whole key. Set the option semantics to 1 to ' +
-      'confirm this, or to 2 for results that repeat in a replay',
+      `confirm this, or to 2 for results that repeat in a replay. Edition ${EDITION} requires that choice`,
   );
 }
 

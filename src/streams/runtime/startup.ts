@@ -15,9 +15,11 @@ import {
 } from './changes.ts';
 import { checkSignature, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
+import { checkEdition, reportViewsDefault } from './edition-change.ts';
 import { StreamsError } from './failures.ts';
 import { checkOption } from './options.ts';
 import { adoptSemantics, checkWindowTopics, decideSemantics } from './semantics.ts';
+import { checkRetention, createTableTopic } from './table-outputs.ts';
 
 /** A topic that was just created takes a moment to reach all brokers. */
 const TOPIC_WAIT_MS = 5_000;
@@ -34,6 +36,8 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
     );
     await createDeadLetterTopic(context, deadLetterTopic);
   }
+  if (settings.edition)
+    await Promise.all(topology.tableOutputs.map((topic) => createTableTopic(context, topic)));
   const topics = [
     ...sources,
     ...subtopologies.flatMap(({ sinkTopics }) => sinkTopics),
@@ -64,12 +68,15 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
         text: metadata,
       });
   }
+  checkEdition(context, offsets);
   checkLineages(context, offsets);
   const decision = await decideSemantics(context, offsets);
   if (await checkRunningInstances(context, offsets, decision.isChange, signal))
     return checkStartup(context, signal);
   await checkRemovedTopics(context, offsets);
   if (decision.isChange) await checkWindowTopics(context, decision.semantics);
+  await Promise.all(topology.tableOutputs.map((topic) => checkRetention(context, topic)));
+  reportViewsDefault(context, offsets);
   await adoptSemantics(context, decision);
   await retireRivals(context, offsets);
   if (topology.unordered.length > 0)

@@ -117,6 +117,11 @@ const KINDS = {
       'A captured citext column has capital letters, and keys are case-sensitive. If you group, join or count distinct ' +
       'values by it, call toLowerCase() on it, and change the key of the joined table likewise with keyBy',
   },
+  'migrated-stream': {
+    warning:
+      'The columns of a captured stream have changed. If its source takes a new snapshot, the stream repeats every row, ' +
+      'and its aggregates count them twice. Aggregate captured() instead',
+  },
   'newer-row': {
     warning:
       "A record is older than the table's first row for its key, so an as-of join does not find that row. If the " +

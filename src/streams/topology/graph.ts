@@ -58,6 +58,10 @@ export class Graph {
   client: JsonContext = {};
   /** See `Topology.unordered`. */
   readonly unordered: string[] = [];
+  /** See `Topology` for these three. */
+  readonly tableOutputs = new Set<string>();
+  queriesTables = false;
+  inheritsLogicalTypes = false;
   /** The topics that tables write with the option `views`. */
   readonly viewOutputs: { topic: string; name: string; isExclusive: boolean }[] = [];
   /** Every node in order of creation, with the topics that feed it within its subtopology. */
@@ -164,6 +168,9 @@ export class Graph {
       hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
       unordered: this.unordered,
+      tableOutputs: [...this.tableOutputs],
+      queriesTables: this.queriesTables,
+      inheritsLogicalTypes: this.inheritsLogicalTypes,
       windowTopics: distinct(nodes.flatMap(({ sink }) => (sink?.hasWindows ? sink.topic : []))),
       async prepare() {
         await Promise.all(nodes.map((node) => node.sink?.prepare?.()));

@@ -119,6 +119,12 @@ export interface Topology extends ViewMode {
   readonly hasWatermarks: boolean;
   /** The names of the operators whose results depend on an order of arrival that differs between runs. */
   readonly unordered: readonly string[];
+  /** The output topics of tables. */
+  readonly tableOutputs: readonly string[];
+  /** True if a function computes a table from another, so that an edit changes the results of stored rows. */
+  readonly queriesTables: boolean;
+  /** True if a schema serde takes `logicalTypes` from the client's edition. */
+  readonly inheritsLogicalTypes: boolean;
   /** The output topics that may receive the keys of windows. */
   readonly windowTopics: readonly string[];
   /** Lets the serializers of the output topics load their schemas. */

@@ -18,7 +18,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
   await start();
 
   /** Creates a client process on its own simulated machine. */
-  const program = (name: string, bootstrap = cluster.bootstrap) => {
+  const program = (name: string, bootstrap = cluster.bootstrap, edition?: number) => {
     const machine = world.node(name);
     const { network, clock, timers, random } = machine.platform;
     const warnings: { readonly message: string; readonly fields: object }[] = [];
@@ -27,7 +27,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
       warn: (fields: object, message: string) => warnings.push({ message, fields }),
     };
     const client = new OdradekClient(
-      { bootstrap },
+      { bootstrap, edition },
       {
         dialer: network,
         clock,

@@ -137,7 +137,9 @@ export class Fixture {
   }
 
   async status(): Promise<SourceStatus> {
-    return JSON.parse((await this.client.get(`${this.name}.source-state`, 'status'))?.value ?? '');
+    return JSON.parse(
+      (await this.client.get(`${this.name}.source-state`, 'status', { value: string }))?.value ?? '',
+    );
   }
 
   /** Waits until exactly these tables are stale, with these causes. */

@@ -45,6 +45,8 @@ function defaultsIn(file: ts.SourceFile): string[] {
 }
 
 export function defaultLines(dir: string): string[] {
+  const editions = readFileSync(join(dir, 'src/platform/editions.ts'), 'utf8');
+  const ofEdition = defaultsIn(ts.createSourceFile('file.ts', editions, ts.ScriptTarget.Latest, true));
   return LIBRARY.flatMap((part) =>
     readdirSync(join(dir, 'src', part), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.ts'))
@@ -52,5 +54,5 @@ export function defaultLines(dir: string): string[] {
       .filter((text) => /DEFAULT|options/i.test(text))
       .flatMap((text) => defaultsIn(ts.createSourceFile('file.ts', text, ts.ScriptTarget.Latest, true)))
       .map((line) => `default ${part} ${line}`),
-  );
+  ).concat(ofEdition.map((line) => `default edition ${line}`));
 }

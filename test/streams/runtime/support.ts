@@ -34,7 +34,15 @@ export async function setUp(
   const { client } = program('test');
   const admin = client.admin();
   const producer = client.producer();
-  await run(admin.createTopics(Object.entries(topics).map(([name, partitions]) => ({ name, partitions }))));
+  await run(
+    admin.createTopics(
+      Object.entries(topics).map(([name, partitions]) => ({
+        name,
+        partitions,
+        configs: name === 'out' ? { 'retention.ms': -1 } : {},
+      })),
+    ),
+  );
   const until = async (condition: () => boolean, withinMs = 30_000) =>
     expect(await world.runUntil(condition, withinMs)).toBe(true);
 
@@ -48,8 +56,8 @@ export async function setUp(
   };
 
   let instances = 0;
-  const launch = (build = counting, options: Partial<StreamsOptions> = {}) => {
-    const process = program(`instance-${instances++}`);
+  const launch = (build = counting, options: Partial<StreamsOptions> = {}, edition?: number) => {
+    const process = program(`instance-${instances++}`, undefined, edition);
     const app = streams(process.client, { applicationId: 'app', queries, ...options });
     build(app);
     const ended = app.run().catch((error: unknown) => error);

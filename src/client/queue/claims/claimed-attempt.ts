@@ -324,7 +324,8 @@ export class ClaimedAttempt<V, R> {
     await (willRetry
       ? this.#session.change('release', { ...failure, delayMs: this.#backoffMs(), isFirst, isCounted: true })
       : this.#session.change('finish', { ...failure, state: 'failed', keep: options.keepFailed }));
-    if (!this.#host.events.emit('failed', { job, error, willRetry })) this.#host.warn('A job failed', error);
+    if (!this.#host.events.emit('failed', { job, error, willRetry }))
+      this.#host.warn(willRetry ? 'A job failed' : 'A job failed permanently', error);
   }
 
   /** As in BullMQ, the jitter shortens the delay. */

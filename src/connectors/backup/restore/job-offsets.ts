@@ -20,7 +20,9 @@ export async function planResumeOffsets(
   topics: readonly TopicPlan[],
 ): Promise<Map<string, number[]>> {
   if ((await admin.describeQuorum()).catalogueLevel < FEATURE_LEVEL.standbys)
-    throw new RestoreError(`--unique-job-ids requires feature level ${FEATURE_LEVEL.standbys}`);
+    throw new RestoreError(
+      `--unique-job-ids requires feature level ${FEATURE_LEVEL.standbys}; to restore without it, pass --no-unique-job-ids`,
+    );
   const planned = new Map<string, number[]>();
   for (const { name, config, partitions } of topics) {
     if (config.queueGroup === undefined) continue;

@@ -5,6 +5,7 @@
 
 import type { CommittedOffset, GroupListing } from '../../../client/admin/types.ts';
 import type { Admin, OdradekClient } from '../../../client/index.ts';
+import { string } from '../../../client/serde.ts';
 import { isSinkCommit } from '../../../client/sink-commits.ts';
 import { asError } from '../../../platform/as-error.ts';
 import { countOffsets } from '../../../protocol/offset-gaps.ts';
@@ -107,7 +108,8 @@ class Survey {
 
   async #source(name: string): Promise<Connector | undefined> {
     const topic = name + STATE_SUFFIX;
-    const get = (key: string) => this.#client.get(topic, key, { timeoutMs: REQUEST_TIMEOUT_MS });
+    const get = (key: string) =>
+      this.#client.get(topic, key, { value: string, timeoutMs: REQUEST_TIMEOUT_MS });
     try {
       const record = await get(STATUS_KEY);
       const status = record && parseStatus(record.value);

@@ -47,13 +47,13 @@ const keys = {
     .enum(['insert', 'upsert', 'stream'])
     .default('insert')
     .describe(
-      'The [write mode](../guides/sink-opensearch.md#write-modes): one document per record, one per key, or a data stream',
+      'The [write mode](../guides/sink-opensearch.md#write-modes): one document per record, one per key, or a data stream. The edition requires this key',
     ),
   valueTypes: z
     .enum(['legacy', 'logical'])
     .default('legacy')
     .describe(
-      'The [representation](values.md#opensearch-documents) of keys and values that have a schema; use `logical` for new indexes',
+      'The [representation](values.md#opensearch-documents) of keys and values that have a schema; use `logical` for new indexes. The edition requires this key with a schema',
     ),
 };
 

@@ -15,8 +15,7 @@ import { RecordFields, VALUE_COLUMN } from './fields.ts';
 import { isTombstone } from './rows.ts';
 import { sourceRowOf } from './source-rows.ts';
 import { PostgresStore, rethrowClassified } from './store.ts';
-import type { TableSettings } from './table.ts';
-import { exactNameFault, identifierFault } from './table.ts';
+import { exactNameFault, identifierFault, type TableSettings } from './table.ts';
 
 const nameWithout = (faultOf: (name: string) => string | undefined) =>
   z.string().superRefine((given, context) => {
@@ -37,7 +36,7 @@ const keys = {
     .enum(['insert', 'upsert', 'copy'])
     .default('insert')
     .describe(
-      '`insert`: each record is a row, and tombstones are skipped; `upsert`: each key is a row, which a tombstone deletes; `copy`: the table equals that of a PostgreSQL source, and follows its migrations',
+      '`insert`: each record is a row, and tombstones are skipped; `upsert`: each key is a row, which a tombstone deletes; `copy`: the table equals that of a PostgreSQL source, and follows its migrations. The edition requires this key',
     ),
   primaryKey: names
     .optional()

@@ -178,7 +178,7 @@ export const WILDCARD_STANDBYS = withSql(
 function* guardProblems(server: Server, settings: Settings): Generator<string> {
   if (settings.guard && !server.hasGuard && !createsGuard(server, settings))
     yield withSql(
-      `The role ${server.role} may not create the guard. Run this as an administrator`,
+      `The role ${server.role} may not create the guard, without which a migration can break the writes of your application. Set guard: false to accept that, or run this as an administrator`,
       ...guardStatements(settings),
     );
 }
@@ -192,7 +192,7 @@ const outdatedGuard = (isReplaced: boolean, settings: Settings): string =>
       );
 
 export const UNGUARDED =
-  'PostgreSQL rejects updates and deletes of a published table once a migration removes its replica identity, for example with its primary key. Set guard: true for an event trigger that prevents this, or guard: false to accept the risk.';
+  'PostgreSQL rejects updates and deletes of a published table once a migration removes its replica identity, for example with its primary key. Set guard: true for an event trigger that prevents this, or guard: false to accept the risk. Edition 2027 sets true.';
 
 function* warningsOf(server: Server, settings: Settings): Generator<string> {
   const { walKeepSize, encoding, publication } = server;

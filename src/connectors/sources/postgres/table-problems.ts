@@ -279,7 +279,7 @@ function* readProblems(table: Table, { role }: Server): Generator<Problem> {
   );
 }
 
-function* columnProblems({ name, columns, settings, untraced }: Table): Generator<Problem> {
+function* columnProblems({ keyKind, name, columns, settings, untraced }: Table): Generator<Problem> {
   if (untraced)
     yield {
       effect: 'halts',
@@ -297,6 +297,13 @@ function* columnProblems({ name, columns, settings, untraced }: Table): Generato
           message: `${name} has no column ${wanted}`,
           repair: `Correct ${list} in the config.`,
         };
+  if (keyKind === 'row')
+    yield {
+      effect: 'hint',
+      cause: 'identical-rows',
+      message: `${name} has no key, so views and copies show identical rows only once`,
+      repair: 'Add a primary key to keep them apart.',
+    };
   for (const column of columns)
     if (
       column.isGenerated &&

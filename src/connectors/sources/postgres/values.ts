@@ -105,7 +105,7 @@ function plainDecoder({ name, modifier }: DataType, { jsonNull }: Dialect): Deco
         if (value !== null || jsonNull === 'allow') return value;
         throw new ValueError(
           '',
-          'a JSON null would look like SQL NULL; set jsonNull: allow, or format: debezium',
+          'a JSON null would look like SQL NULL; set jsonNull: allow, or format: debezium, or adopt edition 2027',
         );
       };
     case 'date':

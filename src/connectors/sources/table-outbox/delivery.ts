@@ -1,5 +1,6 @@
 /** Moves the rows of the outbox table to the cluster, for as long as one session lasts. */
 
+import { string } from '../../../client/serde.ts';
 import type { Logger } from '../../../platform/ports.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { sleep } from '../../../platform/time/retry.ts';
@@ -40,7 +41,7 @@ export interface Session {
 }
 
 export async function readState({ client, settings }: SourceContext): Promise<OutboxState | undefined> {
-  const record = await client.get(settings.stateTopic, OUTBOX_KEY);
+  const record = await client.get(settings.stateTopic, OUTBOX_KEY, { value: string });
   return record && parseOutboxState(record.value, settings.stateTopic);
 }
 

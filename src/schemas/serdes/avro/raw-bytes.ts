@@ -25,9 +25,12 @@ export function withoutLength<T>(write: Writer<T>): Writer<T> {
 }
 
 /** Returns the payload in the standard encoding of Avro `bytes`, adding the length prefix if it is missing. */
-export function withLength(payload: Input, isRaw: boolean): Input {
+export function withLength(payload: Input, isRaw: boolean, onAmbiguous?: () => void): Input {
   const bytes = payload.rest();
-  if (!isRaw && beginsWithLength(bytes)) return payload;
+  if ((!isRaw || onAmbiguous) && beginsWithLength(bytes)) {
+    onAmbiguous?.();
+    if (!isRaw) return payload;
+  }
   const output = new Output();
   return new Input(output.upTo(output.raw(output.long(0, bytes.length), bytes)), 0);
 }
