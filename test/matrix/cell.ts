@@ -51,6 +51,7 @@ export class Cell {
   }: Pick<ClusterOptions, 'nodes' | 'config'> = {}): Promise<TestCluster> {
     const security = { ...this.feature.config?.security, ...config?.security };
     const cluster = await startCluster({
+      edition: 2027,
       nodes,
       config: { ...this.feature.config, ...config, security },
       ...(process.env.LOG && { logger: 'pretty' }),

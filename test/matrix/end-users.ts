@@ -21,7 +21,7 @@ export function openPage(site: Site, sub: string): OdradekLive {
       .setProtectedHeader({ alg: 'HS256' })
       .setExpirationTime('1h')
       .sign(Buffer.from(SECRET));
-  const page = new OdradekLive({ bootstrap: site.bootstrap, sasl: { token } });
+  const page = new OdradekLive({ edition: 2027, bootstrap: site.bootstrap, sasl: { token } });
   site.onClose(() => page.close());
   return page;
 }

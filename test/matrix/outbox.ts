@@ -10,7 +10,7 @@ import { listed } from './ledger.ts';
 const commits = (n: number) => n % 6 !== 4;
 
 /** Without `table`, the messages go to the write-ahead log. */
-export const outboxFeature = (destination: { readonly table?: string }): Feature => ({
+export const outboxFeature = (destination: { readonly table?: string; prefix?: string }): Feature => ({
   inputs: ['orders', 'emails'],
   needsPostgres: true,
   grants: [
@@ -36,7 +36,7 @@ export const outboxFeature = (destination: { readonly table?: string }): Feature
       async startWriter(site) {
         const running = await source(site.client('cdc'), { ...config, ...site.sourceOptions });
         site.run('the source', running.done, () => running.stop());
-        const options = { ...destination, ...(site.tracing && { tracing: site.tracing }) };
+        const options = { edition: 2027, ...destination, ...(site.tracing && { tracing: site.tracing }) };
         return async (n) => {
           const db = await pool.connect();
           try {

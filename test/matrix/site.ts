@@ -56,6 +56,7 @@ export class Site {
   options(username?: string): OdradekOptions {
     const { bootstrap, tracing } = this;
     return {
+      edition: 2027,
       bootstrap,
       logger: silentLogger,
       ...(tracing && { tracing }),
@@ -82,7 +83,7 @@ export class Site {
 
   /** Returns the committed records of a topic. */
   async read<V>(topic: string, value: Deserializer<V> = json<V>()): Promise<ConsumerRecord<string, V>[]> {
-    const options = { key: string, value, isolationLevel: 'read_committed', from: 'earliest' } as const;
+    const options = { key: string, value, from: 'earliest' } as const;
     await using consumer = this.client().consumer(options);
     const [{ partitions }] = await this.admin.describeTopics([topic]);
     await consumer.assign(partitions.map(({ partition }) => ({ topic, partition })));

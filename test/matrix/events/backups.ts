@@ -15,7 +15,7 @@ export const restore: Event = async (cell) => {
   await cluster.stop();
 
   const replacement = await cell.startCluster();
-  await odradek(replacement, 'restore', cell.dir, '--unique-job-ids');
+  await odradek(replacement, 'restore', cell.dir);
   // The backup takes its time from the controller's clock once it has its state of the metadata.
   const recoveryPointMs = (last?.timeMs ?? Number.NaN) - 1;
   cell.ledger.mayLoseItemsAfter(recoveryPointMs);

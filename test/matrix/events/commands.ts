@@ -50,7 +50,7 @@ export function spawnCommand(
 
 /** Runs a command against a cluster, and returns its JSON output. */
 export async function odradek<T>({ bootstrap }: { bootstrap: string }, ...args: string[]): Promise<T> {
-  const { output, done } = start([...args, '--json', '--bootstrap', bootstrap]);
+  const { output, done } = start([...args, '--edition', '2027', '--json', '--bootstrap', bootstrap]);
   await done;
   return JSON.parse(output.stdout);
 }

@@ -16,7 +16,13 @@ export const dev: Event = async (cell) => {
     'kafka.port=',
     'registry.port=',
   ];
-  const { output } = start(['dev', '--json', ...settings.flatMap((setting) => ['--set', setting])]);
+  const { output } = start([
+    'dev',
+    '--edition',
+    '2027',
+    '--json',
+    ...settings.flatMap((setting) => ['--set', setting]),
+  ]);
   const { bootstrap } = await vi.waitFor(() => JSON.parse(output.stdout), PATIENCE);
   await cell.connect({ bootstrap });
   await cell.startReaders();

@@ -25,7 +25,7 @@ const accessTo = ({ bootstrap }: TestCluster) => ({ bootstrap, standbyMirror: MI
 export const plannedPromotion: Event = async (cell) => {
   const [home, away] = [await cell.startCluster(), await cell.startCluster()];
   const link = (from: TestCluster, to: TestCluster) =>
-    start(['mirror', 'run', '--standby', '--from', from.bootstrap, '--bootstrap', to.bootstrap]);
+    start(['mirror', 'run', '--edition', '2027', '--from', from.bootstrap, '--bootstrap', to.bootstrap]);
   const switchOver = async (from: TestCluster, to: TestCluster) => {
     await odradek(to, 'mirror', 'promote', '--from', from.bootstrap, '--timeout', '30');
     cell.moveAddress(to.bootstrap);
@@ -85,7 +85,7 @@ export const forcedPromotion: Event = async (cell) => {
   for (let batch = 0; batch < 3; batch++) await cell.write();
 };
 
-/** Runs `mirror run --standby` in this process, where single appends to the standby can be made to fail. */
+/** Runs `mirror run --edition 2027` in this process, where single appends to the standby can be made to fail. */
 async function startStallingMirror(primary: TestCluster, standby: TestCluster, inputs: readonly string[]) {
   const stop = new AbortController();
   const options = { name: MIRROR, holder: 'matrix', topics: ALL, groups: ALL, standby: STANDBY_DEFAULTS };

@@ -30,7 +30,6 @@ testRow('copy', {
       const consumer = client.consumer({
         group: 'invoices',
         value,
-        autoOffsetReset: 'earliest',
         autoCommit: false,
       });
       consumer.subscribe('orders');

@@ -23,7 +23,6 @@ testRow('group', {
         const consumer = site.client('statistics').consumer({
           group: 'statistics',
           value: json<number>(),
-          autoOffsetReset: 'earliest',
           autoCommit: false,
         });
         consumer.subscribe('orders');

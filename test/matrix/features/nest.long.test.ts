@@ -108,8 +108,8 @@ testRow('nest', {
       },
 
       async startReaders(site) {
-        await serve(site, Billing, { group: 'billing' });
-        await serve(site, Shipping, { group: 'shipping', inbox: true, failFast: true });
+        await serve(site, Billing, { group: 'billing', inbox: false });
+        await serve(site, Shipping, { group: 'shipping' });
         const { deadLetters } = site.client('ada').queue<number>('shipping.inbox');
         site.repeat('the redrive', async () => {
           const { letters } = await deadLetters.list({ errorIncludes: 'outage', limit: 1_000 });

@@ -152,10 +152,10 @@ testRow('pipeline', {
       async startReaders(site) {
         const capture = await source(site.client('cdc'), { ...config, ...site.sourceOptions });
         site.run('the source', capture.done, () => capture.stop());
-        const app = streams(site.client('visits'), { applicationId: 'visits', views: true });
+        const app = streams(site.client('visits'), { applicationId: 'visits' });
         defineViews(app);
         site.run('the application', app.run(), () => app.close());
-        const released = streams(site.client('released'), { applicationId: 'released' });
+        const released = streams(site.client('released'), { applicationId: 'released', views: false });
         defineReleasedTotals(released);
         site.run('the application without views', released.run(), () => released.close());
         for (const view of Object.keys(IN_SINKS)) {

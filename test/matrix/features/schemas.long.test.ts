@@ -51,9 +51,7 @@ testRow('schemas', {
 
       startReaders(site) {
         const value = avro<Bill>({ registry: registryOf(site, 'statistics') });
-        const consumer = site
-          .client('statistics')
-          .consumer({ group: 'statistics', value, autoOffsetReset: 'earliest' });
+        const consumer = site.client('statistics').consumer({ group: 'statistics', value });
         consumer.subscribe('bills');
         const running = consumer.run(({ value: bill }) => {
           const n = bill?.n ?? -1;

@@ -46,6 +46,7 @@ testRow('sink', {
           topics: 'orders',
           group: 'orders-to-postgres',
           url,
+          mode: 'insert',
           deadLetterTopic: 'orders-rejected',
         });
         site.run('the sink', running.done, () => running.stop());

@@ -80,7 +80,7 @@ testRow('tracked', {
 
     async startReaders(site) {
       // `odradek/live` has no passwords, so the page is anonymous.
-      const page = new OdradekLive({ bootstrap: site.bootstrap });
+      const page = new OdradekLive({ edition: 2027, bootstrap: site.bootstrap });
       let isClosed = false;
       const follow = async () => {
         // Starting at the beginning includes the records that the previous release has written.

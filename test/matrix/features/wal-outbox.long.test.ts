@@ -1,4 +1,4 @@
 import { outboxFeature } from '../outbox.ts';
 import { testRow } from '../row.ts';
 
-testRow('wal-outbox', outboxFeature({}));
+testRow('wal-outbox', outboxFeature({ prefix: 'odradek' }));
