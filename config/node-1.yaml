@@ -1,6 +1,9 @@
 # Node 1 of the three-node cluster that `bin/cluster up` starts. Omitted keys use their defaults.
 # Override any key with an ODRADEK_* variable (ODRADEK_LOG_LEVEL) or with `bin/odradek start --config FILE --set key=value`.
 
+# Selects safe defaults (docs/reference/editions.md). Use the same value on every node.
+edition: 2027
+
 # Must be unique in the cluster. Never reuse the id for a different node.
 nodeId: 1
 

@@ -16,6 +16,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 60s
 x-environment: &environment
+  ODRADEK_EDITION: "2027"
   ODRADEK_VOTERS: 1@node-1:7001,2@node-2:7001,3@node-3:7001
   ODRADEK_TOPIC_DEFAULTS_MIN_INSYNC_REPLICAS: "2"
   ODRADEK_LISTENERS_OUTSIDE_ENCODING: kafka

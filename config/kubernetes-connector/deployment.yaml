@@ -15,6 +15,7 @@ metadata:
   labels: { app.kubernetes.io/name: odradek-connector, app.kubernetes.io/instance: shop }
 data:
   connector.yaml: |
+    edition: 2027
     name: shop
     url: ${DATABASE_URL}
     tables: [orders]

@@ -52,6 +52,8 @@ spec:
             # The image's ODRADEK_HEALTH_PORT: plain HTTP, so the probes also work with TLS and required client certificates.
             - { name: health, containerPort: 7080 }
           env:
+            - name: ODRADEK_EDITION
+              value: "2027"
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_NAMESPACE

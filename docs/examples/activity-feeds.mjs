@@ -13,7 +13,7 @@ const tables = ['follows', 'newest', 'best'].map((name) => ({
   name,
   configs: { 'cleanup.policy': 'compact' },
 }));
-const cluster = await startCluster({ topics: [{ name: 'posts', partitions: 4 }, ...tables] });
+const cluster = await startCluster({ edition: 2027, topics: [{ name: 'posts', partitions: 4 }, ...tables] });
 const client = cluster.client();
 const producer = client.producer({ value: json() });
 
@@ -30,7 +30,7 @@ async function load(table) {
 /** Maintains each user's top three posts, sorted by `order`. Resumes from its committed offsets. */
 async function fanOut(table, order) {
   const [follows, feeds] = await Promise.all([load('follows'), load(table)]);
-  const consumer = client.consumer({ group: table, key: string, value: json(), autoOffsetReset: 'earliest' });
+  const consumer = client.consumer({ group: table, key: string, value: json() });
   consumer.subscribe('posts');
   for (let count = 0; count < POSTS; ) {
     const changed = new Set();

@@ -7,9 +7,12 @@ import { count, json, mean, streams, tumbling } from 'odradek/streams';
 import { startCluster } from 'odradek/testing';
 
 const report = { name: 'averages', configs: { 'cleanup.policy': 'compact' } };
-const cluster = await startCluster({ topics: [{ name: 'measurements', partitions: 4 }, report] });
+const cluster = await startCluster({
+  edition: 2027,
+  topics: [{ name: 'measurements', partitions: 4 }, report],
+});
 const client = cluster.client();
-const averages = client.table('averages', { value: json() });
+const averages = client.table('averages');
 
 /** Runs a new instance of the application until the averages include `total` measurements. */
 async function runUntil(total) {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { UnrecoverableError } from 'odradek';
 import { startCluster } from 'odradek/testing';
 
-const cluster = await startCluster();
+const cluster = await startCluster({ edition: 2027 });
 const emails = cluster.client().queue('emails');
 
 // Ada submits the form twice, but the id lets only one job through.

@@ -5,7 +5,7 @@ import { Odradek } from 'odradek';
 
 const { BOOTSTRAP = 'ws://127.0.0.1:7001', HOST = '127.0.0.1', PORT = '1883' } = process.env;
 
-const client = new Odradek({ bootstrap: BOOTSTRAP });
+const client = new Odradek({ edition: 2027, bootstrap: BOOTSTRAP });
 await client.admin().createTopic({ name: 'devices', partitions: 6, ifNotExists: true });
 const producer = client.producer();
 

@@ -11,14 +11,13 @@ const TRANSFERS = 10_000;
 const KILL_AFTER_ENTRIES = 7_000;
 
 const [, program, bootstrap] = process.argv;
-if (bootstrap) await keepBooks(new Odradek({ bootstrap }));
+if (bootstrap) await keepBooks(new Odradek({ edition: 2027, bootstrap }));
 else await main();
 
 /** Turns each transfer into a debit and a credit entry. Runs in the child process that gets killed. */
 async function keepBooks(client) {
   process.once('disconnect', () => process.exit());
-  const reading = { group: 'bookkeeping', autoOffsetReset: 'earliest', autoCommit: false };
-  const consumer = client.consumer({ ...reading, value: json() });
+  const consumer = client.consumer({ group: 'bookkeeping', autoCommit: false, value: json() });
   consumer.subscribe('transfers');
   // A restarted process uses the same id, which aborts any transaction that this process left open.
   const producer = client.producer({ transactionalId: 'bookkeeper-1', value: json() });
@@ -33,7 +32,7 @@ async function keepBooks(client) {
 }
 
 async function main() {
-  const cluster = await startCluster({ topics: ['transfers', 'ledger'] });
+  const cluster = await startCluster({ edition: 2027, topics: ['transfers', 'ledger'] });
   const transfers = Array.from({ length: TRANSFERS }, (_, i) => {
     return { from: ACCOUNTS[i % 4], to: ACCOUNTS[(i + 1 + (i % 3)) % 4], cents: 1 + (i % 997) };
   });
@@ -45,8 +44,7 @@ async function main() {
     bookkeeper = fork(program, [cluster.bootstrap]).once('exit', employ);
   };
   employ();
-  const reading = { from: 'earliest', isolationLevel: 'read_committed' };
-  const consumer = cluster.client().consumer({ ...reading, key: string, value: json() });
+  const consumer = cluster.client().consumer({ from: 'earliest', key: string, value: json() });
   await consumer.assign('ledger');
   const ledger = [];
   for await (const entry of consumer) {

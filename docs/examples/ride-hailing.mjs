@@ -9,7 +9,7 @@ import { startCluster } from 'odradek/testing';
 const DISTRICTS = ['Altona', 'Barmbek', 'Dulsberg', 'Eppendorf', 'Harburg', 'Wandsbek'];
 const RIDES = 2_000;
 
-const cluster = await startCluster({ topics: [{ name: 'city', partitions: 6 }, 'trips'] });
+const cluster = await startCluster({ edition: 2027, topics: [{ name: 'city', partitions: 6 }, 'trips'] });
 const client = cluster.client();
 const producer = client.producer({ value: json() });
 
@@ -44,7 +44,7 @@ const dispatchers = ['Ada', 'Bob', 'Cem'].map(employ);
 await producer.sendMany(events.slice(0, events.length / 2));
 
 const trips = [];
-const consumer = client.consumer({ from: 'earliest', isolationLevel: 'read_committed', value: json() });
+const consumer = client.consumer({ from: 'earliest', value: json() });
 await consumer.assign('trips');
 for await (const { value } of consumer) {
   if (trips.push(value) === RIDES) break;

@@ -7,7 +7,9 @@ import { readConfigFile, root } from './support.ts';
 const page = readFileSync(join(root, 'docs/operations/install.md'), 'utf8');
 
 test('each node.yaml of docs/operations/install.md is a valid configuration', () => {
-  const files = [...page.matchAll(/^```yaml\n(nodeId: [^`]+)```$/gm)].map(([, text = '']) => text);
+  const files = [...page.matchAll(/^```yaml\n(edition: 2027\nnodeId: [^`]+)```$/gm)].map(
+    ([, text = '']) => text,
+  );
   expect(files).toHaveLength(2);
   for (const text of files) resolveConfig({ file: { name: 'node.yaml', text }, env: { HOME: '/home/k' } });
 });

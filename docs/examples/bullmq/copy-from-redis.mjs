@@ -19,7 +19,7 @@ if (!name) {
   console.error('Usage: node copy-from-redis.mjs REDIS_URL ODRADEK_BOOTSTRAP QUEUE [PREFIX]');
   process.exit(2);
 }
-const odradek = odradekBackend({ bootstrap });
+const odradek = odradekBackend({ edition: 2027, bootstrap });
 // The backend reads the database from the URL, so the copies are in the queue that the application opens.
 const options = { connection: { url }, prefix, skipMetasUpdate: true };
 const source = new Queue(name, options);

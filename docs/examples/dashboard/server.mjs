@@ -24,6 +24,7 @@ await once(web, 'listening');
 const origin = `http://127.0.0.1:${web.address().port}`;
 
 const cluster = await startCluster({
+  edition: 2027,
   nodes: 3,
   config: {
     allowedOrigins: [origin],
@@ -46,7 +47,7 @@ await backend.admin().createAcls([
 
 // The warehouse moves every order to its next state.
 const producer = backend.producer({ value: json() });
-const orders = backend.table('orders', { value: json(), onDeserializationError: 'skip' });
+const orders = backend.table('orders', { onDeserializationError: 'skip' });
 orders.on('change', ({ key, value }) => {
   const state = NEXT_STATE.get(value?.state);
   const advance = () => producer.send({ topic: 'orders', key, value: { ...value, state } }).catch(console.error);

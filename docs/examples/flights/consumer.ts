@@ -19,7 +19,7 @@ process.on('message', () => stop.abort());
 // Ctrl-C signals the whole process group. Ignore it here, because the parent stops this process.
 process.on('SIGINT', () => {});
 
-const client = new Odradek({ bootstrap, clientId: name });
+const client = new Odradek({ edition: 2027, bootstrap, clientId: name });
 const consumer = client.consumer({
   // If a consumer is killed during a coordinator failover, only the session timeout detects it.
   sessionTimeoutMs: 6_000,
@@ -28,7 +28,6 @@ const consumer = client.consumer({
   key: string,
   value: json<Flight>(),
   autoCommit: false,
-  autoOffsetReset: 'earliest',
   pollRecordsMax: POLL_RECORDS_MAX,
 });
 const airports = new AirportConsumer(consumer);

@@ -40,6 +40,7 @@ export function runRefunds(
     .groupByKey()
     .aggregate('by-airport', { number: count(), row: last((flight) => flight.n) })
     .map(({ number, row }, origin) => `${origin} ${number}: row ${row}`)
+    .toStream()
     .to(CLAIMS);
   app.on('assigned', ({ tasks }) => onTasks(tasks.filter(({ role }) => role === 'active').length));
   return app.run({ signal });
@@ -56,11 +57,7 @@ export function expectedRefunds(facts: FlightFacts): string[] {
 
 /** Returns the refunds that are committed so far. */
 export async function paidRefunds(client: Odradek): Promise<string[]> {
-  await using consumer = client.consumer({
-    value: json<string>(),
-    autoOffsetReset: 'earliest',
-    isolationLevel: 'read_committed',
-  });
+  await using consumer = client.consumer({ value: json<string>(), from: 'earliest' });
   await consumer.assign(REFUNDS);
   const paid: string[] = [];
   for await (const { value } of consumer.untilEnd()) paid.push(String(value));

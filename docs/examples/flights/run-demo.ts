@@ -43,7 +43,7 @@ export async function runDemo(flights: number, stage: Stage, screen: Screen): Pr
   screen.event('starting three nodes');
   await cluster.up();
   screen.event(`the cluster is up: ${cluster.bootstrap}`);
-  await using client = new Odradek({ bootstrap: cluster.bootstrap, clientId: 'demo' });
+  await using client = new Odradek({ edition: 2027, bootstrap: cluster.bootstrap, clientId: 'demo' });
   const demo = new Demo(flights, stage, screen, client);
   await demo.prepare();
   await demo.replayAndConsume();
@@ -81,12 +81,7 @@ class Demo {
 
   /** Creates the topic and starts the consumers of the group. */
   async prepare(): Promise<void> {
-    await this.#admin.createTopic({
-      name: TOPIC,
-      partitions: PARTITIONS,
-      replicationFactor: 3,
-      configs: { 'min.insync.replicas': '2' },
-    });
+    await this.#admin.createTopic({ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3 });
     this.#screen.event(`created topic ${TOPIC}: ${PARTITIONS} partitions, replication factor 3, min ISR 2`);
     await createRefundTopics(this.#client);
     for (let number = 1; number <= CONSUMERS; number++) {

@@ -50,9 +50,8 @@ async function perform(port: number, speed: number): Promise<void> {
   const { cluster } = stage;
   screen.event('starting three nodes');
   await cluster.up();
-  const client = new Odradek({ bootstrap: cluster.bootstrap, clientId: 'live' });
-  const configs = { 'min.insync.replicas': '2' };
-  await client.admin().createTopic({ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3, configs });
+  const client = new Odradek({ edition: 2027, bootstrap: cluster.bootstrap, clientId: 'live' });
+  await client.admin().createTopic({ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3 });
   pages.serve({ bootstrap: cluster.bootstrap, speed });
   screen.event(`open ${pages.url} in a browser; press Ctrl-C to stop`);
   const nodes = cluster.nodes.map(({ id, pid }) => `${pid} (node ${id})`).join(', ');

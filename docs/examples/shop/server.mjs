@@ -9,7 +9,6 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SignJWT } from 'jose';
-import { json } from 'odradek';
 import { outbox } from 'odradek/outbox';
 import { removeSource, source } from 'odradek/sources';
 import { count, streams, sum } from 'odradek/streams';
@@ -32,8 +31,9 @@ async function placeOrder(customer, item) {
     await db.query('BEGIN');
     const insert = 'INSERT INTO shop_orders (customer, item, cents) VALUES ($1, $2, $3) RETURNING *';
     const [order] = (await db.query(insert, [customer, item, PRICES.get(item)])).rows;
-    await outbox(db).send({ topic: 'sales', key: order.id, value: order });
-    await outbox(db).add('emails', { order: order.id, to: `${customer}@example.org` });
+    const messages = outbox(db, { edition: 2027, prefix: 'odradek' }); // Uses the write-ahead log, so it needs no table.
+    await messages.send({ topic: 'sales', key: order.id, value: order });
+    await messages.add('emails', { order: order.id, to: `${customer}@example.org` });
     await db.query('COMMIT'); // All three happen, or none.
     console.log(`Order ${order.id} committed: ${item} for ${customer}`);
   } catch (error) {
@@ -53,7 +53,7 @@ const [secret, clusterSecret] = [randomBytes(32).toString('hex'), randomBytes(32
 const tokenOf = (sub) =>
   new SignJWT({ sub, aud: 'odradek' }).setProtectedHeader({ alg: 'HS256' }).setExpirationTime('10m').sign(Buffer.from(secret));
 const security = { acls: true, superUsers: ['User:backend'], clusterSecret, oauthBearer: { secret, expectedAudience: ['odradek'] } };
-const cluster = await startCluster({ config: { allowedOrigins: [origin], security } });
+const cluster = await startCluster({ edition: 2027, config: { allowedOrigins: [origin], security } });
 const client = cluster.client({ sasl: { token: () => tokenOf('backend') } });
 
 // The key of an order starts with its customer, so one ACL shows all users their own orders.
@@ -63,7 +63,7 @@ const config = {
   url,
   partitions: 1,
   tables: [{ table: 'shop_orders', topic: 'orders', format: 'rows', key: '{customer}/{id}' }],
-  outbox: { topics: ['sales'], queues: ['emails'] },
+  outbox: { prefix: 'odradek', topics: ['sales'], queues: ['emails'] },
 };
 await removeSource(config); // The cluster is temporary, so a slot from an earlier run is of no use.
 const running = await source(client, config);
@@ -82,7 +82,7 @@ client.queue('emails').work(async ({ value: { order, to } }) => {
 
 const configs = { 'cleanup.policy': 'compact' };
 await client.admin().createTopics(['revenue', 'balances', 'leaders'].map((name) => ({ name, partitions: 1, configs })));
-const app = streams(client, { applicationId: 'shop', views: true });
+const app = streams(client, { applicationId: 'shop' });
 app
   .stream('sales')
   .groupBy((order) => `minute/${order.placed.slice(0, 16)}Z`)
@@ -118,7 +118,7 @@ web.on('request', async (request, response) => {
 });
 
 async function demonstrate() {
-  const [orders, revenue] = ['orders', 'revenue'].map((topic) => client.table(topic, { value: json() }));
+  const [orders, revenue] = ['orders', 'revenue'].map((topic) => client.table(topic));
   await revenue.ready;
   revenue.on('change', ({ key, value }) => console.log(`Revenue in ${key}: ${value.cents} cents`));
   await placeOrder('ada', 'Spool');

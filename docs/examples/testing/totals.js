@@ -3,7 +3,7 @@ import { json, string } from 'odradek';
 
 /** Reads `count` orders and adds up what each customer has spent. */
 export async function totalsOf(client, count) {
-  const consumer = client.consumer({ group: 'totals', key: string, value: json(), autoOffsetReset: 'earliest' });
+  const consumer = client.consumer({ group: 'totals', key: string, value: json() });
   consumer.subscribe('orders');
   const totals = {};
   for await (const { key, value } of consumer) {

@@ -4,7 +4,7 @@ import { FlightMap } from './map.js';
 
 const TOPIC = 'flights';
 const { bootstrap, speed } = await fetch('config.json').then((response) => response.json());
-const client = new Odradek({ bootstrap, clientId: 'live-flights' });
+const client = new Odradek({ edition: 2027, bootstrap, clientId: 'live-flights' });
 const admin = client.admin();
 const map = await FlightMap.open(document.querySelector('#map'), speed);
 const airports = new Map();

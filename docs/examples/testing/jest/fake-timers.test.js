@@ -7,7 +7,7 @@ const { jest } = import.meta;
 let cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ topics: ['reminders'] });
+  cluster = await startCluster({ edition: 2027, topics: ['reminders'] });
 });
 
 afterEach(() => jest.useRealTimers());
@@ -20,7 +20,7 @@ test('reminds of an order after an hour', async () => {
   remind(client.producer(), 'ada');
   jest.advanceTimersByTime(3_600_000);
 
-  const consumer = client.consumer({ group: 'mail', autoOffsetReset: 'earliest' });
+  const consumer = client.consumer({ group: 'mail' });
   consumer.subscribe('reminders');
   for await (const { value } of consumer) {
     expect(text(value)).toBe('ada');

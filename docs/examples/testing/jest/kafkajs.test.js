@@ -7,7 +7,7 @@ let cluster;
 let kafka;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ edition: 2027 });
   kafka = new Kafka({ brokers: cluster.kafkaBootstrap.split(','), logLevel: logLevel.ERROR });
 });
 

@@ -8,7 +8,7 @@ import { totalsOf } from '../totals.js';
 let cluster;
 
 before(async () => {
-  cluster = await startCluster({ topics: ['orders'] });
+  cluster = await startCluster({ edition: 2027, topics: ['orders'] });
 });
 
 after(() => cluster.stop());

@@ -7,7 +7,7 @@ import { totalsOf } from '../totals.js';
 let cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, topics: ['orders'] });
+  cluster = await startCluster({ edition: 2027, nodes: 3, topics: ['orders'] });
 });
 
 afterAll(() => cluster.stop());

@@ -6,7 +6,7 @@ import { remind } from '../reminder.js';
 let cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ topics: ['reminders'] });
+  cluster = await startCluster({ edition: 2027, topics: ['reminders'] });
 });
 
 afterEach(() => vi.useRealTimers());
@@ -19,7 +19,7 @@ test('reminds of an order after an hour', async () => {
   remind(client.producer(), 'ada');
   vi.advanceTimersByTime(3_600_000);
 
-  const consumer = client.consumer({ group: 'mail', autoOffsetReset: 'earliest' });
+  const consumer = client.consumer({ group: 'mail' });
   consumer.subscribe('reminders');
   for await (const { value } of consumer) {
     expect(text(value)).toBe('ada');
