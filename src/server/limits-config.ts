@@ -8,6 +8,7 @@ import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { END_USER_LIMITS } from '../security/end-user-limiter.ts';
 import { KEYS_PER_PATTERN_MAX } from '../security/permissions.ts';
+import { DEFAULT_LOG_LIMITS } from '../storage/log/log-config.ts';
 
 const integer = (low: number, high: number) => z.int().min(low).max(high);
 export const count = integer;
@@ -196,7 +197,7 @@ export const limits = z.strictObject({
   endUsersProducersMax: count(100, 100_000_000)
     .default(100_000)
     .describe(
-      'The maximum number of producer states, at about 500 bytes each, that a node keeps for writers with a key pattern in all partitions together. The least recently active are evicted every five seconds.',
+      'The maximum number of producer states, at about 500 bytes each, that a node keeps for writers with a key pattern in all partitions together. The least recently active are evicted.',
     ),
   endUsersBufferBytesMax: bytes(1024 * 1024)
     .default(END_USER_LIMITS.endUsersBufferBytesMax)
@@ -232,6 +233,11 @@ export const limits = z.strictObject({
     .default(256 * 1024 * 1024)
     .describe(
       'The maximum memory that all connections together may use for unsent responses and partly received requests. When it is exceeded, the connection that uses the most is closed.',
+    ),
+  producerStatesMax: count(1000, 100_000_000)
+    .default(DEFAULT_LOG_LIMITS.producerStatesMax)
+    .describe(
+      'The maximum number of producer states on a node. An idempotent producer has one, of 300 to 600 bytes, in each partition that it writes to. The partitions with the most states evict their least recently active ones, except those with an open transaction.',
     ),
   tailCacheBytesMax: bytes(0)
     .default(8 * 1024 * 1024)

@@ -72,6 +72,7 @@ export function openLogs(
       diskFreeBytesMin: limits.diskFreeBytesMin,
       retentionIntervalMs: limits.retentionCheckMs,
       producerExpirationMs: limits.producerIdExpirationMs,
+      producerStatesMax: limits.producerStatesMax,
       endUsersProducersMax: limits.endUsersProducersMax,
       trashDelayMs: limits.trashDelayMs,
       compactionIntervalMs: limits.compactionCheckMs,

@@ -118,6 +118,8 @@ export interface LogLimits {
    * first.
    */
   readonly producersMax: number;
+  /** The maximum number of producer states of services in all logs together. */
+  readonly producerStatesMax: number;
   /** The maximum number of producer states of key-scoped writers in all logs together. */
   readonly endUsersProducersMax: number;
   /** Logs reject appends while the volume has less free space than this. 0 disables the check. */
@@ -147,6 +149,7 @@ export const DEFAULT_LOG_LIMITS: LogLimits = {
   trashDelayMs: 60_000,
   producerExpirationMs: 24 * 3_600_000,
   producersMax: 10_000,
+  producerStatesMax: 1_000_000,
   endUsersProducersMax: 100_000,
   diskFreeBytesMin: 2 ** 30,
   diskFullRetryMs: 1_000,

@@ -9,6 +9,7 @@ import type { Journal } from './journal/journal.ts';
 import type { KeyIndexer } from './keys/key-indexer.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogEvents } from './log-events.ts';
+import type { ProducerLimiter } from './producer-limits.ts';
 import type { RemoteTier } from './remote-tier.ts';
 import type { SharedReads } from './shared-reads.ts';
 import type { TailBudget } from './tail-cache.ts';
@@ -26,6 +27,7 @@ export interface LogContext {
   readonly sharedReads: SharedReads;
   readonly indexCache: IndexCache;
   readonly keyIndexer: KeyIndexer;
+  readonly producerLimiter: ProducerLimiter;
   readonly freeSpace: FreeSpace;
   /** The names of the logs that may need a segment checkpoint, so that idle logs cost nothing in a cycle. */
   readonly changedLogs: Set<string>;

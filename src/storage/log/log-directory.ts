@@ -25,7 +25,6 @@ import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
-import { trimTogether } from './end-user-producers.ts';
 import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory, unlessFull } from './file-helpers.ts';
 import { FilePool } from './file-pool.ts';
 import { FreeSpace } from './free-space.ts';
@@ -45,6 +44,7 @@ import type { LogState } from './log-state.ts';
 import { LOG_METRICS } from './metrics.ts';
 import { OFFSETS_FILE, OffsetsFile } from './offsets-file.ts';
 import { PartitionLog } from './partition-log.ts';
+import { ProducerLimiter } from './producer-limits.ts';
 import { Scrubber } from './scrubber.ts';
 import { CHECKPOINT_CYCLE_MS, checkpointSegments } from './segment-checkpointer.ts';
 import { SharedReads } from './shared-reads.ts';
@@ -209,6 +209,12 @@ export class LogDirectory {
         memoryBytesMax: limits.keyIndexMemoryBytesMax,
         fail: (error) => o.crash(asError(error)),
       }),
+      producerLimiter: new ProducerLimiter({
+        limits,
+        logger,
+        meter: events.meter,
+        tables: (kind) => Array.from(this.#logs.values(), (log) => log.producerTable(kind)),
+      }),
       changedLogs: new Set(),
       mayPad: () => policy.mayPad(),
       isHeld: (topicId) => policy.isHeld(topicId),
@@ -286,12 +292,14 @@ export class LogDirectory {
   }
 
   #sample(sample: Sample): void {
-    let [corrupt, gaps] = [0, 0];
+    let [corrupt, gaps, producers] = [0, 0, 0];
     for (const log of this.#logs.values()) {
       if (log.failed) corrupt++;
       gaps += log.gaps.pending.length;
+      producers += log.producerTable('services').size;
     }
     sample(LOG_METRICS.gaps, gaps);
+    sample(LOG_METRICS.producers, producers);
     sample(LOG_METRICS.logs, this.#logs.size);
     sample(LOG_METRICS.tailCache, this.tailCacheBytes);
     sample(LOG_METRICS.cleanStart, this.cleanShutdown ? 1 : 0);
@@ -558,6 +566,7 @@ export class LogDirectory {
     const context = { ...this.#context, disk: startDisk, pool };
     const found = { dir, names, checkpoints, marks: this.#marks };
     await loadLogs(context, found, config, (name, state) => this.#add(name, state));
+    context.producerLimiter.trimAndReport();
     await pool.close();
   }
 
@@ -569,25 +578,15 @@ export class LogDirectory {
     jobs.every(checkpointIntervalMs, 'journal', () => this.#context.journal.trim());
     jobs.every(CHECKPOINT_CYCLE_MS, 'segment checkpoints', () => this.#checkpointSegments());
     jobs.every(FREE_SPACE_INTERVAL_MS, 'free space', () => this.#context.freeSpace.check());
-    jobs.every(checkpointIntervalMs, 'producer states', async () => this.#trimProducers());
+    jobs.every(checkpointIntervalMs, 'producer states', async () =>
+      this.#context.producerLimiter.trimAndReport(),
+    );
     jobs.every(checkpointIntervalMs, 'shared reads', async () => this.#context.sharedReads.clearIfIdle());
     jobs.every(retentionIntervalMs, 'retention', () => this.applyRetention(clock.wallMs()));
     jobs.every(compactionIntervalMs, 'compaction', () => this.compact(clock.wallMs()));
     if (this.#limits.scrubBytesPerSecondMax === 0) return;
     const pauseMs = Math.min(this.#limits.scrubIntervalMs * SCRUB_PAUSE_SHARE, SCRUB_PAUSE_MS_MAX);
     jobs.every(pauseMs, 'scrub', () => this.#change('scrub', () => this.#scrubber.run()));
-  }
-
-  #trimProducers(): void {
-    const { endUsersProducersMax } = this.#limits;
-    const logs = Array.from(this.#logs.values(), (log) => log.endUserProducers);
-    const evicted = trimTogether(logs, endUsersProducersMax);
-    if (evicted === 0) return;
-    this.#options.meter?.counter(LOG_METRICS.evictedProducers).add(evicted);
-    this.#options.logger.info(
-      { evicted, endUsersProducersMax },
-      'Evicted producer states at limits.endUsersProducersMax',
-    );
   }
 
   #checkpointSegments(): Promise<void> {

@@ -58,7 +58,7 @@ export function emptyLog(context: LogContext, config: LogConfig, startOffset: nu
   return new LogState({
     config,
     tail: new Tail(context.budget),
-    producers: new ProducerStates(context.limits.producersMax),
+    producers: new ProducerStates(context.limits.producersMax, [], context.producerLimiter.onAdded),
     startOffset,
     nowWallMs: context.clock.wallMs(),
   });

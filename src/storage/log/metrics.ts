@@ -20,7 +20,18 @@ export const LOG_METRICS = {
       'it stays near limits.journalBytesMax: the disk is full or slow, and each partition syncs its own writes',
   },
   logs: { name: 'odradek_logs', type: 'gauge', help: 'Partition logs on this node' },
+  producers: {
+    name: 'odradek_log_producer_states',
+    type: 'gauge',
+    help: 'Producer states that count towards limits.producerStatesMax',
+  },
   evictedProducers: {
+    name: 'odradek_log_evicted_producers_total',
+    type: 'counter',
+    help: 'Producer states that were evicted at limits.producerStatesMax',
+    worry: 'it grows by that limit within minutes: a retry after an eviction can be stored twice',
+  },
+  evictedEndUserProducers: {
     name: 'odradek_log_evicted_end_user_producers_total',
     type: 'counter',
     help: 'Producer states of writers with a key pattern that were evicted at limits.endUsersProducersMax',

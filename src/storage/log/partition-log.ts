@@ -9,7 +9,6 @@ import { CorruptRecords } from '../../protocol/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
-import type { EndUserProducers } from './end-user-producers.ts';
 import { isDiskFull } from './file-helpers.ts';
 import { emptyBatch, LogGaps } from './gaps.ts';
 import type { GroupCommit } from './group-commit.ts';
@@ -27,6 +26,7 @@ import { LogScrub } from './log-scrub.ts';
 import type { FetchedRecords, LogState } from './log-state.ts';
 import { LogTiers } from './log-tiers.ts';
 import { LogWriter } from './log-writer.ts';
+import type { ProducerKind, ProducerTable } from './producer-limits.ts';
 import type { CheckOptions, ProducerEntry, SentMarker } from './producer-states.ts';
 import { expiredSegments } from './retention.ts';
 import { SegmentTrimmer } from './segment-trimmer.ts';
@@ -279,8 +279,8 @@ export class PartitionLog {
   }
 
   /** @internal For the directory, which limits these states over all logs. */
-  get endUserProducers(): EndUserProducers<ProducerEntry> {
-    return this.#state.producers.endUsers;
+  producerTable(kind: ProducerKind): ProducerTable {
+    return this.#state.producers.table(kind);
   }
 
   /** Returns all producer states, least recently active first. */

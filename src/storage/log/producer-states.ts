@@ -9,7 +9,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { END_USER_IDS_START } from '../../protocol/producer-id-ranges.ts';
 import { ATTRIBUTE, type RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { readMarker, type TransactionMarker } from '../../protocol/transaction-marker.ts';
-import { EndUserProducers } from './end-user-producers.ts';
+import { EndUserProducers, type ProducerKind, type ProducerTable, trimProducers } from './producer-limits.ts';
 import { type AbortedTransaction, UnstableTransactions } from './transactions.ts';
 
 /**
@@ -93,28 +93,39 @@ export function addSequence(sequence: number, delta: number): number {
   return (sequence + delta) % (SEQUENCE_MAX + 1);
 }
 
+/** Reports new states to the node, which may evict states of any log during the call. */
+type OnAdded = (kind: ProducerKind, count: number) => void;
+
 export class ProducerStates {
   /** Producer states by id, least recently active first. */
   readonly #producers = new Map<number, ProducerEntry>();
   /** The same for key-scoped writers. Each map has its own limit, so they cannot evict the state of a service. */
-  readonly endUsers = new EndUserProducers<ProducerEntry>();
+  readonly #endUsers = new EndUserProducers<ProducerEntry>();
   readonly #producersMax: number;
   readonly #unstable: UnstableTransactions;
+  readonly #onAdded: OnAdded | undefined;
   #newestId = -1;
 
-  constructor(producersMax: number, entries: readonly ProducerEntry[] = []) {
+  constructor(producersMax: number, entries: readonly ProducerEntry[] = [], onAdded?: OnAdded) {
     this.#producersMax = producersMax;
     for (const entry of entries) this.#mapOf(entry.producerId).set(entry.producerId, entry);
     this.#unstable = new UnstableTransactions(openOffsets(entries));
+    this.#onAdded = onAdded;
+    onAdded?.('services', this.#producers.size);
+    onAdded?.('endUsers', this.#endUsers.size);
   }
 
   get size(): number {
-    return this.#producers.size + this.endUsers.size;
+    return this.#producers.size + this.#endUsers.size;
   }
 
   /** Returns a new instance with the given entries and the same size limit. */
   replacedBy(entries: readonly ProducerEntry[]): ProducerStates {
-    return new ProducerStates(this.#producersMax, entries);
+    return new ProducerStates(this.#producersMax, entries, this.#onAdded);
+  }
+
+  table(kind: ProducerKind): ProducerTable {
+    return kind === 'services' ? this.#producers : this.#endUsers;
   }
 
   /**
@@ -130,7 +141,7 @@ export class ProducerStates {
   }
 
   entries(): ProducerEntry[] {
-    return [...this.#producers.values(), ...this.endUsers.values()];
+    return [...this.#producers.values(), ...this.#endUsers.values()];
   }
 
   /** Returns the producer states, omitting the batches and open transactions at or after `offset`. */
@@ -273,34 +284,28 @@ export class ProducerStates {
 
   /** Removes the producers that have not appended since `beforeWallMs` and have no open transaction. */
   expire(beforeWallMs: number): void {
-    for (const producers of [this.#producers, this.endUsers])
+    for (const producers of [this.#producers, this.#endUsers])
       for (const { producerId, lastAppendMs, txnStartOffset } of producers.values())
         if (lastAppendMs < beforeWallMs && txnStartOffset < 0) producers.delete(producerId);
   }
 
   #mapOf(producerId: number): Producers {
-    return producerId < END_USER_IDS_START ? this.#producers : this.endUsers;
+    return producerId < END_USER_IDS_START ? this.#producers : this.#endUsers;
   }
 
   #put(entry: ProducerEntry): void {
     const producers = this.#mapOf(entry.producerId);
+    const { size } = producers;
     // Moving the last entry to the end would only make the map rehash.
     if (entry.producerId !== this.#newestId) producers.delete(entry.producerId);
     this.#newestId = entry.producerId;
     producers.set(entry.producerId, entry);
-    if (producers.size > this.#producersMax) forgetFirst(producers);
+    if (producers.size > this.#producersMax) trimProducers(producers, this.#producersMax);
+    if (producers.size > size) this.#onAdded?.(producers === this.#producers ? 'services' : 'endUsers', 1);
   }
 }
 
 type Producers = Map<number, ProducerEntry> | EndUserProducers<ProducerEntry>;
-
-function forgetFirst(producers: Producers): void {
-  for (const { producerId, txnStartOffset } of producers.values()) {
-    if (txnStartOffset >= 0) continue;
-    producers.delete(producerId);
-    return;
-  }
-}
 
 function openOffsets(entries: readonly ProducerEntry[]): number[] {
   return entries.map(({ txnStartOffset }) => txnStartOffset).filter((offset) => offset >= 0);
