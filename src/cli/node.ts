@@ -64,7 +64,7 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
     ...(args.isDevelopment && { isDevelopment: true }),
   };
   try {
-    node = await createNode(config);
+    node = await createNode(config, written.origins.keys());
     for (const warning of written.warnings)
       node.platform.logger.warn({ warning }, 'The config has a placeholder');
     const { joined } = await node.start();

@@ -75,7 +75,9 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
   const { ports, logLevels, access, quota } = parts;
   const { nodeId } = node.config;
   const { random, meter } = node.platform;
-  const fetchSessions = new FetchSessionCache(random);
+  const fetchSessions = new FetchSessionCache(random, {
+    sessionPartitionsMax: node.config.limits.fetchSessionPartitionsMax,
+  });
   meter?.onScrape((sample) => fetchSessions.sample(sample));
   const decompression = new DecompressionLimiter({
     ...ports,

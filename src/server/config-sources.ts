@@ -25,9 +25,16 @@ export const CONFIG_FILE_ENV = `${ENV_PREFIX}CONFIG`;
 /** `ODRADEK_*` variables that other code reads and that are not config keys. */
 const FOREIGN_ENV: ReadonlySet<string> = new Set([
   CONFIG_FILE_ENV,
-  ...['BOOTSTRAP', 'ONE_ADDRESS', 'USER', 'PASSWORD', 'SUPERVISED', 'STOP_FILE', 'CONNECTOR_HEALTH_PORT'].map(
-    (name) => ENV_PREFIX + name,
-  ),
+  ...[
+    'BOOTSTRAP',
+    'ONE_ADDRESS',
+    'USER',
+    'PASSWORD',
+    'SUPERVISED',
+    'LOCAL_NODES',
+    'STOP_FILE',
+    'CONNECTOR_HEALTH_PORT',
+  ].map((name) => ENV_PREFIX + name),
 ]);
 
 export interface ConfigSources {

@@ -244,6 +244,24 @@ export const limits = z.strictObject({
     .describe(
       'The maximum memory for caching the newest batches of all partitions. Within this limit, the cache grows with the lag of consumers and followers.',
     ),
+  readCacheBytesMax: bytes(1024 * 1024)
+    .default(DEFAULT_LOG_LIMITS.readCacheBytesMax)
+    .describe(
+      'The maximum memory for sharing disk reads among consumers and followers that catch up together.',
+    ),
+  shareCacheBytesMax: bytes(8 * 1024 * 1024)
+    .default(48 * 1024 * 1024)
+    .describe('The maximum memory for caching the batches that share groups and queues are delivering.'),
+  unwrittenBytesMax: bytes(1024 * 1024)
+    .default(DEFAULT_LOG_LIMITS.unwrittenBytesMax)
+    .describe(
+      'The maximum memory, beyond `limits.tailCacheBytesMax`, for batches that wait for the disk. Further writes are rejected with a retriable error.',
+    ),
+  fetchSessionPartitionsMax: count(1, 100_000_000)
+    .default(100_000)
+    .describe(
+      'The maximum total number of partitions in the incremental fetch sessions of consumers on a node. Further consumers send full fetch requests.',
+    ),
   keyIndexMemoryBytesMax: bytes(0)
     .default(32 * 1024 * 1024)
     .describe(

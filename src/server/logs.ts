@@ -67,6 +67,8 @@ export function openLogs(
     dir: `${dataDir}/log`,
     limits: {
       tailCacheBytesMax: limits.tailCacheBytesMax,
+      readCacheBytesMax: limits.readCacheBytesMax,
+      unwrittenBytesMax: limits.unwrittenBytesMax,
       keyIndexMemoryBytesMax: limits.keyIndexMemoryBytesMax,
       directBytesPerSecondMin: limits.directBytesPerSecondMin,
       diskFreeBytesMin: limits.diskFreeBytesMin,

@@ -7,6 +7,7 @@ import { measureDisk, measureProcess } from '../platform/metrics/process-metrics
 import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
 import { nodePlatform } from '../platform/node-platform.ts';
 import { startBackgroundThread } from '../platform/process/background-thread.ts';
+import { nodeMemory } from '../platform/process/memory.ts';
 import { packageRoot } from '../platform/process/package.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
@@ -14,6 +15,8 @@ import { setCodecLoader } from '../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../protocol/crc32c.ts';
 import type { NodeConfig } from './config.ts';
 import { consoleRoutes } from './console.ts';
+import { memoryBudget } from './memory-budget.ts';
+import { SERVER_METRICS } from './metrics.ts';
 import { createNetworks } from './networks.ts';
 import { OdradekNode } from './odradek-node.ts';
 import { openTieredStore } from './tiered-storage-config.ts';
@@ -27,8 +30,17 @@ const LOG_LEVELS: Readonly<Record<NodeConfig['logLevel'], LogLevel>> = {
   silent: 'OFF',
 };
 
-/** Creates a node on the real platform, without starting it. @throws IdentityError, DiskError */
-export async function createNode(config: NodeConfig): Promise<OdradekNode> {
+/**
+ * Creates a node on the real platform, without starting it. Limits that are not among `explicitKeys` are lowered to
+ * fit its memory.
+ * @throws IdentityError, DiskError
+ */
+export async function createNode(
+  written: NodeConfig,
+  explicitKeys: Iterable<string> = [],
+): Promise<OdradekNode> {
+  const memory = nodeMemory();
+  const { config, lowered, shareBytes } = memoryBudget(written, memory, new Set(explicitKeys));
   const stream = config.logPretty ? await prettyStream() : undefined;
   const output = createLogger({
     level: 'debug',
@@ -42,6 +54,12 @@ export async function createNode(config: NodeConfig): Promise<OdradekNode> {
   const meter = new PrometheusMeter(nodeClock);
   const networks = createNetworks(config, { logger: logLevels.logger('network'), meter });
   const platform = nodePlatform({ logger, ...networks });
+  logger.info({ ...memory, lowered, shareBytes }, 'Derived the memory budget');
+  meter.onScrape((sample) => {
+    sample(SERVER_METRICS.memoryBudget, memory.memoryBytes, 'total');
+    sample(SERVER_METRICS.memoryBudget, memory.heapBytes, 'heap');
+    for (const [key, bytes] of Object.entries(shareBytes)) sample(SERVER_METRICS.memoryShare, bytes, key);
+  });
   measureProcess(meter);
   measureDisk(meter, config.dataDir);
   const node = await OdradekNode.open(config, {

@@ -37,6 +37,18 @@ export const SERVER_METRICS = {
     help: '1 if the node is ready to serve requests, otherwise 0; /readyz reports what it is waiting for',
     worry: 'it stays 0',
   },
+  memoryBudget: {
+    name: 'odradek_memory_budget_bytes',
+    type: 'gauge',
+    labels: ['kind'],
+    help: 'Memory from which the node derives its limits: its part of the container or machine (total), and the V8 heap limit (heap)',
+  },
+  memoryShare: {
+    name: 'odradek_memory_share_bytes',
+    type: 'gauge',
+    labels: ['limit'],
+    help: 'Memory that the effective value of a config key allows',
+  },
   placeholders: {
     name: 'odradek_config_placeholders',
     type: 'gauge',

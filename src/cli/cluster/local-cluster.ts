@@ -60,7 +60,8 @@ export class LocalCluster {
     this.nodes = ids.map((id) => {
       const port = basePort + id;
       const ports = { port, kafkaPort: kafkaBase + id, registryPort: port + REGISTRY_PORT_OFFSET };
-      const { env, certFile: caFile } = this.security ?? {};
+      const env = { ...this.security?.env, ODRADEK_LOCAL_NODES: `${ids.length}` };
+      const caFile = this.security?.certFile;
       return new NodeProcess(id, dir, { ...ports, env, caFile }, [...overrides, ...placement(id)]);
     });
   }

@@ -30,7 +30,7 @@ export async function supervise(count: number, sources: ConfigArguments): Promis
 
   const stopping = new AbortController();
   setMaxListeners(count + 1, stopping.signal);
-  const nodes = layout.map((node) => new SupervisedNode(node, sources, logger));
+  const nodes = layout.map((node) => new SupervisedNode(node, count, sources, logger));
   const onSignal = () => {
     if (stopping.signal.aborted) for (const node of nodes) node.kill();
     stopping.abort();
@@ -73,13 +73,20 @@ class SupervisedNode {
   /** True from a failed start until the next attempt. */
   cannotStart = false;
   readonly #args: readonly string[];
+  readonly #localNodes: number;
   readonly #logger: Logger;
   #child: ChildProcess | undefined;
   #exited: Promise<number | string | null> | undefined;
 
-  constructor({ nodeId, isVoter, settings }: MachineNode, { config, set }: ConfigArguments, logger: Logger) {
+  constructor(
+    { nodeId, isVoter, settings }: MachineNode,
+    localNodes: number,
+    { config, set }: ConfigArguments,
+    logger: Logger,
+  ) {
     const overrides = [...set, ...settings].flatMap((setting) => ['--set', setting]);
     this.isVoter = isVoter;
+    this.#localNodes = localNodes;
     this.#args = ['start', ...(config === undefined ? [] : ['--config', config]), ...overrides];
     this.#logger = logger.child({ nodeId });
   }
@@ -118,7 +125,7 @@ class SupervisedNode {
       // In its own process group, the node does not get the terminal's Ctrl-C, so voters can stop last.
       detached: true,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-      env: { ...process.env, ODRADEK_SUPERVISED: '1' },
+      env: { ODRADEK_LOCAL_NODES: `${this.#localNodes}`, ...process.env, ODRADEK_SUPERVISED: '1' },
     });
     this.#child = child;
     this.#logger.info({ nodePid: child.pid }, 'Started a node');

@@ -20,7 +20,6 @@ const SEQUENTIAL_READ_BYTES = 512 * 2 ** 10;
 /** Retries are scattered over the log, so reading far ahead of one would be wasted. */
 const RANDOM_READ_BYTES = 32 * 2 ** 10;
 const PARTITION_BYTES_MAX = 8 * 2 ** 20;
-const NODE_BYTES_MAX = 48 * 2 ** 20;
 /** The heap that a cached batch occupies besides its bytes. */
 const BATCH_OVERHEAD_BYTES = 300;
 /** One selection yields to the event loop after it has loaded or decompressed this much. */
@@ -28,6 +27,7 @@ const SELECTION_BYTES_MAX = 4 * 2 ** 20;
 
 /** The memory of all batch caches on a node. */
 export interface CacheBudget {
+  readonly bytesMax: number;
   /** Invariant: the sum of the sizes of `caches`. */
   bytes: number;
   /** The caches that are not empty, the least recently loaded first. */
@@ -164,10 +164,10 @@ export class BatchCache {
     const budget = this.#budget;
     budget.caches.delete(this);
     for (const cache of budget.caches) {
-      if (budget.bytes + bytes <= NODE_BYTES_MAX) break;
+      if (budget.bytes + bytes <= budget.bytesMax) break;
       cache.clear();
     }
-    if (this.#bytes > NODE_BYTES_MAX) this.clear();
+    if (this.#bytes > budget.bytesMax) this.clear();
     budget.caches.add(this);
     budget.bytes += bytes;
     this.#bytes += bytes;

@@ -63,7 +63,10 @@ interface ShareServiceOptions
   readonly meter?: Meter | undefined;
   readonly crash: (error: Error) => never;
   readonly replicas: Pick<ReplicaManager, 'partition' | 'partitions'>;
-  readonly limits: ShareHost['limits'] & { readonly shareSessionsMax: number };
+  readonly limits: ShareHost['limits'] & {
+    readonly shareSessionsMax: number;
+    readonly shareCacheBytesMax: number;
+  };
   /**
    * False if this broker's session at the controller may have expired, or a former leader may still be active.
    * One of two leaders could then deliver the records that the other has finished.
@@ -112,7 +115,7 @@ export class ShareService {
       meter,
       jobClock: new SteadyJobClock(options.clock),
       writer: new StateWriter({ ...options, meter }),
-      cacheBudget: { bytes: 0, caches: new Set() },
+      cacheBudget: { bytesMax: options.limits.shareCacheBytesMax, bytes: 0, caches: new Set() },
       countEvent: (event, count) => {
         counters[event] ??= meter.counter(SHARE_METRICS.events, event);
         counters[event].add(count);

@@ -88,6 +88,8 @@ export interface LogLimits {
   readonly directBytesPerSecondMin: number;
   /** The size limit of the journal, which is trimmed at half of it. 0 disables the journal. */
   readonly journalBytesMax: number;
+  /** The limit on the buffers of recent disk reads, across all logs. Readers that are further apart share nothing. */
+  readonly readCacheBytesMax: number;
   /** The minimum size of a disk read for batches that are not cached. */
   readonly coldReadBytes: number;
   /** The maximum number of files kept open between uses, across all logs. */
@@ -135,6 +137,7 @@ export const DEFAULT_LOG_LIMITS: LogLimits = {
   unwrittenBytesMax: 256 * 2 ** 20,
   directBytesPerSecondMin: 32 * 2 ** 10,
   journalBytesMax: 32 * 2 ** 20,
+  readCacheBytesMax: 32 * 2 ** 20,
   coldReadBytes: 256 * 2 ** 10,
   openFilesMax: 512,
   indexCacheBytesMax: 8 * 2 ** 20,

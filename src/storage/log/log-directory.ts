@@ -199,7 +199,7 @@ export class LogDirectory {
       journal,
       slabs: this.slabs,
       budget: new TailBudget(limits.tailCacheBytesMax),
-      sharedReads: new SharedReads(this.slabs),
+      sharedReads: new SharedReads(this.slabs, limits.readCacheBytesMax),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
       keyIndexer: new KeyIndexer({
         clock,

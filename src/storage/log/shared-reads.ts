@@ -13,8 +13,6 @@ import type { FetchedRecords } from './log-state.ts';
 import type { Segment } from './segment.ts';
 
 const READS_MAX = 128;
-/** The limit on the buffers of the recent reads, across all logs. Readers that are further apart share nothing. */
-export const SHARED_BYTES_MAX = 32 * 2 ** 20;
 
 /** A segment at one time. `generation` grows with every truncation of it or of its log. */
 interface Source {
@@ -34,12 +32,14 @@ interface Read extends Source {
 
 export class SharedReads {
   readonly #slabs: Slabs;
+  readonly #bytesMax: number;
   /** The recent reads from the disk, oldest first. */
   readonly #reads: Read[] = [];
   #bytes = 0;
   #wasUsed = false;
 
-  constructor(slabs: Slabs) {
+  constructor(slabs: Slabs, bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.#slabs = slabs;
   }
 
@@ -82,7 +82,7 @@ export class SharedReads {
     const last = records.at(-1);
     if (!last) return;
     const bufferBytes = last.buffer.byteLength;
-    if (bufferBytes > SHARED_BYTES_MAX / 4) return;
+    if (bufferBytes > this.#bytesMax / 4) return;
     const isShared = this.#reads.some((each) => overlaps(each, source, offset, nextOffset));
     const hasFollower =
       isShared || this.#reads.some((each) => each.isShared && each.segment === source.segment);
@@ -91,7 +91,7 @@ export class SharedReads {
     this.#reads.push({ segment, generation, offset, nextOffset, bufferBytes, batches, isShared });
     this.#wasUsed = true;
     this.#bytes += bufferBytes;
-    while (this.#reads.length > READS_MAX || this.#bytes > SHARED_BYTES_MAX) this.#dropOldest();
+    while (this.#reads.length > READS_MAX || this.#bytes > this.#bytesMax) this.#dropOldest();
   }
 
   /** Frees all memory if nothing was read since the previous call. */

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { Slabs } from '../../../src/platform/slabs.ts';
 import { Segment } from '../../../src/storage/log/segment.ts';
-import { SHARED_BYTES_MAX, SharedReads } from '../../../src/storage/log/shared-reads.ts';
+import { SharedReads } from '../../../src/storage/log/shared-reads.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
@@ -85,7 +85,7 @@ test('corruption on the disk cannot reach shared batches, and is found when they
 
 test('the kept batches are bounded, and their buffers return to the pool', () => {
   const slabs = new Slabs();
-  const shared = new SharedReads(slabs);
+  const shared = new SharedReads(slabs, 32 * 2 ** 20);
   const source = { segment: Object.create(Segment.prototype), generation: 0 };
   const buffers = new Set();
   for (let read = 0; read < 200; read++) {
@@ -94,5 +94,5 @@ test('the kept batches are bounded, and their buffers return to the pool', () =>
     shared.add(source, 0, { records: [slab], nextOffset: 1 });
     slabs.release(slab);
   }
-  expect(buffers.size).toBe(SHARED_BYTES_MAX / 2 ** 20 + 1);
+  expect(buffers.size).toBe(32 + 1);
 });

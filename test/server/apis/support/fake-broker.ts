@@ -183,7 +183,12 @@ export function resetWorld(): void {
       },
       image: () => world.image,
       replicas: { partition: () => undefined, partitions: () => [] },
-      limits: { shareSessionsMax: 10, shareRangesMax: 100, shareWindowRecordsMax: 100 },
+      limits: {
+        shareSessionsMax: 10,
+        shareCacheBytesMax: 2 ** 23,
+        shareRangesMax: 100,
+        shareWindowRecordsMax: 100,
+      },
       mover: { wake: () => {} },
       hasLease: () => true,
       writeState: () => Promise.reject(new Error('the fake broker has no share partitions')),

@@ -1,0 +1,68 @@
+import { afterEach, expect, test, vi } from 'vitest';
+import { nodeMemory } from '../../src/platform/process/memory.ts';
+import { resolveConfig } from '../../src/server/config-sources.ts';
+import { memoryBudget } from '../../src/server/memory-budget.ts';
+
+const MIB = 2 ** 20;
+const resolve = (set: string[] = []) =>
+  resolveConfig({ set: ['nodeId=1', 'dataDir=data', 'voters=1@127.0.0.1:1', ...set] });
+
+function budget(memoryMiB: number, heapMiB = memoryMiB / 2, set: string[] = []) {
+  const { config, origins } = resolve(set);
+  return memoryBudget(
+    config,
+    { memoryBytes: memoryMiB * MIB, heapBytes: heapMiB * MIB },
+    new Set(origins.keys()),
+  );
+}
+
+afterEach(() => vi.unstubAllEnvs());
+
+test.each([4096, 65_536])('a node with %i MiB keeps the defaults', (size) => {
+  expect(budget(size).config).toEqual(resolve().config);
+});
+
+test.each([512, 1024, 2048, 4095])('the shares of a node with %i MiB fit, even after a failover', (size) => {
+  const { config, shareBytes } = budget(size);
+  expect(Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)).toBeLessThan((size - 96) * MIB);
+  expect(config.limits.delayedRecordsMax * 100 * 2).toBe(shareBytes['limits.delayedRecordsMax']);
+});
+
+test.each([0, 128, 512, 1024, 4095])('with %i MiB the limits are valid, and none is raised', (size) => {
+  const { config, lowered } = budget(size);
+  expect(resolve(Object.entries(lowered).map((entry) => entry.join('='))).config).toEqual(config);
+  for (const [name, value] of Object.entries(resolve().config.limits))
+    expect(Reflect.get(config.limits, name)).toBeLessThanOrEqual(value);
+  expect(config.limits.httpInFlightBytesMax).toBeGreaterThanOrEqual(2 * config.limits.httpBodyBytesMax);
+});
+
+test('a small heap lowers only the limits of the heap', () => {
+  expect(budget(16_384, 160).config.limits).toMatchObject({
+    trackedJobsBytesMax: 32 * MIB,
+    delayedRecordsMax: 10_000_000,
+  });
+});
+
+test('an explicit limit stays, even if it equals the default', () => {
+  const { config } = budget(512, 256, [
+    'limits.trackedJobsBytesMax=512MiB',
+    'tieredStorage.cacheBytesMax=1GiB',
+  ]);
+  expect(config.limits.trackedJobsBytesMax).toBe(512 * MIB);
+  expect(config.tieredStorage.cacheBytesMax).toBe(1024 * MIB);
+});
+
+test('an explicit request size still fits into the buffers', () => {
+  const { limits } = budget(512, 256, [
+    'limits.requestBytesMax=200MiB',
+    'limits.httpBodyBytesMax=16MiB',
+  ]).config;
+  expect(limits).toMatchObject({ connectionBuffersBytesMax: 256 * MIB, httpInFlightBytesMax: 32 * MIB });
+});
+
+test('local nodes divide the limit of their container, and the last heap option counts', () => {
+  vi.spyOn(process, 'constrainedMemory').mockReturnValue(600 * MIB);
+  vi.stubEnv('ODRADEK_LOCAL_NODES', '3');
+  vi.stubEnv('NODE_OPTIONS', '--max-old-space-size=50 --max-old-space-size=100');
+  expect(nodeMemory()).toEqual({ memoryBytes: 200 * MIB, heapBytes: 100 * MIB });
+});
