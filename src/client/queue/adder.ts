@@ -31,7 +31,7 @@ import type {
 } from './add-types.ts';
 import { AddManyError } from './add-types.ts';
 import type { QueueContext } from './context.ts';
-import { listDelayed, listSchedules } from './delayed-jobs.ts';
+import { DelayPages, listDelayed, listSchedules } from './delayed-jobs.ts';
 import {
   checkHeaders,
   checkOptions,
@@ -236,6 +236,10 @@ export class JobAdder<V> {
 
   schedules(): AsyncGenerator<JobSchedule<V>> {
     return listSchedules(this.#context);
+  }
+
+  delayPages(): DelayPages<V> {
+    return new DelayPages(this.#context);
   }
 
   /** Finishes the pending writes. Call it before closing the context's producer. */

@@ -20,6 +20,7 @@ import type {
   ScheduleOptions,
 } from './add-types.ts';
 import { DeadLetters } from './dead-letters.ts';
+import type { DelayPages } from './delayed-jobs.ts';
 import type { QueueEngine } from './engine.ts';
 import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
 import type {
@@ -250,6 +251,11 @@ export class Queue<V = unknown, R = unknown> {
   /** Yields the schedules. */
   async *schedules(): AsyncIterable<JobSchedule<V>> {
     yield* (await this.#load()).adder.schedules();
+  }
+
+  /** @internal */
+  async delayPages(): Promise<DelayPages<V>> {
+    return (await this.#load()).adder.delayPages();
   }
 
   /**

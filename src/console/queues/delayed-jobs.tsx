@@ -10,7 +10,7 @@ import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
 import type { Column } from '../ui/table.tsx';
 import { type Action, Actions, Facts, headersText, textOf } from './job-details.tsx';
-import { ID_COLUMN, JobList, PAGE_JOBS, type Page, relative, VALUE_COLUMN } from './job-list.tsx';
+import { ID_COLUMN, JobList, PAGE_JOBS, relative, VALUE_COLUMN } from './job-list.tsx';
 import type { TabProps } from './queue-access.ts';
 import { ClaimableLink, List } from './tracked-jobs.tsx';
 
@@ -32,7 +32,11 @@ export function DelayedJobs(props: TabProps) {
           <ClaimableLink queue={queue} state="delayed" />
         </div>
       )}
-      <JobList what="delayed jobs" load={(from) => pageOf(jobs.delayed(), from)} columns={DELAYED} />
+      <JobList
+        what="delayed jobs"
+        load={async (from) => (await jobs.delayPages()).jobs(PAGE_JOBS, from)}
+        columns={DELAYED}
+      />
     </section>
   );
 }
@@ -44,25 +48,13 @@ export function Schedules(props: TabProps) {
     <section class="panel jobs">
       <JobList
         what="schedules"
-        load={(from) => pageOf(props.jobs.schedules(), from)}
+        load={async (from) => (await props.jobs.delayPages()).schedules(PAGE_JOBS, from)}
         columns={SCHEDULES}
         opens="schedule"
       />
       {schedule && <ScheduleDialog key={schedule} {...props} id={schedule} close={() => go(path, others)} />}
     </section>
   );
-}
-
-/** These lists have no cursor, so `from` is the number of entries to skip. */
-async function pageOf<Job>(entries: AsyncIterable<Job>, from: string | undefined): Promise<Page<Job>> {
-  const skipped = Number(from) || 0;
-  const jobs: Job[] = [];
-  let at = 0;
-  for await (const entry of entries) {
-    if (jobs.length === PAGE_JOBS) return { jobs, next: String(at) };
-    if (at++ >= skipped) jobs.push(entry);
-  }
-  return { jobs };
 }
 
 function ruleOf({ cron, timeZone, everyMs }: Schedule): string {
@@ -99,11 +91,7 @@ function ScheduleDialog({
   close,
 }: TabProps & { readonly id: string; close(): void }) {
   const feed = useMemo(
-    () =>
-      new Feed(async () => {
-        for await (const each of jobs.schedules()) if (each.id === id) return each;
-        return null;
-      }, 15_000),
+    () => new Feed(async () => (await (await jobs.delayPages()).schedule(id)) ?? null, 15_000),
     [id],
   );
   useFeeds(feed);

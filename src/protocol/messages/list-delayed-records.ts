@@ -1,7 +1,8 @@
 import { api } from '../api.ts';
-import { array, bool, bytes, int64, string, struct } from '../schema.ts';
+import { array, bool, bytes, int32, int64, string, struct } from '../schema.ts';
 
 export const DELAYED_IDS_PER_REQUEST_MAX = 1_000;
+export const DELAYED_PAGE_ENTRIES_MAX = 10_000;
 
 /** Lists one page of the jobs or schedules in a delay topic, in due order. The topic's leader serves it. */
 export const ListDelayedRecords = api({
@@ -21,6 +22,10 @@ export const ListDelayedRecords = api({
     retries: bool().optional().sinceProtocol(18, { ignorable: true }),
     /** Lists only the jobs in a long backoff that have one of these ids. */
     ids: array(string(), DELAYED_IDS_PER_REQUEST_MAX).optional().sinceProtocol(18),
+    /** Lets the leader omit the entries that have another key and job id. The caller must still filter them. */
+    id: bytes().nullable().optional().sinceProtocol(22, { ignorable: true }),
+    /** The maximum number of entries. With 0, or an older leader, it is 1,000. */
+    limit: int32().optional().sinceProtocol(22, { ignorable: true }),
   }),
   response: struct({
     entries: array(

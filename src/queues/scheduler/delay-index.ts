@@ -46,8 +46,9 @@ export const MOVE_BYTES_MAX = 4 * 2 ** 20;
 /** Expired reservations have no effect, so they are collected for this long and removed together. */
 const RESERVATION_SLACK_MS = 1_000;
 
-/** Returns the tag of a job in a long backoff. It is never 0. */
-export const retryTagOf = (jobId: Uint8Array): number => crc32c(jobId) >> 1 || 1;
+/** Returns the tag of a job with an id header. It is positive in a long backoff, and otherwise negative. */
+export const jobTagOf = (jobId: Uint8Array, isRetry: boolean): number =>
+  (crc32c(jobId) >>> 1 || 1) * (isRetry ? 1 : -1);
 
 export class DelayIndex {
   /** While this is true, no schedule is due. */
@@ -63,8 +64,6 @@ export class DelayIndex {
   /** The latest timestamp of a schedule since the mover last checked for schedules from the future. */
   scheduleWrittenMs = 0;
   readonly #hasher: KeyHasher;
-  /** The committed jobs that have a tag, by tag. Nearly all tags have one job, which needs no set. */
-  readonly #retries = new Map<number, Digest | Set<Digest>>();
   /** The writes of open transactions that no committed write has superseded, in offset order. */
   readonly #open = new Map<Digest, readonly DelayWrite[]>();
   /** The ids that each open transaction has written, by producer id. Invariant: they cover all of `#open`. */
@@ -116,14 +115,6 @@ export class DelayIndex {
   /** Returns the latest uncommitted write of an id. */
   openWrite(id: Digest): DelayWrite | undefined {
     return this.#open.size === 0 ? undefined : this.#open.get(id)?.at(-1);
-  }
-
-  /** Returns the retries that have one of these tags. Job ids can share a tag, so check their records. */
-  retriesWith(tags: ReadonlySet<number>): Digest[] {
-    return [...tags].flatMap((tag) => {
-      const retries = this.#retries.get(tag) ?? [];
-      return typeof retries === 'string' ? [retries] : [...retries];
-    });
   }
 
   /** True if an open transaction is moving a job with one of these tags into the topic. */
@@ -223,22 +214,8 @@ export class DelayIndex {
     if (previous) this.previousJobs.set(id, previous);
     else if (this.previousJobs.size > 0) this.previousJobs.delete(id);
     if (this.#open.size > 0) this.#keepOpen(id, (other) => other.offset > offset);
-    if (this.#retries.size > 0) this.#forgetRetry(id);
     for (const kind of KINDS) this.tables[kind].delete(id);
     if (entry) this.tables[entry.kind].add(entry);
-    if (entry?.kind !== 'job' || entry.tag === 0) return;
-    const others = this.#retries.get(entry.tag);
-    this.#retries.set(
-      entry.tag,
-      typeof others === 'string' ? new Set([others, id]) : (others?.add(id) ?? id),
-    );
-  }
-
-  #forgetRetry(id: Digest): void {
-    const tag = this.tables.job.get(id)?.tag ?? 0;
-    const retries = this.#retries.get(tag);
-    if (typeof retries === 'object' && retries.size > 1) retries.delete(id);
-    else this.#retries.delete(tag);
   }
 
   #keepOpen(id: Digest, keeps: (write: DelayWrite) => boolean): void {

@@ -28,8 +28,8 @@ import type { CheckAdd } from './job-commands.ts';
 import type { WriterHost } from './transactional-writer.ts';
 
 const READ_BYTES = 256 * 1024;
-/** Records that lie further apart than this are read one batch at a time. */
-const READ_AHEAD_RECORDS = 200;
+/** A read of `READ_BYTES` costs as much as this many reads of one batch, so it must yield as many records. */
+const READ_AHEAD_RECORDS = 8;
 
 export interface DelayHost extends WriterHost {
   readonly jobClock: SteadyJobClock;
@@ -173,10 +173,12 @@ export class DelayLog {
 
   /** Visits the records at ascending offsets. The cursor's bytes are valid only during the call. */
   async scan(wanted: Float64Array, visit: (cursor: RecordCursor) => void): Promise<void> {
+    let bytesPerOffset = READ_BYTES;
     for (let at = 0; at < wanted.length; ) {
       const first = wanted[at] as number;
-      const isNextNear = (wanted[at + 1] ?? Infinity) - first < READ_AHEAD_RECORDS;
-      await this.#visit(first, isNextNear ? READ_BYTES : 1, (batch) => {
+      const span = (wanted[at + READ_AHEAD_RECORDS] ?? Infinity) - first;
+      await this.#visit(first, span * bytesPerOffset < READ_BYTES ? READ_BYTES : 1, (batch) => {
+        bytesPerOffset = batch.length / (readBatchHeader(batch).lastOffsetDelta + 1);
         at = visitRecords(batch, wanted, at, visit);
       });
     }

@@ -15,7 +15,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { RecordCursor } from '../../protocol/record-cursor.ts';
 import { readUtf8, utf8Bytes, writeUtf8 } from '../../protocol/utf8.ts';
 import { type CronRule, nextTick } from './cron.ts';
-import { type DelayEntry, type JobPosition, retryTagOf } from './delay-index.ts';
+import { type DelayEntry, type JobPosition, jobTagOf } from './delay-index.ts';
 import type { Digest } from './due-table.ts';
 import type { OutgoingRecord, RecordContent } from './routing.ts';
 
@@ -102,13 +102,17 @@ export class DelayRecord {
   /** The job's id, if this is a job in a long backoff. */
   get retryId(): Uint8Array | undefined {
     if (this.partition === undefined || this.isSchedule || !isLongBackoff(this.headers)) return undefined;
+    return this.#jobId;
+  }
+
+  get #jobId(): Uint8Array | undefined {
     return this.headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value ?? undefined;
   }
 
   get tag(): number {
     if (this.isSchedule) return crc32c(bytesOf(JSON.stringify(this.rule ?? this.everyMs))) | 0;
-    const { retryId } = this;
-    return retryId ? retryTagOf(retryId) : 0;
+    const id = this.#jobId;
+    return id ? jobTagOf(id, this.retryId !== undefined) : 0;
   }
 
   get dueMs(): number {
@@ -128,7 +132,7 @@ export class DelayRecord {
   delivery(topic: string, entry: Pick<DelayEntry, 'dueMs'>): OutgoingRecord {
     const { partition } = this;
     const dueMs = entry.dueMs === IMMEDIATE ? this.dueMs : entry.dueMs;
-    const named = this.headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value ?? this.key;
+    const named = this.#jobId ?? this.key;
     const id = this.isSchedule ? bytesOf(`${readUtf8(named)}@${dueMs}`) : named;
     const headers = this.headers.filter(
       ({ key }) => !key.startsWith(DELAY_HEADER_PREFIX) && key !== JOB_ID_HEADER && key !== JOB_DUE_HEADER,

@@ -1,9 +1,10 @@
 /**
- * A priority queue of records that can also be searched by id, in 48 bytes per record and without objects for
- * the garbage collector to trace. The rows form a binary heap, and a hash table points to them.
+ * A priority queue of records that can also be paged, and searched by id or tag. A record needs about 54 bytes, and
+ * no object for the garbage collector to trace. A hash table and several sorted sets point to the rows.
  */
 
 import { assert } from '../../platform/assert.ts';
+import { SortedRows } from '../../platform/sorted-rows.ts';
 
 /** The 96-bit hash of an id, as six UTF-16 code units so that it can also be the key of a `Map`. */
 export type Digest = string;
@@ -32,14 +33,14 @@ interface PageLimits {
   /** The total size of the records. The first record may exceed it. */
   readonly bytes: number;
   readonly untilMs?: number;
-  /** Restricts the page to the rows with a tag, or to these distinct ids. */
-  readonly only?: 'tagged' | readonly Digest[] | undefined;
+  /** Restricts the page to the rows with a positive tag, or to these distinct ids. */
+  readonly only?: 'retries' | readonly Digest[] | undefined;
 }
 
 export interface DueRow extends DuePosition {
   readonly id: Digest;
   readonly sizeBytes: number;
-  /** For a schedule, the hash of its rule. For a job in a long backoff, the hash of its id. Otherwise 0. */
+  /** For a schedule, the hash of its rule. For a job with an id header, see `jobTagOf`. Otherwise 0. */
   readonly tag: number;
 }
 
@@ -56,7 +57,7 @@ const OFFSET = 4;
 const CAPACITY_MIN = 16;
 
 export class DueTable {
-  /** Invariant: the first `#size` rows form a heap, ordered by state and then by due time, and their ids differ. */
+  /** Invariant: the first `#size` rows are in use, and their ids and offsets differ. */
   #words = new Int32Array(CAPACITY_MIN * WORDS);
   #doubles = new Float64Array(this.#words.buffer);
   /**
@@ -65,20 +66,23 @@ export class DueTable {
    */
   #buckets = new Int32Array(2 * CAPACITY_MIN);
   #size = 0;
-  /** Invariant: the number of blocked rows, so 0 <= `#blocked` <= `#size`. */
-  #blocked = 0;
+  /** Invariant: a row is in exactly the sets that `#setsOf` returns. */
+  readonly #byState = [this.#dueOrder(), this.#dueOrder(), this.#dueOrder()] as const;
+  readonly #retries = this.#dueOrder();
+  readonly #byTag = new SortedRows((a, b) => this.#word(a, TAG) - this.#word(b, TAG) || this.#compare(a, b));
 
   get size(): number {
     return this.#size;
   }
 
   get blocked(): number {
-    return this.#blocked;
+    return this.#byState[ROW_STATE.blocked].size;
   }
 
   /** Returns the ready row that is due first. Rows with the same due time are ordered by offset. */
   first(): DueRow | undefined {
-    return this.#size > 0 && this.#state(0) === ROW_STATE.ready ? this.#read(0) : undefined;
+    const row = this.#byState[ROW_STATE.ready].first;
+    return row === undefined ? undefined : this.#read(row);
   }
 
   get(id: Digest): DueRow | undefined {
@@ -89,6 +93,16 @@ export class DueTable {
   stateOf(id: Digest): RowState | undefined {
     const row = this.#find(id);
     return row < 0 ? undefined : this.#state(row);
+  }
+
+  idsWith(tag: number): Digest[] {
+    return this.#byTag
+      .range(
+        (row) => this.#word(row, TAG) >= tag,
+        (row) => this.#word(row, TAG) === tag,
+        Infinity,
+      )
+      .map((row) => this.#read(row).id);
   }
 
   /** Adds a ready row. Its id must not be in the table. */
@@ -102,19 +116,21 @@ export class DueTable {
     this.#doubles[row * DOUBLES + DUE] = dueMs;
     this.#doubles[row * DOUBLES + OFFSET] = offset;
     this.#link(row);
-    this.#siftUp(row);
+    for (const set of this.#setsOf(row)) set.add(row);
   }
 
   delete(id: Digest): void {
     const row = this.#find(id);
     if (row < 0) return;
     assert(this.#buckets[this.#word(row, BUCKET)] === row + 1, 'a row and its bucket point to each other');
-    this.#writeState(row, ROW_STATE.ready);
+    for (const set of this.#setsOf(row)) set.delete(row);
+    this.#unlink(this.#word(row, BUCKET));
     const last = --this.#size;
-    assert(this.#blocked >= 0 && this.#blocked <= this.#size, 'only rows of the table count as blocked');
-    this.#swap(row, last);
-    this.#unlink(this.#word(last, BUCKET));
-    if (row < last) this.#siftDown(this.#siftUp(row));
+    if (row < last) {
+      this.#words.copyWithin(row * WORDS, last * WORDS, (last + 1) * WORDS);
+      this.#buckets[this.#word(row, BUCKET)] = row + 1;
+      for (const set of this.#setsOf(row)) set.replace(last, row);
+    }
     const capacity = this.#words.length / WORDS;
     if (capacity >= 4 * CAPACITY_MIN && this.#size < capacity / 8) this.#resize(capacity / 4);
   }
@@ -123,22 +139,17 @@ export class DueTable {
     const row = this.#find(id);
     if (row < 0) return;
     this.#writeState(row, state);
-    this.#siftDown(this.#siftUp(row));
   }
 
-  /** Makes all blocked rows ready, in linear time. */
+  /** Makes all blocked rows ready. */
   unblock(): void {
-    if (this.#blocked === 0) return;
-    for (let row = this.#size - 1; row >= 0; row--) {
-      if (this.#state(row) === ROW_STATE.blocked) this.#writeState(row, ROW_STATE.ready);
-      this.#siftDown(row);
-    }
-    assert(this.#blocked === 0, 'every blocked row is counted once');
+    const blocked = this.#byState[ROW_STATE.blocked];
+    while (blocked.first !== undefined) this.#writeState(blocked.first, ROW_STATE.ready);
   }
 
   /**
    * Returns the offsets of the first rows after a position, in due order and whatever their state. If `count`
-   * or `bytes` cuts the page short, `more` is the position to continue from. Without ids, it scans the whole table.
+   * or `bytes` cuts the page short, `more` is the position to continue from.
    */
   page(
     after: DuePosition,
@@ -155,22 +166,25 @@ export class DueTable {
   }
 
   #firstRows(after: DuePosition, untilMs: number, count: number, only: PageLimits['only']): number[] {
-    const named =
-      typeof only === 'object' ? only.map((id) => this.#find(id)).filter((row) => row >= 0) : undefined;
-    const best = (rows: number[]) => rows.sort((a, b) => this.#compare(a, b)).slice(0, count);
-    let rows: number[] = [];
-    let worst: number | undefined;
-    for (let at = 0; at < (named?.length ?? this.#size); at++) {
-      const row = named?.[at] ?? at;
-      if (only === 'tagged' && this.#word(row, TAG) === 0) continue;
-      const dueMs = this.#double(row, DUE);
-      if (dueMs > untilMs || (dueMs - after.dueMs || this.#double(row, OFFSET) - after.offset) <= 0) continue;
-      if (worst !== undefined && this.#compare(row, worst) > 0) continue;
-      if (rows.push(row) < 2 * count) continue;
-      rows = best(rows);
-      worst = rows.at(-1);
-    }
-    return best(rows);
+    const isAfter = (row: number) =>
+      (this.#double(row, DUE) - after.dueMs || this.#double(row, OFFSET) - after.offset) > 0;
+    const isDue = (row: number) => this.#double(row, DUE) <= untilMs;
+    const rows =
+      typeof only === 'object'
+        ? only.map((id) => this.#find(id)).filter((row) => row >= 0 && isAfter(row) && isDue(row))
+        : (only ? [this.#retries] : this.#byState).flatMap((set) => set.range(isAfter, isDue, count));
+    return rows.sort((a, b) => this.#compare(a, b)).slice(0, count);
+  }
+
+  #dueOrder(): SortedRows {
+    return new SortedRows((a, b) => this.#compare(a, b));
+  }
+
+  #setsOf(row: number): SortedRows[] {
+    const sets = [this.#byState[this.#state(row)]];
+    if (this.#word(row, TAG) !== 0) sets.push(this.#byTag);
+    if (this.#word(row, TAG) > 0) sets.push(this.#retries);
+    return sets;
   }
 
   #word(row: number, field: number): number {
@@ -186,7 +200,8 @@ export class DueTable {
   }
 
   #writeState(row: number, state: RowState): void {
-    this.#blocked += Number(state === ROW_STATE.blocked) - Number(this.#state(row) === ROW_STATE.blocked);
+    this.#byState[this.#state(row)].delete(row);
+    this.#byState[state].add(row);
     this.#words[row * WORDS + SIZE_AND_STATE] = (this.#word(row, SIZE_AND_STATE) & ~STATE_MASK) | state;
   }
 
@@ -244,36 +259,5 @@ export class DueTable {
 
   #compare(a: number, b: number): number {
     return this.#double(a, DUE) - this.#double(b, DUE) || this.#double(a, OFFSET) - this.#double(b, OFFSET);
-  }
-
-  #precedes(a: number, b: number): boolean {
-    return (this.#state(a) - this.#state(b) || this.#compare(a, b)) < 0;
-  }
-
-  #swap(a: number, b: number): void {
-    const words = this.#words;
-    for (let i = 0; i < WORDS; i++) {
-      const word = words[a * WORDS + i] as number;
-      words[a * WORDS + i] = words[b * WORDS + i] as number;
-      words[b * WORDS + i] = word;
-    }
-    this.#buckets[this.#word(a, BUCKET)] = a + 1;
-    this.#buckets[this.#word(b, BUCKET)] = b + 1;
-  }
-
-  /** Returns the new row number. */
-  #siftUp(start: number): number {
-    let row = start;
-    for (; row > 0 && this.#precedes(row, (row - 1) >> 1); row = (row - 1) >> 1)
-      this.#swap(row, (row - 1) >> 1);
-    return row;
-  }
-
-  #siftDown(start: number): void {
-    for (let row = start, child = 2 * row + 1; child < this.#size; row = child, child = 2 * row + 1) {
-      if (child + 1 < this.#size && this.#precedes(child + 1, child)) child++;
-      if (!this.#precedes(child, row)) return;
-      this.#swap(row, child);
-    }
   }
 }

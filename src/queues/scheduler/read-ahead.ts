@@ -40,7 +40,7 @@ export class ReadAhead {
   /** Drops the slices that are used up and starts to read another, given the next job to be moved, if any. */
   advance(next: DuePosition | undefined, nowMs: number): void {
     if (next?.dueMs === IMMEDIATE) return;
-    // An empty slice is kept until its time is over, because planning another one scans the whole index.
+    // An empty slice is kept until its time is over, so that it is not planned again at every tick.
     this.#slices = this.#slices.filter(
       ({ last }) => last.dueMs > nowMs || (next && compareDue(next, last) <= 0),
     );

@@ -21,7 +21,7 @@ import { produceRejection } from '../../storage/replication/rejections.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
 import type { AdmissionContext } from './admission.ts';
-import { retryTagOf } from './delay-index.ts';
+import { jobTagOf } from './delay-index.ts';
 import { type DelayHost, DelayLog } from './delay-log.ts';
 import { type DelayRecord, IMMEDIATE } from './delay-record.ts';
 import type { DuePosition, DueTable } from './due-table.ts';
@@ -56,6 +56,12 @@ export interface DelayStats {
   readonly blocked: number;
   /** The due time of the next job or tick that is not blocked, or -1. */
   readonly nextDueMs: number;
+}
+
+interface PageOptions {
+  /** Restricts the page to the entry with this key, and the jobs whose id header has the same hash. */
+  readonly id?: Uint8Array | undefined;
+  readonly count?: number | undefined;
 }
 
 interface DelayPage {
@@ -154,13 +160,17 @@ export class Scheduler {
     topicId: string,
     wanted: 'schedules' | 'jobs' | 'retries' | readonly string[],
     after: DuePosition,
+    { id, count = PAGE_LIMITS.count }: PageOptions = {},
   ): Promise<DelayPage> {
     const log = this.#led(topicId);
     if (typeof wanted === 'object') return await retriesWithIds(log, wanted, after);
     const table = log.index.tables[wanted === 'schedules' ? 'schedule' : 'job'];
-    return await pageOf(log, () =>
-      table.page(after, { ...PAGE_LIMITS, only: wanted === 'retries' ? 'tagged' : undefined }),
-    );
+    const only = () => {
+      if (id === undefined) return wanted === 'retries' ? wanted : undefined;
+      const tags = wanted === 'schedules' ? [] : [true, false].map((isRetry) => jobTagOf(id, isRetry));
+      return [...new Set([log.index.digest(id), ...tags.flatMap((tag) => table.idsWith(tag))])];
+    };
+    return await pageOf(log, () => table.page(after, { ...PAGE_LIMITS, count, only: only() }));
   }
 
   /**
@@ -295,13 +305,16 @@ async function pageOf(log: DelayLog, select: () => ReturnType<DueTable['page']>)
 
 async function retriesWithIds(log: DelayLog, ids: readonly string[], after: DuePosition): Promise<DelayPage> {
   const { index } = log;
-  const tags = new Set(ids.map((id) => retryTagOf(textBytes(id))));
+  const tags = new Set(ids.map((id) => jobTagOf(textBytes(id), true)));
   // The partition of a job may already count it as moved, although the commit marker has not arrived here.
   await log.atEnd(() => {});
   if (!(await log.until(() => !index.isArriving(tags), MOVE_WAIT_MS)))
     throw new KafkaError('REQUEST_TIMED_OUT', 'a job with this id is being moved');
   const { records, next } = await pageOf(log, () =>
-    index.tables.job.page(after, { ...PAGE_LIMITS, only: index.retriesWith(tags) }),
+    index.tables.job.page(after, {
+      ...PAGE_LIMITS,
+      only: [...tags].flatMap((tag) => index.tables.job.idsWith(tag)),
+    }),
   );
   const wanted = new Set(ids);
   return { records: records.filter(({ retryId }) => retryId && wanted.has(readUtf8(retryId))), next };

@@ -34,7 +34,7 @@ test('the due table agrees with a sorted list while it grows and shrinks', () =>
           table.delete(id);
           model.delete(id);
           if (action === 'delete') return;
-          const row = { id, dueMs, offset, sizeBytes: n, tag: ~n };
+          const row = { id, dueMs, offset, sizeBytes: n, tag: (n % 5) - 2 };
           table.add(row);
           model.set(id, { row, state: ROW_STATE.ready });
         } else if (action === 'unblock') {
@@ -52,6 +52,9 @@ test('the due table agrees with a sorted list while it grows and shrinks', () =>
         offsets: later.slice(0, 5).map(({ offset }) => offset),
         more: later[5] && later[4],
       });
+      expect(table.idsWith(-1)).toEqual(rows().flatMap(({ tag, id }) => (tag === -1 ? id : [])));
+      const retries = table.page({ dueMs: 3, offset: -1 }, { count: 999, bytes: Infinity, only: 'retries' });
+      expect(retries.offsets).toEqual(later.flatMap(({ tag, offset }) => (tag > 0 ? offset : [])));
       for (const row of rows(ROW_STATE.ready)) {
         expect(table.first()).toEqual(row);
         table.delete(row.id);
@@ -60,6 +63,34 @@ test('the due table agrees with a sorted list while it grows and shrinks', () =>
       for (const row of rows(ROW_STATE.held)) expect(table.get(row.id)).toEqual(row);
     }),
     { numRuns: 50 },
+  );
+});
+
+test.each([2_000, 50_000])('a page of a table of %i rows is found by a binary search', (size) => {
+  const table = new DueTable();
+  const rows = Array.from({ length: size }, (_, offset) => ({
+    id: digestOf(Math.imul(offset, 0x9e3779b1), 0, 0),
+    dueMs: (offset * 7_919) % 1_009,
+    offset,
+    sizeBytes: 1,
+    tag: 0,
+  }));
+  for (const row of rows) table.add(row);
+  let compared = 0;
+  const after = {
+    offset: -1,
+    get dueMs() {
+      compared++;
+      return 500;
+    },
+  };
+  expect(table.page(after, { count: 10, bytes: Infinity }).offsets).toHaveLength(10);
+  expect(compared).toBeLessThan(20);
+  // Deleting most rows merges the chunks of the sorted sets.
+  for (const { id, offset } of rows) if (offset % 10 > 0) table.delete(id);
+  const left = rows.filter(({ offset, dueMs }) => offset % 10 === 0 && dueMs >= 500).sort(byDue);
+  expect(table.page(after, { count: size, bytes: Infinity }).offsets).toEqual(
+    left.map(({ offset }) => offset),
   );
 });
 

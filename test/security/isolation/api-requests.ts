@@ -99,7 +99,17 @@ export const VARIANTS: Readonly<Record<string, readonly object[]>> = {
       })),
     },
   ],
-  ListDelayedRecords: [{ schedules: false, afterDueMs: -1, afterOffset: -1, retries: false, ids: undefined }],
+  ListDelayedRecords: [
+    {
+      schedules: false,
+      afterDueMs: -1,
+      afterOffset: -1,
+      retries: false,
+      ids: undefined,
+      id: undefined,
+      limit: 0,
+    },
+  ],
   Fetch: [{ replicaState: { replicaId: 2, replicaEpoch: -1 } }],
 };
 

@@ -275,7 +275,7 @@ async function jobPartitions(calls: AdminCalls, queue: string): Promise<Partitio
   return topics.flatMap(partitionsOf);
 }
 
-/** Finds an unfinished job without a status. Unless its id is its current position, that takes a scan. */
+/** Finds an unfinished job without a status. Unless it is delayed or its id is its position, that scans the queue. */
 async function locate(
   calls: AdminCalls,
   queue: string,
@@ -288,7 +288,7 @@ async function locate(
   const job = named && (await jobAt(calls, queue, named, Number(offset)));
   if (job?.id === id) return { job };
   let scanned = 0;
-  for await (const entry of delayEntries(calls, queue, 'jobs')) {
+  for await (const entry of delayEntries(calls, queue, 'jobs', id)) {
     if (delayedIdOf(entry) === id || readUtf8(headerOf(entry.headers, JOB_ID_HEADER) ?? entry.key) === id)
       return { entry };
     if (++scanned >= scanMax) return {};

@@ -1,14 +1,20 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { ListDelayedRecords } from '../../../protocol/messages/list-delayed-records.ts';
+import {
+  DELAYED_PAGE_ENTRIES_MAX,
+  ListDelayedRecords,
+} from '../../../protocol/messages/list-delayed-records.ts';
 import { PromoteDelayedRecords } from '../../../protocol/messages/promote-delayed-records.ts';
 import { serves } from '../serves.ts';
 
 export const listDelayedRecords = serves(ListDelayedRecords, async ({ image, scheduler }, request) => {
-  const { schedules, retries, ids } = request;
+  const { schedules, retries, ids, id, limit } = request;
   const after = { dueMs: request.afterDueMs, offset: request.afterOffset };
   const wanted = schedules ? 'schedules' : ids.length > 0 ? ids : retries ? 'retries' : 'jobs';
-  const { records, next } = await scheduler.list(delayTopicId(image(), request.topic), wanted, after);
+  const { records, next } = await scheduler.list(delayTopicId(image(), request.topic), wanted, after, {
+    id: id ?? undefined,
+    count: limit > 0 ? Math.min(limit, DELAYED_PAGE_ENTRIES_MAX) : undefined,
+  });
   return {
     entries: records.map(({ key, value, headers, dueMs }) => ({ key, value, headers, dueMs })),
     afterDueMs: next?.dueMs ?? -1,
