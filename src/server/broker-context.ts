@@ -6,6 +6,7 @@ import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
 import type { LogLevels } from '../platform/logging/log-levels.ts';
 import type { Platform } from '../platform/ports.ts';
+import { DeadLetterIndexes } from '../queues/share/dead-letter-index.ts';
 import { EndUserLimiter } from '../security/end-user-limiter.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
@@ -103,6 +104,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
     ...ports,
     logLevels,
     fetchSessions,
+    deadLetters: new DeadLetterIndexes(ports.timers),
     arrivals: new SwitchArrivals(ports.clock),
     keyedWrites: new KeyedWrites(ports.clock, ports.timers),
     scheduler: node.scheduler,

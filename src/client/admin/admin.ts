@@ -495,8 +495,8 @@ export class Admin {
   }
 
   /**
-   * Finds a job by its id: through its status if it is tracked, and otherwise by scanning the queue's delayed jobs,
-   * unfinished jobs and dead letters. Returns undefined for a completed job without a status.
+   * Finds a job by its id: through its status if it is tracked, and otherwise among the queue's delayed jobs,
+   * unfinished jobs (by a scan) and dead letters. Returns undefined for a completed job without a status.
    */
   async findJob(queue: string, id: string): Promise<FoundJob | undefined> {
     return (await queues()).findJob(this.#calls, queue, id);

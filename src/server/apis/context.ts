@@ -15,6 +15,7 @@ import type { Api } from '../../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
 import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import type { Scheduler } from '../../queues/scheduler/scheduler.ts';
+import type { DeadLetterIndexes } from '../../queues/share/dead-letter-index.ts';
 import type { ShareService } from '../../queues/share/service.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
@@ -59,6 +60,7 @@ export interface BrokerContext {
   readonly schemaValidator: SchemaValidator;
   readonly compressor: BatchCompressor;
   readonly shares: ShareService;
+  readonly deadLetters: DeadLetterIndexes;
   readonly jobs: Pick<JobTracker, 'update' | 'read' | 'settled' | 'claims' | 'isolated'>;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;

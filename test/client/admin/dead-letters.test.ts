@@ -175,7 +175,10 @@ test('a large redrive reports progress, can be aborted, and ignores dead letters
 test('a page is bounded in bytes, and a count that exceeds one request is still exact', async () => {
   const { run, admin, write } = await setUp([]);
   await write(idsUpTo(70).map((id) => ({ ...letter(id), value: new Uint8Array(256 * 1024) })));
-  expect(await run(admin.listDeadLetters('jobs', { ids: ['j0069'] }))).toEqual({ letters: [], next: '0:64' });
+  const scanned = await run(admin.listDeadLetters('jobs', { errorIncludes: 'j0069' }));
+  expect(scanned).toEqual({ letters: [], next: '0:64' });
+  const { letters } = await run(admin.listDeadLetters('jobs', { ids: ['j0069'] }));
+  expect(letters.map(({ position }) => position)).toEqual(['0:69']);
   expect((await run(admin.describeQueue('jobs'))).dead).toBe(70);
 });
 

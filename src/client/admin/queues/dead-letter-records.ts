@@ -6,12 +6,12 @@ import {
   DEAD_LETTER_HEADER_PREFIX,
   splitStack,
 } from '../../../protocol/dead-letter-headers.ts';
+import { deadLetterId, deadLetterIdHash, headerInteger } from '../../../protocol/dead-letter-id.ts';
 import {
   ATTEMPTS_HEADER,
   JOB_DUE_HEADER,
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
-  positionalJobId,
 } from '../../../protocol/delay-headers.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
@@ -38,19 +38,16 @@ export function deadLetterOf(at: TopicPartition, record: RecordData): DeadLetter
     const value = record.headers.findLast(({ key }) => key === name)?.value;
     return value ? decoder.decode(value) : undefined;
   };
-  const integer = (name: string) => Number(/^\d{1,15}$/.exec(text(name) ?? '')?.[0] ?? 0);
+  const integer = (name: string) => headerInteger(text(name));
   const topic = text(DEAD_LETTER_HEADER.topic);
   const source = topic === undefined ? null : { topic, partition: integer(DEAD_LETTER_HEADER.partition) };
-  const fallbackId = source
-    ? positionalJobId(source.topic, source.partition, integer(DEAD_LETTER_HEADER.offset))
-    : positionalJobId(at.topic, at.partition, record.offset);
   // An older node leaves the stack in the message.
   const [error, stack] = splitStack(text(DEAD_LETTER_HEADER.message) ?? '');
   // The bytes are copied, so that one selected dead letter does not keep a whole response in memory.
   const copy = (bytes: Uint8Array | null) => bytes && new Uint8Array(bytes);
   return {
     position: `${at.partition}:${record.offset}`,
-    id: text(JOB_ID_HEADER) ?? fallbackId,
+    id: deadLetterId(at, record.offset, text),
     error,
     stack: text(DEAD_LETTER_HEADER.stack) ?? stack ?? null,
     attempts: integer(DEAD_LETTER_HEADER.deliveryCount),
@@ -131,6 +128,11 @@ export class Matcher {
     this.#positions = positions
       ?.map(parsePosition)
       .sort((a, b) => a.partition - b.partition || a.offset - b.offset);
+  }
+
+  /** The hashes of the selected ids, unless the positions are known already. */
+  get idHashes(): number[] | undefined {
+    return this.#ids && !this.#positions ? [...this.#ids].map(deadLetterIdHash) : undefined;
   }
 
   /** Returns the first selected offset of a partition from `offset` on, or infinity. */

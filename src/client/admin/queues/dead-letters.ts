@@ -1,8 +1,13 @@
 /** Lists, counts, redrives and purges the dead letters of a queue. */
 
+import { firstIndex } from '../../../platform/binary-search.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { trackingOf } from '../../../protocol/job-tracking.ts';
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
+import {
+  DEAD_LETTER_IDS_PER_REQUEST_MAX,
+  FindDeadLetters,
+} from '../../../protocol/messages/find-dead-letters.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { shown } from '../../option-rules.ts';
@@ -192,9 +197,35 @@ async function* scan(
   for (const [i, of] of partitions.entries()) {
     const { partition, removed } = of;
     const skip = (offset: number) => matcher.skip(partition, removed.skip(offset));
-    for await (const record of readCommitted(calls, of, ends[i] ?? 0, skip))
+    for await (const record of readCandidates(calls, of, ends[i] ?? 0, skip, matcher.idHashes))
       yield { partition, offset: record.offset, bytes: sizeOf(record), letter: deadLetterOf(of, record) };
   }
+}
+
+/** Like `readCommitted`, but omits the records that have other ids according to the leader's index. */
+async function* readCandidates(
+  calls: AdminCalls,
+  of: PartitionRef,
+  end: number,
+  skip: (offset: number) => number,
+  idHashes: number[] | undefined,
+): AsyncGenerator<RecordData> {
+  let fromOffset = skip(0);
+  const usesIndex = idHashes !== undefined && idHashes.length <= DEAD_LETTER_IDS_PER_REQUEST_MAX;
+  for (let searched = 0; usesIndex && fromOffset < end; fromOffset = Math.max(fromOffset, searched)) {
+    const request = { topic: of.topic, partition: of.partition, fromOffset, idHashes };
+    const found = await atLeader(calls, of, (id) => calls.cluster.send(id, FindDeadLetters, request)).catch(
+      (error: unknown) =>
+        error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION'
+          ? undefined
+          : Promise.reject(error),
+    );
+    if (!found || found.endOffset <= searched) break;
+    searched = found.endOffset;
+    const offsets = found.offsets.filter((offset) => skip(offset) === offset);
+    yield* readCommitted(calls, of, end, (from) => offsets[firstIndex(offsets, (at) => at >= from)] ?? end);
+  }
+  yield* readCommitted(calls, of, end, (offset) => skip(Math.max(offset, fromOffset)));
 }
 
 const sizeOf = ({ key, value, headers }: RecordData): number =>

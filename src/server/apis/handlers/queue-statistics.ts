@@ -1,4 +1,4 @@
-/** The counts that `admin.describeQueue` collects from partition leaders. */
+/** The counts that `admin.describeQueue` collects from partition leaders, and the lookup of dead letters. */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
@@ -7,6 +7,7 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
 import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
+import { FindDeadLetters } from '../../../protocol/messages/find-dead-letters.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
@@ -26,6 +27,17 @@ export const describeSharePartition = serves(
 export const countRecords = serves(CountRecords, (context, { topic, partition, fromOffset }) =>
   context.replicas.countRecords(topicOf(context, topic, partition).id, partition, fromOffset),
 );
+
+export const findDeadLetters = serves(FindDeadLetters, async (context, request) => {
+  const { topic, partition, idHashes, fromOffset } = request;
+  const { id, config, isMirrored } = topicOf(context, topic, partition);
+  // A mirror can rewind its log, which would invalidate an index.
+  if (!config.holdsDeadLetters || isMirrored) return { offsets: [], endOffset: 0 };
+  const found = context.replicas.partition(id, partition);
+  if (!found?.log || typeof found.ledFor(-1, -1) !== 'object') throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+  const led = { topic, partition, leaderEpoch: found.assignment.leaderEpoch, log: found.log };
+  return await context.deadLetters.find(led, idHashes, fromOffset);
+});
 
 export const describeDelayTopic = serves(DescribeDelayTopic, (context, { topic }) => {
   const { id, config } = activeTopicOf(context, topic, 0);

@@ -15,6 +15,7 @@ import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors.ts';
 import type { DescribeQuorumResponse } from '../../../../src/protocol/messages/describe-quorum.ts';
 import type { FetchRequest, FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
 import type { ProduceResponse } from '../../../../src/protocol/messages/produce.ts';
+import { DeadLetterIndexes } from '../../../../src/queues/share/dead-letter-index.ts';
 import { ShareService } from '../../../../src/queues/share/service.ts';
 import { EndUserLimiter } from '../../../../src/security/end-user-limiter.ts';
 import { ANONYMOUS } from '../../../../src/security/principal.ts';
@@ -217,6 +218,7 @@ export function resetWorld(): void {
     keyLookups: {
       serve: () => Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no logs')),
     },
+    deadLetters: new DeadLetterIndexes(timers),
     arrivals: new SwitchArrivals({ monotonicMs: () => 0, wallMs: () => 0 }),
     keyedWrites: new KeyedWrites({ monotonicMs: () => 0 }, timers),
     crash: (error) => {
