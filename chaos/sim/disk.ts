@@ -204,6 +204,11 @@ export class SimDisk {
     return this.#rot.size > 0;
   }
 
+  /** Deletes a file, as another process would. */
+  lose(path: string): void {
+    this.#tree.remove(path);
+  }
+
   /** Erases the disk. */
   wipe(): void {
     this.#tree = emptyTree();
@@ -302,6 +307,11 @@ export class SimDisk {
           return false;
         into.set(file.read(position, into.length));
         return true;
+      },
+      readBlocking: (position, into) => {
+        const bytes = file.read(position, into.length);
+        into.set(bytes);
+        return bytes.length;
       },
       write,
       writeDurably: (position, parts, way) => write(position, parts, way === 'direct').then(sync),

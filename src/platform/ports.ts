@@ -329,6 +329,8 @@ export interface DiskFile {
   read(position: number, length: number, into?: Uint8Array, mode?: 'cached'): Promise<Uint8Array>;
   /** A `cached` read without a promise. Returns false, for any reason, unless it has filled `into`. It never throws. */
   tryRead?(position: number, into: Uint8Array): boolean;
+  /** Reads on this thread, however long that takes, and returns the length. The files of `Platform.disk` have it. */
+  readBlocking?(position: number, into: Uint8Array): number;
   /**
    * Writes all parts consecutively at `position`, retrying short writes. The data is not durable until
    * `sync`.
@@ -500,6 +502,8 @@ export interface Platform {
   readonly startCompressionThread?: () => BackgroundThread;
   /** Cheap enough to call for every request. Omitted in simulations. */
   readonly threadLoad?: () => ThreadLoad;
+  /** Trades CPU time for a smaller heap, or ends that. Omitted unless the node has its process to itself. */
+  readonly limitHeapGrowth?: (isLimited: boolean) => void;
   /** The file descriptor limit of the process, if known. */
   readonly openFilesMax?: number | undefined;
   /**

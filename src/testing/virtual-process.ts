@@ -271,6 +271,7 @@ class ProcessDisk implements Disk {
   #wrap(file: DiskFile): DiskFile {
     return {
       read: (position, length, into) => this.#run(() => file.read(position, length, into)),
+      readBlocking: (position, into) => file.readBlocking?.(position, into) ?? 0,
       write: (position, parts) => this.#run(() => file.write(position, parts)),
       writeDurably: (position, parts, way) => this.#run(() => file.writeDurably(position, parts, way)),
       sync: () => this.#run(() => file.sync()),

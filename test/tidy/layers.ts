@@ -140,8 +140,16 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'platform',
   ],
   'queues/scheduler': ['storage/log', 'storage/replication', 'cluster/metadata', 'protocol', 'platform'],
-  'queues/jobs': ['queues/scheduler', 'storage/replication', 'cluster/metadata', 'protocol', 'platform'],
+  'queues/jobs': [
+    'queues/scheduler',
+    'storage/trees',
+    'storage/replication',
+    'cluster/metadata',
+    'protocol',
+    'platform',
+  ],
   'storage/log': ['storage/object-store', 'protocol', 'platform'],
+  'storage/trees': ['storage/log', 'protocol', 'platform'],
   'storage/replication': ['storage/log', 'protocol', 'platform'],
   'storage/tiering': [
     'storage/log',

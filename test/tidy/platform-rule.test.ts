@@ -67,6 +67,7 @@ const bans: readonly Ban[] = [
       'server',
       'server/http',
       'storage/log',
+      'storage/trees',
       'cluster/raft',
       'storage/object-store',
     ],

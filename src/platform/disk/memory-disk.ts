@@ -67,6 +67,12 @@ class OpenFile implements DiskFile {
     return this.#open().read(position, length);
   }
 
+  readBlocking(position: number, into: Uint8Array): number {
+    const bytes = this.#open().read(position, into.length);
+    into.set(bytes);
+    return bytes.length;
+  }
+
   async write(position: number, parts: readonly Uint8Array[]): Promise<void> {
     this.#open().write(position, parts);
   }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { constants, writev } from 'node:fs';
+import { constants, readSync, writev } from 'node:fs';
 import { access, type FileHandle, mkdir, open, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { platform, release, uptime } from 'node:os';
 import { dirname } from 'node:path';
@@ -109,6 +109,13 @@ class NodeFile implements DiskFile {
 
   tryRead(position: number, into: Uint8Array): boolean {
     return blockingReads.tryRead(this.#handle.fd, into, position) === into.length;
+  }
+
+  readBlocking(position: number, into: Uint8Array): number {
+    let done = 0;
+    for (let count = -1; count !== 0 && done < into.length; done += count)
+      count = readSync(this.#handle.fd, into, done, into.length - done, position + done);
+    return done;
   }
 
   async write(position: number, parts: readonly Uint8Array[]): Promise<void> {

@@ -46,11 +46,14 @@ export class WindowsDisk implements Disk {
 
   open(path: string, options?: OpenOptions): Promise<DiskFile> {
     return this.#turns.together(async () => {
-      const handle = Promise.resolve(await this.#disk.open(path, options));
+      const first = await this.#disk.open(path, options);
+      const handle = Promise.resolve(first);
       const file: OpenFile = { path: normal(path), durable: options?.durable === true, handle };
       this.#files.add(file);
       return {
         read: (...args) => this.#use(file, (opened) => opened.read(...args)),
+        // A file that was closed for a move cannot be reopened without waiting.
+        readBlocking: (...args) => (file.handle === handle && first.readBlocking?.(...args)) || 0,
         write: (...args) => this.#use(file, (opened) => opened.write(...args)),
         writeDurably: (...args) => this.#use(file, (opened) => opened.writeDurably(...args)),
         sync: () => this.#use(file, (opened) => opened.sync()),

@@ -12,6 +12,14 @@ export function collectLessOften(): void {
 }
 
 /**
+ * Suspends or resumes `collectLessOften`. Jobs that are added in bulk outlive the young generation, and their garbage
+ * would otherwise be half of the memory that a backlog costs.
+ */
+export function limitHeapGrowth(isLimited: boolean): void {
+  setFlagsFromString(`--heap-growing-percent=${isLimited ? 30 : 300}`);
+}
+
+/**
  * Disables V8's memory reducer. Within two idle minutes it would discard the hidden classes of requests, and with
  * them the optimized code, which makes the next requests about a quarter slower. In exchange, garbage stays in
  * memory until the next regular collection.
