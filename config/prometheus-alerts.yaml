@@ -109,12 +109,12 @@ groups:
         expr: sum by (instance) (odradek_tracked_jobs_memory_usage_ratio) > 0.8
         for: 1m
         annotations:
-          summary: 'The jobs on {{ $labels.instance }} use more than 80% of limits.trackedJobsBytesMax. The largest queues delete their completed jobs at 90%, and reject new jobs at 100%'
-      - alert: OdradekJobsEvicted
-        # The second term covers the first evictions, before which the series does not exist.
-        expr: sum by (instance) (increase(odradek_tracked_job_events_total{event="evicted"}[15m])) > 0 or sum by (instance) (odradek_tracked_job_events_total{event="evicted"} > 0 unless odradek_tracked_job_events_total offset 15m)
+          summary: 'The jobs on {{ $labels.instance }} use more than 80% of limits.trackedJobsBytesMax. The largest queues reject new jobs at 100%'
+      - alert: OdradekQueueRejectsJobs
+        expr: odradek_tracked_jobs_rejecting > 0
+        for: 1m
         annotations:
-          summary: '{{ $labels.instance }} has deleted completed jobs early to free memory; its log names the queue'
+          summary: '{{ $labels.instance }} lacks the memory or the disk space for new jobs of {{ $labels.topic }}'
       - alert: OdradekDelayedJobsStuck
         expr: odradek_delayed_records{state="blocked"} > 0 or odradek_delay_overdue_seconds > 60
         for: 5m

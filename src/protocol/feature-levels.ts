@@ -114,6 +114,10 @@ export const FEATURE_LEVEL = {
   claimableJobs: 21,
   /** A failed tracked job whose worker has lost its lock becomes a dead letter without waiting for another worker. */
   ticketRejection: 22,
+  /** The description of a queue says why it rejects new jobs. */
+  jobShortages: 23,
+  /** Leaders find delayed jobs and dead letters by their id. */
+  jobLookups: 23,
 };
 
 /** The start of a message, such as "backups require". */

@@ -259,7 +259,8 @@ export const JOB_QUERIES = {
   /** With `dueBefore`, only the delayed jobs that are due before it are counted. */
   counts: z.object({ dueBefore: time.optional() }),
   priorityCounts: z.object({ priorities: z.array(time).max(1_000) }),
-  list: range.extend({ list }),
+  /** `between` replaces the indexes with the rank and order of the lowest and the highest job. Earlier nodes ignore it. */
+  list: range.extend({ list, between: z.tuple([instant, index, instant, index]).optional() }),
   log: range.extend({ id: text }),
   children: range.extend({ id: text, state: z.enum(CHILD_STATES) }),
   childCounts: byId,
@@ -321,7 +322,7 @@ export interface Claimed {
 export interface Page<Item> {
   readonly items: Item[];
   readonly total: number;
-  readonly rest?: Pick<IndexRange, 'start' | 'end'> | undefined;
+  readonly rest?: Pick<QueryArgs<'list'>, 'start' | 'end' | 'between'> | undefined;
 }
 
 /** The reasons for which the state of a job or queue rules a call out. */

@@ -31,12 +31,12 @@ export const limits = z.strictObject({
   delayedRecordsMax: count(0, 50_000_000)
     .default(10_000_000)
     .describe(
-      'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 50 to 100 bytes of memory. A failover can exceed the limit; new records are then rejected.',
+      'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 60 to 120 bytes of memory. A failover can exceed the limit; new records are then rejected. Topics with less than half as many as the largest one may together exceed it by 10%.',
     ),
   trackedJobsBytesMax: bytes(1024)
     .default(512 * 1024 * 1024)
     .describe(
-      'The memory for the tracked jobs of all status topics that a node leads: about 600 bytes per job. Near the limit, the largest queues delete their own oldest completed jobs early, and at the limit their new jobs are rejected. Smaller queues may exceed the limit by 15%. Failed jobs are never deleted early.',
+      'The memory for the tracked jobs of all status topics on a node. Jobs are on disk, so only running ones (about 1 kB each) and caches need it. At the limit, the queues that use the most reject new jobs. No job is deleted to free memory.',
     ),
   subscriptionEntriesMax: count(1, 1_000_000_000)
     .default(5_000_000)

@@ -5,6 +5,7 @@ import type { SyncLatency } from '../platform/disk/sync-latency.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
+import type { JobTracker } from '../queues/jobs/tracker.ts';
 import { type CleanerTuning, LogDirectory, type LogPolicy } from '../storage/log/log-directory.ts';
 import type { Tiering } from '../storage/tiering/tiering.ts';
 import { backupHolds } from './backup-holds.ts';
@@ -24,14 +25,16 @@ const PARTITION_DISK_CALLS_MAX = 256;
  */
 const LOG_FILES_MAX = 16_384;
 
-/** What the logs ask their node. Recovery calls neither `link` nor `tiering`, so both may be created after it. */
+/** What the logs ask their node. Recovery calls only `image`, so the others may be created after it. */
 interface LogOwner {
   image(): MetadataImage;
   link(): ControllerLink;
   tiering(): Tiering;
+  jobs(): JobTracker;
 }
 
-function policyOf({ image, link, tiering }: LogOwner, platform: Platform): LogPolicy {
+function policyOf({ image, link, tiering, jobs }: LogOwner, platform: Platform): LogPolicy {
+  const holds = backupHolds(image, link, platform);
   return {
     mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction,
     mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
@@ -39,7 +42,12 @@ function policyOf({ image, link, tiering }: LogOwner, platform: Platform): LogPo
     mayJournal: () => image().featureLevel >= FEATURE_LEVEL.journal,
     maySalvage: () => image().featureLevel >= FEATURE_LEVEL.corruptRanges,
     remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
-    ...backupHolds(image, link, platform),
+    ...holds,
+    uncompactedFromOffset: (log, nowWallMs) =>
+      Math.min(
+        holds.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
+        jobs().stores.uncompactedFromOffset(log.topicId),
+      ),
   };
 }
 

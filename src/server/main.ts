@@ -9,6 +9,7 @@ import { nodePlatform } from '../platform/node-platform.ts';
 import { startBackgroundThread } from '../platform/process/background-thread.ts';
 import { nodeMemory } from '../platform/process/memory.ts';
 import { packageRoot } from '../platform/process/package.ts';
+import { limitHeapGrowth } from '../platform/process/v8-flags.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { setCodecLoader } from '../protocol/compression.ts';
@@ -67,6 +68,7 @@ export async function createNode(
     logLevels,
     meter,
     lockDirectory,
+    limitHeapGrowth,
     startCompressionThread: () => startBackgroundThread(`${packageRoot}/dist/compression/thread.js`),
     objectStore: await openTieredStore(config.tieredStorage, {
       ...platform,

@@ -63,8 +63,8 @@ const HEAP_SHARES: readonly Share[] = [
 ];
 
 const OFF_HEAP_SHARES: readonly Share[] = [
-  // A record needs up to 100 bytes, and a failover can double their number.
-  { key: 'limits.delayedRecordsMax', percent: 20, unitBytes: 200, min: 50_000 },
+  // A record needs up to 120 bytes, and a failover can double their number.
+  { key: 'limits.delayedRecordsMax', percent: 20, unitBytes: 240, min: 50_000 },
   {
     key: 'limits.connectionsMax',
     percent: 8,
@@ -103,6 +103,20 @@ const OFF_HEAP_SHARES: readonly Share[] = [
   { key: REMOTE_CACHE, percent: 5, min: 8 * MIB },
 ];
 
+/** Lowering these rejects what a small node has accepted so far, so it requires the edition. */
+const REJECTING: readonly Key[] = [
+  'limits.subscriptionEntriesMax',
+  'limits.endUsersSubscriptionBytesMax',
+  'limits.httpDecodedBytesMax',
+  'limits.idempotencyKeysMax',
+  'limits.shareSessionsMax',
+  'limits.delayedRecordsMax',
+  'limits.connectionsMax',
+  'limits.connectionBuffersBytesMax',
+  'limits.endUsersBufferBytesMax',
+  'limits.httpInFlightBytesMax',
+];
+
 export interface MemoryBudget {
   /** The config with the effective limits. */
   readonly config: NodeConfig;
@@ -135,7 +149,8 @@ export function memoryBudget(
       .map(([inner, units]) => written.limits[inner as LimitName] * units);
     const allowed = Math.floor(Math.max((budgetBytes * percent) / 100 / unitBytes, min, ...needs));
     const given = key === REMOTE_CACHE ? tieredStorage.cacheBytesMax : limits[name];
-    const value = explicitKeys.has(key) ? given : Math.min(given, allowed);
+    const isFixed = explicitKeys.has(key) || (written.edition === undefined && REJECTING.includes(key));
+    const value = isFixed ? given : Math.min(given, allowed);
     if (key === REMOTE_CACHE) tieredStorage.cacheBytesMax = value;
     else limits[name] = value;
     if (value < given) lowered[key] = value;

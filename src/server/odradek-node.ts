@@ -142,7 +142,12 @@ export class OdradekNode {
     const identity = await loadIdentity(disk, random, config.dataDir, config.nodeId);
     const store = new MetadataStore(config.catalogueVersion);
     const diskHealth = new DiskHealth(platform, config.limits.slowSyncMsMin);
-    const owner = { image: () => store.image, link: () => node.#link, tiering: () => node.#tiering };
+    const owner = {
+      image: () => store.image,
+      link: () => node.#link,
+      tiering: () => node.#tiering,
+      jobs: () => node.jobs,
+    };
     const logs = await openLogs(config, platformFor(platform, 'storage'), owner, diskHealth.partitions);
     const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs, diskHealth);
     return node;
@@ -392,6 +397,7 @@ export class OdradekNode {
     await this.raft.stop();
     await this.#server.close();
     this.#peers.close();
+    await this.jobs.stores.close();
     await this.logs.close();
     this.#logger.info({}, 'Stopped');
   }
@@ -414,7 +420,7 @@ export class OdradekNode {
     void this.replicas.applyAssignments(delta);
     this.#onBrokerEpoch();
     this.scheduler.onAssignments(delta.changed);
-    this.jobs.onAssignments(delta.changed);
+    this.jobs.onAssignments([...delta.changed, ...delta.removed]);
   }
 
   /** Applies changed broker configs and addresses. */

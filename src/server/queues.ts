@@ -26,6 +26,7 @@ const PEER_TIMEOUT_MS = 3000;
 /** The public members of the node. */
 interface Node {
   readonly config: NodeConfig;
+  readonly platform: Pick<Platform, 'disk' | 'limitHeapGrowth'>;
   readonly store: MetadataStore;
   readonly logs: LogDirectory;
   readonly replicas: ReplicaManager;
@@ -43,7 +44,7 @@ interface Parts {
 }
 
 export function createQueues(
-  { config, store, logs, replicas }: Node,
+  { config, store, logs, replicas, platform }: Node,
   { ports, sender, link, lifecycle, catchUp }: Parts,
 ): {
   readonly scheduler: Scheduler;
@@ -90,6 +91,9 @@ export function createQueues(
     replicas,
     slabs: logs.slabs,
     bytesMax: config.limits.trackedJobsBytesMax,
+    disk: platform.disk,
+    limitHeapGrowth: platform.limitHeapGrowth,
+    spareDiskBytes: () => logs.spareBytes,
     leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
     hasLease: () => lifecycle.sessionAgeMs < leaseMs,
     confirmImage: () => catchUp.confirm(),

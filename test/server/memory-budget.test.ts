@@ -5,7 +5,7 @@ import { memoryBudget } from '../../src/server/memory-budget.ts';
 
 const MIB = 2 ** 20;
 const resolve = (set: string[] = []) =>
-  resolveConfig({ set: ['nodeId=1', 'dataDir=data', 'voters=1@127.0.0.1:1', ...set] });
+  resolveConfig({ set: ['edition=2027', 'nodeId=1', 'dataDir=data', 'voters=1@127.0.0.1:1', ...set] });
 
 function budget(memoryMiB: number, heapMiB = memoryMiB / 2, set: string[] = []) {
   const { config, origins } = resolve(set);
@@ -25,7 +25,7 @@ test.each([4096, 65_536])('a node with %i MiB keeps the defaults', (size) => {
 test.each([512, 1024, 2048, 4095])('the shares of a node with %i MiB fit, even after a failover', (size) => {
   const { config, shareBytes } = budget(size);
   expect(Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)).toBeLessThan((size - 96) * MIB);
-  expect(config.limits.delayedRecordsMax * 100 * 2).toBe(shareBytes['limits.delayedRecordsMax']);
+  expect(config.limits.delayedRecordsMax * 120 * 2).toBe(shareBytes['limits.delayedRecordsMax']);
 });
 
 test.each([0, 128, 512, 1024, 4095])('with %i MiB the limits are valid, and none is raised', (size) => {
@@ -34,6 +34,16 @@ test.each([0, 128, 512, 1024, 4095])('with %i MiB the limits are valid, and none
   for (const [name, value] of Object.entries(resolve().config.limits))
     expect(Reflect.get(config.limits, name)).toBeLessThanOrEqual(value);
   expect(config.limits.httpInFlightBytesMax).toBeGreaterThanOrEqual(2 * config.limits.httpBodyBytesMax);
+});
+
+test('without the edition, only limits that reject nothing new are lowered', () => {
+  const config = { ...resolve().config, edition: undefined };
+  const { limits } = memoryBudget(config, { memoryBytes: 512 * MIB, heapBytes: 256 * MIB }, new Set()).config;
+  expect(limits).toMatchObject({
+    trackedJobsBytesMax: 48 * MIB,
+    delayedRecordsMax: 10_000_000,
+    connectionsMax: 10_000,
+  });
 });
 
 test('a small heap lowers only the limits of the heap', () => {

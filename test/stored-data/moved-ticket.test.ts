@@ -8,7 +8,8 @@ test('a postponed job keeps its due time and the former position of its ticket',
   const { table } = new TableWorld(true);
   const value = readFileSync(join(import.meta.dirname, 'moved-ticket-1.json'));
   table.store.load('a', { value, headers: [], timestamp: 0 });
-  Array.from(table.finishLoading(() => expect.unreachable()));
+  table.takeOver();
+  expect(table.takeEffects().issuedOrder).toBe(0);
   expect(table.store.byId('a')).toMatchObject({
     state: 'delayed',
     dueAt: 61_000,

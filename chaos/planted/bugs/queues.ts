@@ -112,11 +112,13 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     name: 'job moved again by the next leader of its delay topic',
     row: "a new leader must replay its predecessor's moves",
     file: 'src/queues/scheduler/delay-log.ts',
-    replace: 'this.#nextOffset = indexBatch(this.index, batch, this.#nextOffset);',
-    by: `const header = readBatchHeader(batch);
+    replace: 'indexBatch(this.index, batch, fromOffset)',
+    by: `{
+      const header = readBatchHeader(batch);
       if (header.partitionLeaderEpoch < this.leader.core.leaderEpoch && header.attributes & ATTRIBUTE.control)
         this.index.endTransaction(header.producerId, false);
-      this.#nextOffset = indexBatch(this.index, batch, this.#nextOffset);`,
+      indexBatch(this.index, batch, fromOffset);
+    }`,
     scenario: 'queueFailovers',
     seedsMax: 20,
     trips: 'enqueued twice',

@@ -2,8 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '../run.ts';
 import { makeDirectory } from './make-directory.ts';
-import type { NodeStatus } from './node-process.ts';
-import { NodeProcess } from './node-process.ts';
+import { NodeProcess, type NodeStatus } from './node-process.ts';
 import { BASE_PORT, KAFKA_PORT_OFFSET, REGISTRY_PORT_OFFSET } from './ports.ts';
 import { ClusterSecurity } from './security.ts';
 

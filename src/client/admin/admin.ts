@@ -9,8 +9,7 @@ import {
   listOffset,
   MAX_TIMESTAMP,
 } from '../consumer/offset-resolver.ts';
-import type { PartitionOffset, TopicPartition } from '../consumer/options.ts';
-import { ISOLATION } from '../consumer/options.ts';
+import { ISOLATION, type PartitionOffset, type TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import { abortable } from '../waiting.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';

@@ -18,18 +18,18 @@ import { copied, RecordSerializer, type SerializedRecord } from '../producer/rec
 import { string } from '../serde.ts';
 import { abortable, atMostUntil } from '../waiting.ts';
 import { type WriteDeadline, within } from '../write-deadline.ts';
-import type {
-  AddedJob,
-  AddOptions,
-  DelayedJob,
-  JobOptions,
-  JobSchedule,
-  NewJob,
-  QueueAddOptions,
-  QueueWriteOptions,
-  ScheduleOptions,
+import {
+  type AddedJob,
+  AddManyError,
+  type AddOptions,
+  type DelayedJob,
+  type JobOptions,
+  type JobSchedule,
+  type NewJob,
+  type QueueAddOptions,
+  type QueueWriteOptions,
+  type ScheduleOptions,
 } from './add-types.ts';
-import { AddManyError } from './add-types.ts';
 import type { QueueContext } from './context.ts';
 import { DelayPages, listDelayed, listSchedules } from './delayed-jobs.ts';
 import {

@@ -144,6 +144,8 @@ interface TopicCounts {
   /** The part of `counts` that BullMQ has added, and the number of its workers. */
   readonly claimable: JobStateCounts;
   readonly workers: number;
+  /** The reason why new jobs are rejected, or empty. */
+  readonly shortage: string;
 }
 
 export class StatusTopic {
@@ -206,10 +208,11 @@ export class StatusTopic {
       held = 0,
       claimable = [],
       workers = 0,
+      shortage = '',
     } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
     const byState = (numbers: readonly number[]) =>
       Object.fromEntries(JOB_STATES.map((state, at) => [state, numbers[at] ?? 0])) as JobStateCounts;
-    return { counts: byState(counts), held, claimable: byState(claimable), workers };
+    return { counts: byState(counts), held, claimable: byState(claimable), workers, shortage };
   }
 
   /** Like `count`, but returns undefined below the feature level of job records. */

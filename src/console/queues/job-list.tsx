@@ -22,7 +22,7 @@ export interface Listed {
   readonly value?: unknown;
 }
 
-export interface Page<Job> {
+interface Page<Job> {
   readonly jobs: readonly Job[];
   readonly next?: string | undefined;
 }

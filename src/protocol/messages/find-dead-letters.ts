@@ -1,4 +1,5 @@
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int32, int64, string, struct } from '../schema.ts';
 
 export const DEAD_LETTER_IDS_PER_REQUEST_MAX = 10_000;
@@ -7,7 +8,7 @@ export const DEAD_LETTER_IDS_PER_REQUEST_MAX = 10_000;
 export const FindDeadLetters = api({
   key: 10013,
   name: 'FindDeadLetters',
-  since: 22,
+  since: FEATURE_LEVEL.jobLookups,
   minVersion: 0,
   maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic' }],

@@ -1,4 +1,5 @@
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, bytes, int32, int64, string, struct } from '../schema.ts';
 
 export const DELAYED_IDS_PER_REQUEST_MAX = 1_000;
@@ -23,9 +24,9 @@ export const ListDelayedRecords = api({
     /** Lists only the jobs in a long backoff that have one of these ids. */
     ids: array(string(), DELAYED_IDS_PER_REQUEST_MAX).optional().sinceProtocol(18),
     /** Lets the leader omit the entries that have another key and job id. The caller must still filter them. */
-    id: bytes().nullable().optional().sinceProtocol(22, { ignorable: true }),
+    id: bytes().nullable().optional().sinceProtocol(FEATURE_LEVEL.jobLookups, { ignorable: true }),
     /** The maximum number of entries. With 0, or an older leader, it is 1,000. */
-    limit: int32().optional().sinceProtocol(22, { ignorable: true }),
+    limit: int32().optional().sinceProtocol(FEATURE_LEVEL.jobLookups, { ignorable: true }),
   }),
   response: struct({
     entries: array(

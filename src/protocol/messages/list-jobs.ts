@@ -35,6 +35,8 @@ export const DescribeJobs = api({
     claimable: array(int64()).optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
     /** The number of BullMQ workers. */
     workers: int32().optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
+    /** The reason why new jobs are rejected, or empty. */
+    shortage: string().optional().sinceProtocol(FEATURE_LEVEL.jobShortages, { ignorable: true }),
   }),
 });
 

@@ -29,13 +29,14 @@ export function batchesOf(groups: readonly (readonly RecordContent[])[], timesta
 /** Returns the records as one group, unless a topic with this `max.message.bytes` would reject that. */
 export function groupsOf(records: RecordContent[], maxMessageBytes: number): RecordContent[][] {
   const groups: RecordContent[][] = [];
+  const bytesMax = Math.max(maxMessageBytes - 2 * BATCH_BYTES, maxMessageBytes / 2);
   let [start, bytes] = [0, 0];
   for (const [at, { key, value, headers = [] }] of records.entries()) {
     let size = OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
     for (const header of headers)
       size += OVERHEAD_BYTES + 3 * header.key.length + (header.value?.length ?? 0);
     bytes += size;
-    if (bytes + 2 * BATCH_BYTES <= maxMessageBytes || at === start) continue;
+    if (bytes <= bytesMax || at === start) continue;
     groups.push(records.slice(start, at));
     [start, bytes] = [at, size];
   }

@@ -13,7 +13,7 @@ import {
 import { parseOptions } from './job-format.ts';
 import type { JobMachine } from './job-machine.ts';
 import { replaceContent, supplyContent } from './ticket-commands.ts';
-import { copyOf, type JobState, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
+import { copyOf, isFinal, type JobState, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 import { APPLIED, IGNORED, rejection, verdict } from './verdicts.ts';
 
 const invalid = (message: string) => rejection(new KafkaError('INVALID_RECORD', message));
@@ -33,7 +33,7 @@ export class ClientCommands {
     const { store } = this.#machine;
     const { id, token, replace, rerun, jobs } = command;
     if (store.byToken(token) ?? store.removed(token)) return verdict('applied', token);
-    const merged = rerun ? store.requests.peek(token) : undefined;
+    const merged = rerun ? store.requests.get(token) : undefined;
     if (merged !== undefined) return verdict('ignored', merged);
     const holder = store.holderOf(id);
     if (holder && rerun) {
@@ -53,7 +53,7 @@ export class ClientCommands {
   addChildren(command: JobCommand): JobResult {
     const machine = this.#machine;
     const { id, token, jobs, isOpen } = command;
-    const first = machine.store.requests.peek(token);
+    const first = machine.store.requests.get(token);
     if (first !== undefined) return verdict('applied', first);
     const parent = machine.store.holderOf(id);
     if (!parent) return IGNORED;
@@ -62,11 +62,9 @@ export class ClientCommands {
     const problem = checkSize(parent, command) ?? this.#checkIds(command, undefined);
     if (problem) return problem;
     const firstToken = childIdOf(parent.token, parent.children);
-    const before = parent.children;
     machine.store.requests.set(token, firstToken);
     this.#create(command, parent);
     parent.isOpen = isOpen;
-    parent.pendingChildren += parent.children - before;
     if (isQueued && (jobs.length > 0 || isOpen)) {
       machine.reissue(parent);
       return verdict('applied', firstToken);
@@ -122,21 +120,25 @@ export class ClientCommands {
   /** Deletes finished jobs, and cancels unfinished ones. A job that its parent needs stays. */
   clean({ text: state, delayMs, request }: JobCommand): JobResult {
     const machine = this.#machine;
-    const { store, line, nowMs } = machine;
+    const { store, nowMs } = machine;
     if (store.requests.has(request)) return { ...APPLIED, number: 0 };
     const isHeld = state === HELD_JOBS;
     const jobs: TrackedJob[] = [];
-    for (const job of isHeld ? [...store.behind(), ...line.held()] : store.lists[state as JobState].walk()) {
-      if (jobs.length === JOBS_CLEANED_MAX || (delayMs > 0 && job.listedAtMs > nowMs - delayMs)) break;
-      if (!job.isFinished || !(job.unsent || store.isNeeded(job))) jobs.push(job);
-    }
-    const wereFinished = jobs[0]?.isFinished;
+    const isFinished = !isHeld && isFinal(state as JobState);
+    for (const list of isHeld ? (['behind', 'held'] as const) : [state as JobState])
+      for (const entry of store.indexes[list].walk()) {
+        const sinceMs = isHeld ? store.jobOf(entry).listedAtMs : (entry.key[0] as number);
+        if (jobs.length === JOBS_CLEANED_MAX || (delayMs > 0 && sinceMs > nowMs - delayMs)) break;
+        if (isFinished && store.isNeeded({ token: entry.value })) continue;
+        const job = store.jobOf(entry);
+        if (!(isFinished && job.unsent)) jobs.push(job);
+      }
     for (const job of jobs) {
       store.beginGroup();
-      if (!wereFinished && !job.isFinished) {
+      if (!isFinished && !job.isFinished) {
         if (request !== '') this.#remember(job, request);
         machine.cancel(job, `the queue was ${isHeld ? 'drained' : 'cleaned'}`);
-      } else if (wereFinished && job.listedAs) store.remove(job);
+      } else if (isFinished && job.listedAs) store.remove(job);
     }
     return { ...APPLIED, number: jobs.length };
   }
@@ -161,7 +163,7 @@ export class ClientCommands {
   /** The owner that applied the request may have failed before it removed the former ticket from the delay topic. */
   #repeated(request: string): JobResult {
     const machine = this.#machine;
-    const job = machine.store.byToken(machine.store.requests.peek(request) ?? '');
+    const job = machine.store.byToken(machine.store.requests.get(request) ?? '');
     if (!job) return APPLIED;
     const { queue, topic, token } = job;
     const last = job.state === 'cancelled' ? job.turn : job.turn - 1;

@@ -17,6 +17,8 @@ import type { RecordContent } from '../scheduler/routing.ts';
 import { copyOf, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 
 const EMPTY_OBJECT = textBytes('{}');
+/** UTF-8 cannot represent it, so a text with one would not find its job again. */
+const LONE_SURROGATE = /\p{Surrogate}/u;
 const POOL_BYTES = 64 * 1024;
 let pool = new Uint8Array(0);
 let pooled = 0;
@@ -104,7 +106,7 @@ export function jobIn({ value, headers }: Pick<RecordData, 'value' | 'headers'>)
   const { id, queue, state } = stored;
   const { token, topic, partition, offset } = tracking;
   const isValid =
-    [id, queue, token, topic].every((each) => typeof each === 'string') &&
+    [id, queue, token, topic].every((each) => typeof each === 'string' && !LONE_SURROGATE.test(each)) &&
     [partition, offset].every(Number.isSafeInteger) &&
     JOB_STATES.includes(state);
   if (!isValid) return undefined;
@@ -135,7 +137,7 @@ export function jobIn({ value, headers }: Pick<RecordData, 'value' | 'headers'>)
   job.isHeld = tracking.isHeld === true && state === 'waiting';
   job.isOpen = tracking.isOpen === true;
   job.isUpdated = tracking.isUpdated === true;
-  job.isDead = tracking.isDead === true;
+  job.isDead = tracking.isDead === true && state === 'failed';
   const content = contentIn(headers);
   job.content = content && copyOf(content);
   const needsTicket = !job.isFinished || state === 'failed';

@@ -11,11 +11,11 @@
 
 import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
 import { assert } from '../../platform/assert.ts';
+import type { Trees } from '../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
-import { JobStore } from './job-store.ts';
-import type { LoadSteps } from './load-steps.ts';
 import { PriorityLine } from './priority-line.ts';
-import type { FinalState, Ticket, TicketPlace, TrackedJob } from './tracked-job.ts';
+import { type FinalState, isFinal, type TicketPlace, type TrackedJob } from './tracked-job.ts';
+import { TrackedStore } from './tracked-store.ts';
 
 export const ERROR_CHARS_MAX = 4_000;
 /** The reasons of jobs that were cancelled only along with their flow. They run again if their parent does. */
@@ -43,24 +43,25 @@ export interface JobRules {
 export interface Effects {
   /** The records to append. Each group must stay in one batch. */
   readonly groups: RecordContent[][];
-  /** The tickets and dead letters to write, once the records are durable. */
-  readonly issued: Ticket[];
+  /** Once the records are durable, the unsent tickets up to this order may be written. It is 0 without new ones. */
+  readonly issuedOrder: number;
   /** The tickets to remove from their queue or delay topic, once the records are durable. */
   readonly withdrawn: TicketPlace[];
 }
 
 export class JobMachine {
-  readonly store: JobStore;
-  readonly line = new PriorityLine();
+  readonly store: TrackedStore;
+  readonly line: PriorityLine;
   /** The job time of the current step. */
   nowMs = 0;
   readonly #rules: JobRules;
-  #issued: Ticket[] = [];
+  #hasIssued = false;
   #withdrawn: TicketPlace[] = [];
 
-  constructor(rules: JobRules) {
+  constructor(trees: Trees, rules: JobRules) {
     this.#rules = rules;
-    this.store = new JobStore(rules.hasRecords);
+    this.store = new TrackedStore(trees, rules.hasRecords);
+    this.line = new PriorityLine(this.store);
   }
 
   /** Runs transitions whose records go into one batch, so that a failover keeps all of them or none. */
@@ -76,26 +77,17 @@ export class JobMachine {
 
   /** Returns and clears the effects of the steps so far. */
   takeEffects(): Effects {
-    const effects = { groups: this.store.takeGroups(), issued: this.#issued, withdrawn: this.#withdrawn };
-    this.#issued = [];
+    const issuedOrder = this.#hasIssued ? this.store.lastOrder : 0;
+    const effects = { groups: this.store.takeGroups(), issuedOrder, withdrawn: this.#withdrawn };
+    this.#hasIssued = false;
     this.#withdrawn = [];
     return effects;
   }
 
-  /** Derives what is not stored, and passes the tickets that the previous leader may not have written to `resend`. */
-  *finishLoading(resend: (ticket: Ticket) => void): LoadSteps {
-    yield* this.store.finishLoading();
-    for (const job of this.store.all()) {
-      yield job.children;
-      if (job.state === 'waiting-children') job.pendingChildren = this.pendingOf(job);
-      if (job.unsent) resend(job.unsent);
-      if (job.isHeld) this.line.hold(job);
-      else if (job.priority >= 0 && job.state === 'waiting' && job.lease === undefined && this.hasTicket(job))
-        if (job.offset >= 0 || job.unsent?.destination === job.topic) this.line.restore(job);
-    }
-    // The time of the load does not count against leases.
-    const nowMs = this.#rules.monotonicMs();
-    for (const job of this.store.lists.running.walk()) job.renewedAtMs = nowMs;
+  /** Continues the work of the previous leader, which may not have written the unsent tickets. */
+  takeOver(): void {
+    this.#hasIssued = this.store.indexes.unsent.size > 0;
+    this.line.restore();
     this.step(() => {});
   }
 
@@ -105,20 +97,16 @@ export class JobMachine {
 
   /** True if the job is unfinished, and a ticket for it is in a topic or on its way there. */
   hasTicket(job: TrackedJob): boolean {
-    return !job.isFinished && job.state !== 'waiting-children' && !job.isHeld && this.store.hasId(job);
+    return !job.isFinished && job.state !== 'waiting-children' && !job.isHeld && job.hasId;
   }
 
   /** Counts the children that a parent must wait for. A failed one can be redriven. */
   pendingOf(parent: TrackedJob): number {
-    const isTolerant = parent.options.onChildFailure === 'ignore';
-    return this.store
-      .childrenOf(parent)
-      .filter(({ state, isFinished }) => !isFinished || (state === 'failed' && !isTolerant)).length;
+    return this.store.countAwaited(parent, parent.options.onChildFailure !== 'ignore');
   }
 
   /** Takes a job without a ticket as far as it can go. It waits for its id, then for its children, then in its queue. */
   admit(job: TrackedJob, pendingChildren = this.pendingOf(job)): void {
-    job.pendingChildren = pendingChildren;
     const hasId = this.store.claimId(job);
     if (hasId && pendingChildren === 0 && !job.isOpen) {
       this.enqueue(job);
@@ -138,7 +126,6 @@ export class JobMachine {
       this.#issue(job);
       return;
     }
-    job.isHeld = true;
     this.line.hold(job);
     this.save(job);
   }
@@ -171,7 +158,6 @@ export class JobMachine {
   /** Has the share partition turn the ticket of a failed job into the dead letter, as its worker should have. */
   rejectTicket(job: TrackedJob): void {
     const { queue, topic, token, turn, partition, offset, attempts, error = '' } = job;
-    job.renewedAtMs = this.#rules.monotonicMs();
     this.#withdrawn.push({ queue, topic, token, turn, partition, offset, failure: { error, attempts } });
   }
 
@@ -223,14 +209,13 @@ export class JobMachine {
     this.revoke(job, true);
     this.admit(job);
     if (job.state !== 'waiting-children' || job.options.onChildFailure === 'ignore') return;
-    const failed = this.store.childrenOf(job).find(({ state }) => state === 'failed');
+    const failed = this.store.firstFailedChild(job);
     if (failed) this.#failWith(job, failed);
   }
 
   /** Lets a waiting parent go on, unless it still has to wait. */
   resume(parent: TrackedJob): void {
-    parent.pendingChildren = this.pendingOf(parent);
-    if (parent.pendingChildren > 0 || parent.isOpen) return;
+    if (parent.isOpen || this.pendingOf(parent) > 0) return;
     const { delayAfterChildrenMs } = parent.options;
     if (delayAfterChildrenMs) parent.dueAt = Math.max(parent.dueAt ?? 0, this.nowMs + delayAfterChildrenMs);
     this.enqueue(parent);
@@ -252,7 +237,7 @@ export class JobMachine {
     this.revoke(job, true);
     job.state = 'failed';
     job.unsent = job.ticket(detail);
-    this.#issued.push(job.unsent);
+    this.#hasIssued = true;
     this.fail(job, error);
   }
 
@@ -319,7 +304,7 @@ export class JobMachine {
     job.isUpdated = false;
     job.lease = undefined;
     job.unsent = job.ticket();
-    this.#issued.push(job.unsent);
+    this.#hasIssued = true;
     this.save(job);
   }
 
@@ -329,19 +314,19 @@ export class JobMachine {
   }
 
   #finish(job: TrackedJob, state: FinalState): void {
-    assert(this.store.unfinished.has(job), 'a job finishes once');
+    assert(job.listedAs && !isFinal(job.listedAs), 'a job finishes once');
     this.#leaveLine(job, state !== 'cancelled');
     job.state = state;
     job.finishedAt = this.nowMs;
     job.dueAt = undefined;
     job.isLeaseOpen = false;
     this.save(job);
-    const next = this.store.hasId(job) && this.store.nextFor(job.id);
+    const next = job.hasId && this.store.nextFor(job.id);
     if (next) this.admit(next);
     const parent = this.store.parentOf(job);
     if (parent?.state !== 'waiting-children') return;
     if (state !== 'completed' && parent.options.onChildFailure !== 'ignore') this.#failWith(parent, job);
-    else if (--parent.pendingChildren <= 0) this.resume(parent);
+    else this.resume(parent);
   }
 
   #failWith(parent: TrackedJob, { id, name, state, error }: TrackedJob): void {

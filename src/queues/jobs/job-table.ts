@@ -5,46 +5,52 @@
  * must discard the table if that fails.
  */
 
-import { LruMap } from '../../platform/lru-map.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
+import { END } from '../../storage/trees/keys.ts';
+import { Scan } from '../../storage/trees/scan.ts';
+import type { Trees } from '../../storage/trees/tree-store.ts';
 import { ClientCommands } from './client-commands.ts';
 import { isAdding } from './command-checks.ts';
 import { type Effects, JobMachine, type JobRules } from './job-machine.ts';
-import { type JobStore, REMEMBERED_MAX } from './job-store.ts';
-import type { LoadSteps } from './load-steps.ts';
+import { RecentMap } from './store/recent-map.ts';
 import { TicketCommands } from './ticket-commands.ts';
 import type { Ticket, TrackedJob } from './tracked-job.ts';
+import type { TrackedStore } from './tracked-store.ts';
 import { APPLIED } from './verdicts.ts';
 
 export class JobTable {
-  readonly store: JobStore;
+  readonly store: TrackedStore;
   readonly #machine: JobMachine;
   readonly #rules: JobRules;
   readonly #clients: ClientCommands;
   readonly #tickets: TicketCommands;
   /** The responses to recent requests that the store does not recognize, for their retries and late copies. */
-  readonly #responses = new LruMap<string, JobResult>(REMEMBERED_MAX);
+  readonly #responses: RecentMap<JobResult>;
+  readonly #expiries: readonly Scan[];
 
-  constructor(rules: JobRules) {
+  constructor(trees: Trees, rules: JobRules) {
     this.#rules = rules;
-    this.#machine = new JobMachine(rules);
+    this.#machine = new JobMachine(trees, rules);
     this.#clients = new ClientCommands(this.#machine);
     this.#tickets = new TicketCommands(this.#machine, rules);
     this.store = this.#machine.store;
+    this.#responses = new RecentMap(trees, 'responses');
+    const { discarded, cancelled, completed } = this.store.indexes;
+    this.#expiries = [discarded, cancelled, completed].map((list) => new Scan(list));
   }
 
   /** The number of waiting jobs that have no ticket. */
   get heldCount(): number {
-    return this.#machine.line.size + this.store.behind().length;
+    return this.#machine.line.size + this.store.indexes.behind.size;
   }
 
-  finishLoading(resend: (ticket: Ticket) => void): LoadSteps {
-    return this.#machine.finishLoading(resend);
+  takeOver(): void {
+    this.#machine.takeOver();
   }
 
   takeEffects(): Effects {
@@ -56,7 +62,7 @@ export class JobTable {
     const { type, token } = command;
     const isNamedByToken = isAdding(command) || type === JOB_COMMAND.cancel;
     const request = isNamedByToken ? token : command.request;
-    const earlier = request === '' ? undefined : this.#responses.peek(request);
+    const earlier = request === '' ? undefined : this.#responses.get(request);
     if (earlier) return earlier;
     const result = this.#machine.step(() => this.#dispatch(command, isCommitted));
     if (request !== '' && !(isNamedByToken && result.verdict === JOB_VERDICT.applied))
@@ -148,28 +154,18 @@ export class JobTable {
 
   /** Deletes up to `countMax` of the jobs that finished before `beforeMs`, and returns their number. */
   expire(beforeMs: number, countMax: number): number {
-    const count = this.#expire(this.store.expirableFailures, beforeMs, countMax);
-    return count + this.#expire(this.store.evictable, beforeMs, countMax - count);
-  }
-
-  /** Frees memory by deleting the oldest completed and cancelled jobs early, and returns their number. */
-  evict(countMax: number): number {
-    return this.#expire(this.store.evictable, Number.POSITIVE_INFINITY, countMax);
-  }
-
-  #expire(jobs: Set<TrackedJob>, beforeMs: number, countMax: number): number {
     const { store } = this;
-    let [visited, count] = [0, 0];
-    for (const job of jobs) {
-      if (job.listedAtMs >= beforeMs || visited++ === countMax) break;
-      store.beginGroup();
-      // The store lists it again once its parent no longer needs it.
-      if (store.isNeeded(job)) jobs.delete(job);
-      else {
-        store.remove(job);
+    let count = 0;
+    for (const scan of this.#expiries)
+      scan.run(countMax - count, (entry) => {
+        if ((entry.key[0] as number) >= beforeMs) return [END];
+        if (store.isNeeded({ token: entry.value })) return undefined;
+        store.beginGroup();
+        store.remove(store.jobOf(entry));
         count++;
-      }
-    }
+        return undefined;
+      });
+    store.removeUnowned(countMax);
     return count;
   }
 

@@ -12,14 +12,19 @@ import {
   RANGE_STATE,
   type ShareProgress,
 } from '../../cluster/metadata/share-ranges.ts';
+import { LruMap } from '../../platform/lru-map.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
+import { END, type Key } from '../../storage/trees/keys.ts';
+import { Scan } from '../../storage/trees/scan.ts';
+import type { Entry } from '../../storage/trees/tree.ts';
+import type { MovingTokens } from './inbox.ts';
 import type { JobRules } from './job-machine.ts';
 import type { JobTable } from './job-table.ts';
 import type { TrackedJob } from './tracked-job.ts';
 
 /** The numbers of jobs that one tick examines, that it changes, and whose tickets it rejects. */
-const TICK_WORK = { examine: 20_000, change: 10_000, reject: 50 };
+const TICK_WORK = { examine: 5_000, change: 1_000, reject: 50 };
 const REJECTION_INTERVAL_MS_MIN = 2_000;
 
 export class QueueWatch {
@@ -27,20 +32,41 @@ export class QueueWatch {
   readonly #rules: JobRules;
   /** The ids of the topics that jobs are written to, by name, as this leader last saw them. */
   readonly #targetIds = new Map<string, string>();
-  /** The jobs whose ticket was deleted with its topic, until they are cancelled. */
-  readonly #orphans = new Set<TrackedJob>();
+  /** The store's last order when each topic was deleted. The jobs learn of it when they are next read. */
+  readonly #deletions = new Map<string, number>();
+  /** The scans that are left to read all jobs after a deletion. */
+  #unread: Scan[] = [];
+  /** The turns of the jobs whose ticket or dead letter was deleted with its topic, by token. */
+  readonly #orphans = new Map<string, number>();
+  /** The monotonic time at which the ticket of a failed job was last rejected, by token. */
+  readonly #rejectedAtMs = new LruMap<string, number>(TICK_WORK.examine);
+  readonly #scans: Readonly<Record<'running' | 'placed' | 'dead' | 'rejected', Scan>>;
+  /** The number of jobs that the current tick may still change. */
+  #changesLeft = 0;
   /** For each queue, the last pass over the jobs in which it had other consumers than our workers, or no state. */
   readonly #unreportedInPass = new Map<string, number>();
   #queues: { readonly targets?: readonly string[]; readonly names: readonly string[] } = { names: [] };
   #pass = 0;
-  #cursor: Iterator<TrackedJob> | undefined;
-  #nextDead: TrackedJob | undefined;
   #topics: MetadataImage['topics'] | undefined;
   #groups: MetadataImage['groups'] | undefined;
 
+  /** Create it when this node becomes the owner, and no job is cached. */
   constructor(table: JobTable, rules: JobRules) {
     this.#table = table;
     this.#rules = rules;
+    const { running, placed, dead, rejected } = table.store.indexes;
+    this.#scans = {
+      running: new Scan(running),
+      placed: new Scan(placed),
+      dead: new Scan(dead),
+      rejected: new Scan(rejected),
+    };
+    const ownedSinceMs = rules.monotonicMs();
+    table.store.onRead = (job) => {
+      // A running job is pinned, so only one from the previous owner is read. The failover does not count against it.
+      if (job.state === 'running') job.renewedAtMs = ownedSinceMs;
+      if (this.#deletions.size > 0) this.#applyDeletions(job);
+    };
   }
 
   /** Call it for every image, because a consumer can join, acknowledge a ticket and leave between two ticks. */
@@ -57,26 +83,53 @@ export class QueueWatch {
     }
   }
 
-  /** The table must reflect the whole log. `moving` has the tokens of the tickets that open transactions move. */
-  tick(image: MetadataImage, targets: readonly string[], moving: ReadonlySet<string> | undefined): void {
+  /** The table must reflect the whole log. Returns true if more jobs must change than one tick may. */
+  tick(image: MetadataImage, targets: readonly string[], moving: MovingTokens | undefined): boolean {
     const table = this.#table;
+    const { jobOf, indexes } = table.store;
+    this.#changesLeft = TICK_WORK.change;
     this.#noteConsumers(image, targets);
-    let changes = 0;
-    for (const job of this.#orphans) {
-      if (changes++ === TICK_WORK.change) break;
-      this.#orphans.delete(job);
-      if (!job.isFinished && job.offset < 0 && !job.unsent)
-        table.onRemoved(job, `the topic ${job.topic} was deleted`);
-    }
-    const lost = [...table.store.lists.running.walk()].filter((job) => this.#isLeaseLost(image, job));
-    for (const job of lost) {
-      if (job.state !== 'running' || moving?.has(job.token)) continue;
+    this.#examineOrphans();
+    this.#scans.running.run(TICK_WORK.examine, (entry) => {
+      const job = jobOf(entry);
+      if (!this.#isLeaseLost(image, job) || moving?.has(job.token)) return undefined;
+      if (!this.#mayChange()) return 'pause';
       // The worker has committed its transaction, and has died before it could report the result.
       if (isTicketFinished(image, job)) table.onAcknowledged(job);
       else table.onLeaseLost(job);
+      return undefined;
+    });
+    this.#examinePlaced(image, moving);
+    for (const entry of indexes.due.walk([], [this.#rules.nowMs(), END])) {
+      if (!this.#mayChange()) break;
+      table.onDue(jobOf(entry));
     }
-    this.#examineUnfinished(image, moving);
+    for (const entry of this.#rules.hasRecords() ? indexes.inline.walk() : []) {
+      if (!this.#mayChange()) break;
+      table.rewrite(jobOf(entry));
+    }
     this.#examineDead(image);
+    return this.#changesLeft < 0 || this.#unread.length > 0;
+  }
+
+  #mayChange(): boolean {
+    return this.#changesLeft-- > 0;
+  }
+
+  #examineOrphans(): void {
+    const table = this.#table;
+    const read = (entry: Entry) => void table.store.jobOf(entry);
+    while (this.#orphans.size < TICK_WORK.change && this.#unread[0]?.run(TICK_WORK.change, read))
+      this.#unread.shift();
+    for (const [token, turn] of this.#orphans) {
+      if (!this.#mayChange()) return;
+      const job = table.store.byToken(token);
+      this.#orphans.delete(token);
+      if (job?.turn !== turn || job.unsent) continue;
+      if (job.isDead && this.#deletions.has(`dlq.${job.queue}`)) table.onLetterGone(job);
+      else if (!job.isFinished && job.offset < 0) table.onRemoved(job, `the topic ${job.topic} was deleted`);
+    }
+    if (this.#unread.length === 0) this.#deletions.clear();
   }
 
   /** A worker that has left its group gets the time in which it could still reclaim its locks. */
@@ -88,27 +141,22 @@ export class QueueWatch {
     return hasLeft || silentMs >= shareConfigOf(image, queue).lockDurationMs;
   }
 
-  #examineUnfinished(image: MetadataImage, moving: ReadonlySet<string> | undefined): void {
-    const table = this.#table;
-    const nowMs = this.#rules.nowMs();
-    const migrates = this.#rules.hasRecords();
-    this.#cursor ??= table.store.unfinished.values();
-    for (let [count, changes] = [0, 0]; count < TICK_WORK.examine && changes < TICK_WORK.change; count++) {
-      const { done, value: job } = this.#cursor.next();
-      if (done) {
-        this.#cursor = undefined;
-        this.#pass++;
-        return;
-      }
-      if (job.state !== 'running' && !moving?.has(job.token) && isTicketFinished(image, job))
-        this.#onTicketFinished(job);
-      // A job that was promoted in its key's order has no due time. It stays delayed, so that this can be repeated.
-      else if (job.state === 'delayed' && !job.unsent && job.dueAt !== undefined && job.dueAt <= nowMs)
-        table.onDue(job);
-      else if (migrates && job.content && !job.isContentStored) table.rewrite(job);
-      else continue;
-      changes++;
-    }
+  /** Skips the tickets that their group has not reached, so a backlog costs nothing. */
+  #examinePlaced(image: MetadataImage, moving: MovingTokens | undefined): void {
+    const isDone = this.#scans.placed.run(TICK_WORK.examine, (entry) => {
+      const position = positionIn(entry.key);
+      const progress = progressOf(image, position);
+      const lastOffset = progress
+        ? Math.max(progress.startOffset - 1, progress.ranges.at(-1)?.lastOffset ?? -1)
+        : -1;
+      if (!progress || position.offset > lastOffset) return [...entry.key.slice(0, 3), END];
+      if (!isFinished(progress, position.offset) || moving?.has(entry.value)) return undefined;
+      if (!this.#mayChange()) return 'pause';
+      const job = this.#table.store.jobOf(entry);
+      if (isTicketFinished(image, job)) this.#onTicketFinished(job);
+      return undefined;
+    });
+    if (isDone) this.#pass++;
   }
 
   /** Our workers report before they acknowledge, except in a transaction. So without other consumers, nobody ran it. */
@@ -121,30 +169,36 @@ export class QueueWatch {
 
   #examineDead(image: MetadataImage): void {
     const nowMs = this.#rules.nowMs();
-    const first = this.#nextDead?.listedAs === 'failed' ? this.#nextDead : undefined;
-    const gone: TrackedJob[] = [];
-    let [count, rejections] = [0, 0];
-    this.#nextDead = undefined;
-    for (const job of this.#table.store.lists.failed.walk(false, first)) {
-      if (count++ === TICK_WORK.change || rejections === TICK_WORK.reject) {
-        this.#nextDead = job;
-        break;
-      }
-      const retentionMs = job.isDead ? (image.topicByName(`dlq.${job.queue}`)?.config.retentionMs ?? -1) : -1;
-      if (retentionMs >= 0 && !job.unsent && job.listedAtMs + retentionMs <= nowMs) gone.push(job);
-      else if (this.#isTicketAbandoned(image, job, nowMs)) {
-        this.#table.onTicketAbandoned(job);
-        rejections++;
-      }
-    }
-    for (const job of gone) this.#table.onLetterGone(job);
+    const table = this.#table;
+    this.#scans.dead.run(TICK_WORK.examine, (entry) => {
+      const [queue, failedAtMs] = entry.key as [string, number];
+      const retentionMs = image.topicByName(`dlq.${queue}`)?.config.retentionMs ?? -1;
+      if (retentionMs < 0 || failedAtMs + retentionMs > nowMs) return [queue, END];
+      return this.#mayChange() ? void table.onLetterGone(table.store.jobOf(entry)) : 'pause';
+    });
+    let rejections = 0;
+    this.#scans.rejected.run(TICK_WORK.examine, (entry) => {
+      const position = positionIn(entry.key);
+      const progress = progressOf(image, position);
+      if (!progress || position.offset < progress.startOffset)
+        return [...entry.key.slice(0, 3), progress?.startOffset ?? END];
+      const job = isFinished(progress, position.offset) ? undefined : table.store.jobOf(entry);
+      if (!job || !this.#isTicketAbandoned(image, job, nowMs)) return undefined;
+      if (rejections++ === TICK_WORK.reject) return 'pause';
+      this.#rejectedAtMs.set(job.token, this.#rules.monotonicMs());
+      table.onTicketAbandoned(job);
+      return undefined;
+    });
   }
 
   /** The interval grows with the age of the failure, because the ticket may no longer exist. */
   #isTicketAbandoned(image: MetadataImage, job: TrackedJob, nowMs: number): boolean {
     if (!job.isDead || image.featureLevel < FEATURE_LEVEL.ticketRejection) return false;
     const intervalMs = Math.max(REJECTION_INTERVAL_MS_MIN, (nowMs - job.listedAtMs) / 8);
-    const isRecent = job.renewedAtMs !== 0 && this.#rules.monotonicMs() - job.renewedAtMs < intervalMs;
+    const sinceMs =
+      this.#rules.monotonicMs() - (this.#rejectedAtMs.peek(job.token) ?? Number.NEGATIVE_INFINITY);
+    // The job's worker gets the first interval to reject the ticket itself.
+    const isRecent = Math.min(sinceMs, Math.abs(nowMs - job.listedAtMs)) < intervalMs;
     const progress = isRecent ? undefined : progressOf(image, job);
     if (!progress || isFinished(progress, job.offset)) return false;
     const [range] = overlapping(progress.ranges, { firstOffset: job.offset, lastOffset: job.offset });
@@ -166,23 +220,35 @@ export class QueueWatch {
     }
   }
 
-  /** Forgets the positions in the topic, because they would name other jobs in a new topic of that name. */
   #onTopicDeleted(topic: string): void {
-    const { store } = this.#table;
-    for (const job of store.unfinished) {
-      if (job.topic !== topic || job.unsent || job.isHeld || job.state === 'waiting-children') continue;
+    const { rows, indexes, lastOrder } = this.#table.store;
+    const { waiting, delayed, running, retrying, dead } = indexes;
+    this.#deletions.set(topic, lastOrder);
+    this.#unread = [running, retrying, delayed, dead, waiting].map((list) => new Scan(list));
+    for (const job of rows.cached()) this.#applyDeletions(job);
+  }
+
+  /** Forgets a position in a deleted topic, because it would name another job in a new topic of that name. */
+  #applyDeletions(job: TrackedJob): void {
+    const topic = job.isDead ? `dlq.${job.queue}` : job.topic;
+    if (job.unsent || job.savedOrder > (this.#deletions.get(topic) ?? -1)) return;
+    if (!job.isDead) {
+      if (job.isFinished || job.isHeld || job.state === 'waiting-children' || !job.hasId) return;
       job.partition = -1;
       job.offset = -1;
-      if (store.hasId(job)) this.#orphans.add(job);
     }
-    for (const job of [...store.lists.failed.walk()])
-      if (job.isDead && !job.unsent && topic === `dlq.${job.queue}`) this.#table.onLetterGone(job);
+    this.#orphans.set(job.token, job.turn);
   }
 }
 
+type Position = Pick<TrackedJob, 'queue' | 'topic' | 'partition' | 'offset'>;
+
+const positionIn = ([queue, topic, partition, offset]: Key): Position =>
+  ({ queue, topic, partition, offset }) as Position;
+
 function progressOf(
   image: MetadataImage,
-  { queue, topic, partition, offset }: TrackedJob,
+  { queue, topic, partition, offset }: Position,
 ): ShareProgress | undefined {
   const topicId = offset < 0 ? undefined : image.topicByName(topic)?.id;
   return topicId === undefined ? undefined : sharePartitionOf(image, queue, topicId, partition);

@@ -25,18 +25,27 @@ import {
   SHARE_RANGES_PER_REQUEST_MAX,
 } from '../../protocol/messages/share-records.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
+import { END } from '../../storage/trees/keys.ts';
+import { StoreClosedError } from '../../storage/trees/page-file.ts';
 import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';
 import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
+import type { TrackedStore } from './tracked-store.ts';
 
 /** Jobs that are added in quick succession share a write, which leaves the disk and the CPU to the adds. */
 const INTERVAL_MS = 5;
+/** The longest time for which a response waits for a job to enter or leave its queue. */
+export const RELAY_WAIT_MS = 1_000;
 const RETRY_MS = 200;
 const REMOVAL_MS_MAX = 60_000;
-const CYCLE_JOBS_MAX = 2_000;
-/** The number of jobs whose content one cycle reads from the status topic. */
-const CYCLE_READS_MAX = 200;
+const CYCLE_JOBS_MAX = 1_000;
+/** The jobs whose content one cycle reads from the status topic. Their size is estimated from the previous ones. */
+const CYCLE_READS = { first: 16, count: 200, bytes: 8 * 2 ** 20 };
+/** The number of tickets for offline partitions that one cycle looks past. */
+const CYCLE_SKIPS_MAX = 5_000;
+/** Callers that add jobs wait while more tickets than this are unsent. */
+const BACKLOG_MAX = 2 * CYCLE_JOBS_MAX;
 const BATCH_BYTES = { queue: 65_536, delay: 16_384 };
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 const EMPTY = new Uint8Array(0);
@@ -63,6 +72,7 @@ export interface RelaySource {
   readonly topic: TopicImage;
   readonly owner: string;
   readonly incarnation: string;
+  readonly store: TrackedStore;
   /** Reads the stored content of the jobs with these tokens. */
   contentsOf(tokens: readonly string[]): Promise<(JobContent | undefined)[]>;
   /** Reports the outcome of a batch. The position of the first ticket is -1 unless the batch went to a queue. */
@@ -79,13 +89,18 @@ interface PartitionWrite<Item> {
 export class Relay {
   readonly #host: RelayHost;
   readonly #source: RelaySource;
-  readonly #unsent = new Set<Ticket>();
   readonly #waiters = new Set<() => void>();
   #timer: Timer | undefined;
   #startedAtMs = Number.NEGATIVE_INFINITY;
   #isRunning = false;
   #isClosed = false;
   #turn = 0;
+  /** The statuses of the tickets up to this order are durable. */
+  #durableOrder = 0;
+  /** The tickets of the current cycle. Their jobs are pinned. */
+  #planned: Ticket[] = [];
+  #readsMax = CYCLE_READS.first;
+  #isBlocked = false;
 
   constructor(host: RelayHost, source: RelaySource) {
     this.#host = host;
@@ -93,26 +108,39 @@ export class Relay {
   }
 
   get size(): number {
-    return this.#unsent.size;
+    return this.#source.store.indexes.unsent.size;
   }
 
-  /** Adds a ticket that the previous leader may not have written. It waits for the next call of `enqueue`. */
-  restore(ticket: Ticket): void {
-    this.#unsent.add(ticket);
+  /** True if tickets are issued faster than their topics accept them. */
+  get isBehind(): boolean {
+    return this.size > BACKLOG_MAX && !this.#isBlocked;
   }
 
-  /** Adds the tickets of jobs whose status is durable. */
-  enqueue(tickets: readonly Ticket[]): void {
-    if (tickets.length === 0 && (this.#unsent.size === 0 || this.#timer)) return;
-    for (const ticket of tickets) this.#unsent.add(ticket);
+  /** Starts to write the tickets up to an order, whose statuses are now durable. */
+  release(order: number): void {
+    if (order <= this.#durableOrder) return;
+    this.#durableOrder = order;
     this.#schedule(this.#startedAtMs + INTERVAL_MS - this.#host.clock.monotonicMs());
   }
 
-  /** Resolves with true once the tickets that `isWanted` selects are written, or with false after the timeout. */
-  flush(isWanted: (ticket: Ticket) => boolean, timeoutMs: number): Promise<boolean> | boolean {
+  /** Resolves with true once the tickets of these waiting jobs, or else all, are written, or with false after the timeout. */
+  flush(tokens: readonly string[] | undefined, timeoutMs: number): Promise<boolean> | boolean {
+    const { store } = this.#source;
+    const order = this.#durableOrder;
+    const isUnsent = (token: string) => {
+      const { state, unsent } = store.byToken(token) ?? {};
+      return state === 'waiting' && unsent !== undefined && unsent.order <= order;
+    };
+    const isEmpty = (destination: string) => this.#ticketsFor(destination, order).next().done;
+    return this.#until(
+      () => (tokens ? !tokens.some(isUnsent) : [...store.indexes.unsent.groups()].every(isEmpty)),
+      timeoutMs,
+    );
+  }
+
+  #until(holds: () => boolean, timeoutMs: number): Promise<boolean> | boolean {
     const { timers } = this.#host;
-    const wanted = [...this.#unsent].filter(isWanted);
-    if (wanted.length === 0) return true;
+    if (holds()) return true;
     return new Promise((resolve) => {
       const finish = (isDone: boolean) => {
         timers.clear(timer);
@@ -121,7 +149,7 @@ export class Relay {
       };
       const check = () => {
         if (this.#isClosed) finish(false);
-        else if (!wanted.some((ticket) => this.#unsent.has(ticket))) finish(true);
+        else if (holds()) finish(true);
       };
       const timer = timers.set(timeoutMs, () => finish(false));
       this.#waiters.add(check);
@@ -203,7 +231,8 @@ export class Relay {
     if (this.#isRunning || this.#isClosed) return;
     if (this.#timer) timers.clear(this.#timer);
     this.#timer = undefined;
-    const run = () => void this.#run().catch((error: unknown) => crash(asError(error)));
+    const run = () =>
+      void this.#run().catch((error: unknown) => error instanceof StoreClosedError || crash(asError(error)));
     if (waitMs <= 0) run();
     else this.#timer = timers.set(Math.ceil(waitMs), run);
   }
@@ -213,44 +242,83 @@ export class Relay {
     this.#timer = undefined;
     this.#isRunning = true;
     this.#startedAtMs = clock.monotonicMs();
-    const { writes, unread, isBlocked } = this.#plan();
-    const isSent = await Promise.all([...writes.map((write) => this.#send(write)), this.#read(unread)]);
+    const order = this.#durableOrder;
+    const { writes, unread, blocked, hasSkipped, hasMore } = this.#plan();
+    if (blocked !== undefined) this.#warn(blocked);
+    const [hasRead, ...isSent] = await Promise.all([
+      this.#read(unread),
+      ...writes.map((write) => this.#send(write)),
+    ]);
     this.#isRunning = false;
+    this.#pin(unread);
+    this.#isBlocked = blocked !== undefined || isSent.includes(false) || (unread.length > 0 && !hasRead);
     for (const check of this.#waiters) check();
-    if (this.#unsent.size === 0) return;
-    const isUrgent = this.#waiters.size + unread.length > 0 || this.#unsent.size >= CYCLE_JOBS_MAX;
-    if (!isSent.includes(true) && isBlocked) this.#schedule(RETRY_MS);
-    else this.#schedule(isUrgent ? 0 : this.#startedAtMs + INTERVAL_MS - clock.monotonicMs());
+    const isUrgent = hasMore || unread.length > 0;
+    if (this.#isBlocked && !isSent.includes(true) && (hasSkipped || !hasRead)) this.#schedule(RETRY_MS);
+    else if (isUrgent || this.#isBlocked || order < this.#durableOrder)
+      this.#schedule(
+        isUrgent || this.#waiters.size > 0 ? 0 : this.#startedAtMs + INTERVAL_MS - clock.monotonicMs(),
+      );
   }
 
   /** Groups the oldest tickets by partition. Those that cannot be written or lack their content stay, in order. */
   #plan() {
     const image = this.#host.image();
+    const destinations = [...this.#source.store.indexes.unsent.groups()];
     const writes = new Map<string, PartitionWrite<Ticket>>();
     const unread: Ticket[] = [];
     const turn = this.#turn++;
     let blocked: string | undefined;
-    let count = 0;
-    for (const ticket of this.#unsent) {
-      const { job, destination } = ticket;
-      if (job.unsent !== ticket) {
-        this.#unsent.delete(ticket);
-        continue;
-      }
+    let [skips, hasMore] = [0, false];
+    for (const destination of destinations) {
       const topic = image.topicByName(destination);
-      const key = topic?.config.delay ? null : (job.content?.key ?? null);
-      const partition = topic ? partitionFor(topic, key, turn) : -1;
       const forbidden = whyForbidden(destination, this.#source.topic);
-      if (!topic || partition < 0 || forbidden !== undefined) {
-        blocked ??= forbidden ?? `the topic ${destination} is missing or offline`;
+      const offline = `the topic ${destination} is missing or offline`;
+      if (!topic || forbidden !== undefined || partitionFor(topic, null, turn) < 0) {
+        blocked ??= forbidden ?? offline;
         continue;
       }
-      if (!job.content) unread.push(ticket);
-      else if (unread.length === 0) add(writes, topic, partition, ticket);
-      if (++count === CYCLE_JOBS_MAX || unread.length === CYCLE_READS_MAX) break;
+      let [count, reads, bytes] = [0, 0, 0];
+      for (const ticket of this.#ticketsFor(destination, this.#durableOrder)) {
+        const { content } = ticket.job;
+        if (bytes * destinations.length >= CYCLE_READS.bytes) {
+          hasMore = true;
+          break;
+        }
+        const partition = partitionFor(topic, topic.config.delay ? null : (content?.key ?? null), turn);
+        if (partition < 0) {
+          blocked ??= offline;
+          if (++skips >= CYCLE_SKIPS_MAX) break;
+          continue;
+        }
+        bytes += ticket.job.bytes;
+        if (!content) {
+          unread.push(ticket);
+          reads++;
+        } else if (reads === 0) add(writes, topic, partition, ticket);
+        if (++count * destinations.length < CYCLE_JOBS_MAX && reads * destinations.length < this.#readsMax)
+          continue;
+        hasMore = true;
+        break;
+      }
     }
-    if (blocked !== undefined) this.#warn(blocked);
-    return { writes: [...writes.values()], unread, isBlocked: blocked !== undefined || count > 0 };
+    this.#pin([...writes.values()].flatMap(({ items }) => items).concat(unread));
+    return { writes: [...writes.values()], unread, blocked, hasSkipped: skips > 0, hasMore };
+  }
+
+  *#ticketsFor(destination: string, lastOrder: number): Generator<Ticket> {
+    const { indexes, jobOf } = this.#source.store;
+    for (const entry of indexes.unsent.walk([destination], [destination, lastOrder, END])) {
+      // A written ticket stays in the index until its position is stored.
+      const { unsent } = jobOf(entry);
+      if (unsent) yield unsent;
+    }
+  }
+
+  #pin(tickets: Ticket[]): void {
+    for (const { job } of this.#planned) job.isRelayed = false;
+    for (const { job } of tickets) job.isRelayed = true;
+    this.#planned = tickets;
   }
 
   /** Reads the content of jobs for the next cycle. Returns true if it has read some. */
@@ -258,6 +326,8 @@ export class Relay {
     if (tickets.length === 0) return false;
     try {
       const contents = await this.#source.contentsOf(tickets.map(({ job }) => job.token));
+      const largestBytes = Math.max(1, ...contents.map((content) => content?.value?.length ?? 0));
+      this.#readsMax = Math.min(CYCLE_READS.count, CYCLE_READS.bytes / largestBytes);
       for (const [at, ticket] of tickets.entries()) {
         if (ticket.job.unsent !== ticket || this.#isClosed) continue;
         // An update may have brought newer content meanwhile.
@@ -293,7 +363,6 @@ export class Relay {
           continue;
         }
         const batch = tickets.slice(start, end);
-        for (const ticket of batch) this.#unsent.delete(ticket);
         if (errorCode === ERROR_CODE.NONE)
           this.#source.onWritten(batch, isQueue ? partition : -1, isQueue ? produced.baseOffset : -1);
         else this.#source.onRejected(batch[0] as Ticket, errorFor(errorCode, errorMessage).message);
@@ -359,7 +428,7 @@ export class Relay {
     if (this.#isClosed) return;
     this.#host.meter.counter(JOB_METRICS.events, 'write_failed').add();
     this.#host.logger.warn(
-      { topic: this.#source.topic.name, jobs: this.#unsent.size, reason },
+      { topic: this.#source.topic.name, jobs: this.size, reason },
       'Tracked jobs cannot be written to their queue yet; they stay in the status topic',
     );
   }

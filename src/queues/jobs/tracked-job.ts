@@ -2,7 +2,7 @@
 
 import type { JobContent, StoredJobOptions } from '../../protocol/job-tracking.ts';
 import type { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
-import { heapBytesOf } from './memory-budget.ts';
+import type { Row } from './store/rows.ts';
 
 export type JobState = (typeof JOB_STATES)[number];
 export type FinalState = Extract<JobState, 'completed' | 'failed' | 'cancelled'>;
@@ -14,8 +14,10 @@ export interface Ticket {
   /** The queue's topic in which the job runs, and the topic to write now. */
   readonly topic: string;
   readonly destination: string;
-  /** The error of a dead letter with its stack. It is not stored. */
+  /** The error of a dead letter with its stack. It is not in the log. */
   readonly detail?: string | undefined;
+  /** The place among the tickets of this store. It is 0 until the job is saved. */
+  order: number;
 }
 
 /** What the dead letter of a job states. */
@@ -36,9 +38,16 @@ export type TicketPlace = Readonly<
 
 export const NO_OPTIONS: StoredJobOptions = {};
 /** About the heap of a job without its texts and content. */
-const JOB_BYTES = 550;
+const JOB_BYTES = 1_200;
 
-export class TrackedJob {
+export const isFinal = (state: JobState): state is FinalState =>
+  state === 'completed' || state === 'failed' || state === 'cancelled';
+
+export function parentTokenOf(token: string): string | undefined {
+  return token.includes('.') ? token.slice(0, token.lastIndexOf('.')) : undefined;
+}
+
+export class TrackedJob implements Row {
   readonly id: string;
   readonly token: string;
   readonly queue: string;
@@ -61,6 +70,8 @@ export class TrackedJob {
   /** The last request that changed the job, so that its retry has no second effect. */
   request: string | undefined = undefined;
 
+  /** False while the job waits for its id, and once a later job has taken that. */
+  hasId = false;
   /** The number of jobs that wait for the id, as of the last write. A caller may want the result of the last one. */
   followers = 0;
 
@@ -69,8 +80,6 @@ export class TrackedJob {
   children = 0;
   /** True while more children are expected. */
   isOpen = false;
-  /** The number of children that the job waits for. It may be too low, and is not stored. */
-  pendingChildren = 0;
 
   /** Only a ticket with this turn may run. */
   turn = 0;
@@ -96,7 +105,7 @@ export class TrackedJob {
   lease: string | undefined = undefined;
   /** True until the holder of that lease has reported how its attempt ended. */
   isLeaseOpen = false;
-  /** The monotonic time of the last renewal or, once the job has failed, of the last rejection of its ticket. It is not stored. */
+  /** The monotonic time of the last renewal. It is not stored. */
   renewedAtMs = 0;
 
   /** The content, while it is needed soon or is stored nowhere else. */
@@ -106,12 +115,20 @@ export class TrackedJob {
   /** The key of a second status record, if there is one. */
   asideKey: string | undefined = undefined;
 
-  /** The fields of `JobStore` and `JobList`. */
+  /** True while the relay refers to this object. */
+  isRelayed = false;
+
+  /** The fields of `TrackedStore`. The orders are numbers of one sequence, which differs between replicas. */
+  indexKeys: Row['indexKeys'] = undefined;
   bytes = 0;
+  isChargedAsRunning = false;
   listedAs: JobState | undefined = undefined;
   listedAtMs = 0;
-  older: TrackedJob | undefined = undefined;
-  newer: TrackedJob | undefined = undefined;
+  /** When the job entered its state, the priority line, and the line for its id, and when it was last saved. */
+  order = 0;
+  lineOrder = 0;
+  behindOrder = 0;
+  savedOrder = 0;
 
   constructor(id: string, token: string, queue: string, topic: string, addedAt: number) {
     this.id = id;
@@ -122,7 +139,7 @@ export class TrackedJob {
   }
 
   get isFinished(): boolean {
-    return this.state === 'completed' || this.state === 'failed' || this.state === 'cancelled';
+    return isFinal(this.state);
   }
 
   /** False if the only copy of the content is the ticket, as for a job that an earlier release has queued. */
@@ -132,7 +149,8 @@ export class TrackedJob {
 
   get sizeBytes(): number {
     const { id, error = '', progress = '', name = '', options, content } = this;
-    let bytes = JOB_BYTES + heapBytesOf(id) + heapBytesOf(error) + heapBytesOf(progress) + heapBytesOf(name);
+    // V8 needs up to two bytes for each character.
+    let bytes = JOB_BYTES + 2 * (id.length + error.length + progress.length + name.length);
     if (options !== NO_OPTIONS) bytes += 150 + (options.schedule?.length ?? 0);
     if (!content) return bytes;
     for (const { key, value } of content.headers) bytes += 150 + key.length + (value?.length ?? 0);
@@ -144,7 +162,7 @@ export class TrackedJob {
     const { state, queue, topic, turn, dueAt } = this;
     const destination =
       state === 'failed' ? `dlq.${queue}` : dueAt === undefined ? topic : `${queue}.delayed`;
-    return { job: this, turn, topic, destination, detail };
+    return { job: this, turn, topic, destination, detail, order: 0 };
   }
 }
 

@@ -2,91 +2,100 @@
  * The jobs layer tracks the jobs of queues by id: their state, their results, and the flows that they belong to.
  * Start reading here.
  *
- * For each status topic that this node leads, `status-log.ts` runs commands on the pure core in `job-table.ts`, whose
- * state machine is `job-machine.ts`. `relay.ts` writes the tickets of jobs to their queues. `claims/` has the jobs
- * without tickets, which workers claim from their owner.
+ * Every replica of a status topic keeps its jobs on disk (`store/`). On the leader, `queue-owner.ts` runs commands on
+ * the core in `job-table.ts`, whose state machine is `job-machine.ts`. `relay.ts` writes the tickets of jobs to their
+ * queues. `claims/` has the jobs without tickets, which workers claim from their owner.
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { isolate, isolateQuietly } from '../../platform/isolation.ts';
+import { type Isolation, isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Meter, Sample } from '../../platform/ports.ts';
+import type { Meter } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
+import { PageCache } from '../../storage/trees/page-cache.ts';
 import { LedTopics } from '../scheduler/led-topics.ts';
 import type { ClaimService } from './claims/claim-service.ts';
+import type { JobHost, JobPorts } from './host.ts';
 import type { JobTable } from './job-table.ts';
-import { MemoryBudget } from './memory-budget.ts';
-import { JOB_METRICS } from './metrics.ts';
-import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
+import { divideMemory } from './memory-budget.ts';
+import { QueueOwner, type UpdatedJobs } from './queue-owner.ts';
+import { type ReplicaOptions, StatusReplicas } from './status-replicas.ts';
 
 const TICK_MS = 1_000;
-const CONFIG_KEY = 'limits.trackedJobsBytesMax';
 
-interface JobTrackerOptions
-  extends Omit<StatusHost, 'meter' | 'checkRoom' | 'hasRecords' | 'jobClock' | 'isolationOf'> {
+interface JobTrackerOptions extends Omit<JobPorts, 'meter'>, ReplicaOptions {
   readonly meter?: Meter | undefined;
-  readonly replicas: Pick<ReplicaManager, 'partition'>;
-  /** The memory for the jobs of all status topics that this node leads. */
-  readonly bytesMax: number;
-  image(): MetadataImage;
 }
 
 export class JobTracker {
-  readonly #host: JobTrackerOptions & StatusHost;
-  readonly #logs: LedTopics<StatusLog>;
-  readonly #budget: MemoryBudget<StatusLog>;
+  readonly stores: StatusReplicas;
+  readonly #host: JobHost & ReplicaOptions;
+  readonly #owners: LedTopics<QueueOwner>;
 
   constructor(options: JobTrackerOptions) {
     const { clock, logger, meter = silentMeter } = options;
+    const memory = divideMemory(options.bytesMax);
     this.#host = {
       ...options,
       meter,
       logger: boundedLogger(logger, clock),
       jobClock: new SteadyJobClock(clock),
-      isolationOf: (topicId) => this.#logs.isolationOf(topicId, 'job_store'),
-      checkRoom: (log) => this.#checkRoom(log),
+      memory,
+      cache: new PageCache(memory.cleanBytes),
+      usage: { stores: 0, objectBytes: 0, residentBytes: 0 },
+      isolationOf: (topicId) => this.#isolationOf(topicId),
+      shortageOf: (topicId) => this.stores.shortageOf(topicId),
       hasRecords: (queue) => this.#hasRecords(queue),
     };
-    this.#budget = new MemoryBudget(options.bytesMax);
-    this.#logs = new LedTopics(this.#host, {
+    this.stores = new StatusReplicas(this.#host);
+    this.#owners = new LedTopics(this.#host, {
       tickMs: TICK_MS,
       includes: ({ config }) => Boolean(config.jobs),
-      open: (topic, partition) =>
-        partition.led && partition.log && new StatusLog(this.#host, topic, partition),
-      isCurrent: (log, leader) => !log.isClosed && log.leader === leader,
-      close: (log) => log.close(),
+      open: (topic, partition) => {
+        const replica = partition.led && this.stores.sync(topic.id);
+        return replica && new QueueOwner(this.#host, partition, replica);
+      },
+      isCurrent: ({ replica, writer }, leader) => !replica.closing && writer.leader === leader,
+      close: ({ replica }) => replica.close(),
       tick: () => {
-        for (const topicId of this.#logs.assigned.keys())
-          isolateQuietly(this.#host.isolationOf(topicId), () => this.#logs.sync(topicId)?.tick());
+        for (const topicId of this.#owners.assigned.keys()) {
+          const owner = this.#owners.sync(topicId);
+          owner?.replica.quietly(() => owner.tick());
+        }
       },
     });
-    meter.onScrape((sample) => this.#sample(sample));
+    meter.onScrape((sample) => this.stores.sample(sample));
   }
 
-  /** Starts and stops leading status topics. Call it after the replica manager has seen the same changes. */
+  /** Follows the roles of this node. Call it after the replica manager has seen the same changes. */
   onAssignments(changed: readonly PartitionId[]): void {
-    for (const { topicId } of changed) this.#logs.sync(topicId);
+    for (const { topicId } of changed) {
+      this.#owners.sync(topicId);
+      this.stores.sync(topicId);
+    }
   }
 
   onApplied(before: MetadataImage, after: MetadataImage): void {
     if (before.groups === after.groups && before.topics === after.topics) return;
-    for (const log of this.#logs.assigned.values()) log?.onImage();
+    for (const owner of this.#owners.assigned.values()) owner?.replica.quietly(() => owner.onImage());
   }
 
   /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */
   async update(topic: TopicImage, commands: readonly JobCommand[]): Promise<UpdatedJobs> {
-    const log = await this.#led(topic.id);
-    return await this.isolated(topic.id, () => log.update(commands));
+    const owner = await this.#ownerOf(
+      topic.id,
+      commands.reduce((sum, { jobs }) => sum + (jobs.length || 1), 0),
+    );
+    return await this.isolated(topic.id, () => owner.update(commands));
   }
 
-  /** Runs code that uses the jobs of a status topic. They are reloaded from the log if an assertion fails. */
+  /** Runs code that uses the jobs of a status topic. Their store is opened again if an assertion fails. */
   isolated<T>(topicId: string, run: () => T): T {
-    return isolate(this.#host.isolationOf(topicId), run);
+    return isolate(this.#isolationOf(topicId), run);
   }
 
   /**
@@ -94,41 +103,57 @@ export class JobTracker {
    * @throws KafkaError if this node does not lead the topic, or cannot catch up in time
    */
   async settled(topicId: string): Promise<void> {
-    const log = await this.#led(topicId);
-    await this.isolated(topicId, () => log.settle());
+    const { catchUp } = await this.#ownerOf(topicId);
+    await this.isolated(topicId, () => catchUp.settle());
   }
 
   /** Reads the settled jobs, and returns the result once what it shows is durable. @throws KafkaError like `settled` */
   async read<T>(topicId: string, read: (table: JobTable, claims: ClaimService) => T): Promise<T> {
-    const log = await this.#led(topicId);
-    await this.isolated(topicId, () => log.settle());
-    const result = this.isolated(topicId, () => read(log.table, log.claims as ClaimService));
-    await log.untilDurable();
+    const { catchUp, replica, claims, writer } = await this.#ownerOf(topicId);
+    await this.isolated(topicId, () => catchUp.settle());
+    const result = this.isolated(topicId, () => read(replica.jobs.tracked, claims));
+    replica.quietly(() => replica.maintain());
+    await writer.untilDurable();
     return result;
   }
 
   /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */
-  async claims(topicId: string): Promise<ClaimService> {
-    const log = await this.#led(topicId);
-    return await this.isolated(topicId, () => log.currentClaims());
+  async claims(topicId: string, changedJobs = 0): Promise<ClaimService> {
+    const { catchUp, claims } = await this.#ownerOf(topicId, changedJobs);
+    await this.isolated(topicId, () => catchUp.untilCurrent());
+    return claims;
   }
 
-  /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node has loaded the topic. */
+  /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node owns the topic. */
   unfinishedIn(topicId: string): number | undefined {
-    const log = this.#logs.assigned.get(topicId);
-    return log?.isCurrent ? log.table.store.unfinished.size + log.relay.size : undefined;
+    const owner = this.#owners.assigned.get(topicId);
+    const store = owner?.catchUp.isCurrent ? owner.replica.jobs.tracked.store : undefined;
+    return store && store.unfinishedCount + store.indexes.unsent.size;
   }
 
   close(): void {
-    this.#logs.close();
+    this.#owners.close();
+    void this.stores.close();
   }
 
-  async #led(topicId: string): Promise<StatusLog> {
+  /** `jobs` is about the number of jobs that the caller is going to change. */
+  async #ownerOf(topicId: string, jobs = 0): Promise<QueueOwner> {
     const partition = this.#host.replicas.partition(topicId, 0);
     if (partition?.opening) await partition.opening;
-    const log = this.#logs.sync(topicId);
-    if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    return log;
+    const owner = this.#owners.sync(topicId);
+    if (!owner) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    const turn = jobs > 0 && owner.gate.enter(jobs);
+    if (turn) await turn;
+    return owner;
+  }
+
+  #isolationOf(topicId: string): Isolation {
+    return {
+      ports: this.#host,
+      state: 'job_store',
+      names: () => ({ topic: this.#host.image().topics.get(topicId)?.name }),
+      discard: () => this.stores.get(topicId)?.onFailedAssertion(),
+    };
   }
 
   /** A status topic starts on the replicas of its queue's first partition. What this node cannot see may have records. */
@@ -139,50 +164,5 @@ export class JobTracker {
     if (config?.queueGroup !== queue) return false;
     const hasOthers = ['high', 'low'].some((priority) => image().topicByName(`${queue}.${priority}`));
     return hasOthers || partitions.length > 1 || replicas.partition(id, 0)?.log?.logEndOffset !== 0;
-  }
-
-  get #open(): StatusLog[] {
-    return [...this.#logs.assigned.values()].filter((log) => log !== undefined);
-  }
-
-  #checkRoom(log: StatusLog): KafkaError | undefined {
-    const { bytesMax, nodeId } = this.#host;
-    const logs = this.#open;
-    if (this.#budget.makeRoom(log, logs, () => this.#evict(log))) return undefined;
-    const { owner, bytes } = logs.reduce(
-      (largest, each) => (each.bytes > largest.bytes ? each : largest),
-      log,
-    );
-    return new KafkaError(
-      'POLICY_VIOLATION',
-      `the jobs on node ${nodeId} have reached ${CONFIG_KEY} (${bytesMax}), and the largest queue is ${owner} with ${bytes} bytes; add workers to it, retry or delete its finished jobs, or raise the limit`,
-    );
-  }
-
-  #evict(log: StatusLog): boolean {
-    const { logger, meter } = this.#host;
-    const count = log.evict();
-    if (count === 0) return false;
-    meter.counter(JOB_METRICS.events, 'evicted').add(count);
-    logger.warn(
-      { topic: log.topic.name, queue: log.owner, configKey: CONFIG_KEY },
-      "Deleting a queue's oldest completed jobs or events early to free memory",
-    );
-    return true;
-  }
-
-  #sample(sample: Sample): void {
-    const logs = this.#open;
-    const bytes = logs.reduce((sum, log) => sum + log.bytes, 0);
-    if (this.#logs.assigned.size > 0) sample(JOB_METRICS.memory, bytes);
-    for (const log of logs) {
-      const { topic, table, relay } = log;
-      sample(JOB_METRICS.usage, log.bytes / this.#host.bytesMax, topic.name);
-      const { size = 0, lists } = log.claims?.table.store ?? {};
-      const finished = lists ? lists.completed.size + lists.failed.size : 0;
-      sample(JOB_METRICS.tracked, table.store.unfinished.size + size - finished, topic.name, 'unfinished');
-      sample(JOB_METRICS.tracked, table.store.finishedCount + finished, topic.name, 'finished');
-      sample(JOB_METRICS.tracked, relay.size, topic.name, 'unsent');
-    }
   }
 }

@@ -4,19 +4,12 @@
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { discardAfter, type Isolation, outsideIsolation } from '../../platform/isolation.ts';
+import { discardAfter, type Isolation } from '../../platform/isolation.ts';
 import type { Logger, Meter, Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
-import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import {
-  ATTRIBUTE,
-  compressionOf,
-  lastOffsetOf,
-  readBatchHeader,
-  splitBatches,
-} from '../../protocol/record-batch.ts';
+import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../protocol/record-batch.ts';
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import { readMarker } from '../../protocol/transaction-marker.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
@@ -25,9 +18,9 @@ import type { ReplicaLog } from '../../storage/replication/types.ts';
 import { DelayIndex } from './delay-index.ts';
 import { DelayRecord } from './delay-record.ts';
 import type { CheckAdd } from './job-commands.ts';
+import { LogFollower, READ_BYTES } from './log-follower.ts';
 import type { WriterHost } from './transactional-writer.ts';
 
-const READ_BYTES = 256 * 1024;
 /** A read of `READ_BYTES` costs as much as this many reads of one batch, so it must yield as many records. */
 const READ_AHEAD_RECORDS = 8;
 
@@ -54,8 +47,7 @@ export class DelayLog {
   /** Waits like a consumer's fetch, to notice the markers that the transaction coordinator appends. */
   readonly #watcher = { wake: () => this.follow() };
   #topic: TopicImage;
-  /** Invariant: the index reflects exactly the records below this offset. */
-  #nextOffset: number;
+  readonly #follower: LogFollower;
   #indexing: Promise<void> | undefined;
   #isLoaded = false;
   #isClosed = false;
@@ -73,7 +65,9 @@ export class DelayLog {
     this.#topic = topic;
     this.#partition = partition;
     this.#log = log;
-    this.#nextOffset = log.logStartOffset;
+    this.#follower = new LogFollower(host, log, (batch, fromOffset) =>
+      indexBatch(this.index, batch, fromOffset),
+    );
     partition.waiters.consumerFetches.add(this.#watcher);
   }
 
@@ -89,12 +83,12 @@ export class DelayLog {
 
   /** True if the log has records that the index lacks. */
   get isBehind(): boolean {
-    return this.#nextOffset < this.endOffset;
+    return this.#follower.nextOffset < this.endOffset;
   }
 
   /** True once the index has reached the log end for the first time. */
   get isLoaded(): boolean {
-    this.#isLoaded ||= this.#nextOffset >= this.endOffset;
+    this.#isLoaded ||= !this.isBehind;
     return this.#isLoaded;
   }
 
@@ -114,7 +108,7 @@ export class DelayLog {
    * @throws KafkaError if this node is no longer the leader, or cannot read the log
    */
   async atEnd<T>(act: () => T): Promise<T> {
-    while (this.#nextOffset < this.endOffset) {
+    while (this.isBehind) {
       this.#indexing ??= this.#indexNext().finally(() => {
         this.#indexing = undefined;
       });
@@ -126,7 +120,7 @@ export class DelayLog {
 
   /** Starts to index new records, if there are any. */
   follow(): void {
-    if (this.#indexing || this.#nextOffset >= this.endOffset || !this.isLeading) return;
+    if (this.#indexing || !this.isBehind || !this.isLeading) return;
     this.atEnd(() => {}).catch((err: unknown) => {
       if (this.isLeading)
         this.#host.logger.error({ topic: this.topic.name, err }, 'Cannot read a delay topic');
@@ -146,7 +140,7 @@ export class DelayLog {
       };
       const check = () => {
         if (this.#isClosed) finish(false);
-        else if (this.#nextOffset >= this.endOffset && holds()) finish(true);
+        else if (!this.isBehind && holds()) finish(true);
       };
       const timer = timers.set(timeoutMs, () => finish(false));
       this.#waiting.add(check);
@@ -177,7 +171,9 @@ export class DelayLog {
     for (let at = 0; at < wanted.length; ) {
       const first = wanted[at] as number;
       const span = (wanted[at + READ_AHEAD_RECORDS] ?? Infinity) - first;
-      await this.#visit(first, span * bytesPerOffset < READ_BYTES ? READ_BYTES : 1, (batch) => {
+      this.#checkLeading();
+      const bytesMax = span * bytesPerOffset < READ_BYTES ? READ_BYTES : 1;
+      await this.#follower.visit(first, bytesMax, this.endOffset, (batch) => {
         bytesPerOffset = batch.length / (readBatchHeader(batch).lastOffsetDelta + 1);
         at = visitRecords(batch, wanted, at, visit);
       });
@@ -191,38 +187,13 @@ export class DelayLog {
   }
 
   async #indexNext(): Promise<void> {
-    let bytes = 0;
-    await this.#visit(this.#nextOffset, READ_BYTES, (batch) => {
-      this.#nextOffset = indexBatch(this.index, batch, this.#nextOffset);
-      bytes += batch.length;
-    }).catch((error: unknown) => {
+    this.#checkLeading();
+    await this.#follower.advance(this.endOffset).catch((error: unknown) => {
       // The callers retry a failed read, but an inconsistent index could deliver a record twice.
       discardAfter(error, this.#host.isolationOf(this.topic.id));
       throw error;
     });
     if (this.isLoaded) this.changed();
-    // Reads from memory do not yield to the event loop by themselves.
-    if (bytes > READ_BYTES / 2 && this.#nextOffset < this.endOffset)
-      await new Promise<void>((resolve) => this.#host.timers.soon(resolve));
-  }
-
-  /** Reads at least one batch. `visit` must not keep a view of the bytes, because their buffer is reused. */
-  async #visit(offset: number, bytesMax: number, visit: (batch: Uint8Array) => void): Promise<void> {
-    this.#checkLeading();
-    const { records } = await outsideIsolation(this.#host.crash, () =>
-      this.#log.read(offset, bytesMax, this.endOffset),
-    );
-    const batches = records.flatMap((run) => splitBatches(run));
-    if (batches.length === 0) throw new KafkaError('KAFKA_STORAGE_ERROR', `offset ${offset} cannot be read`);
-    for (const batch of batches) {
-      const compression = compressionOf(batch);
-      if (!hasCodec(compression)) await loadCodec(compression);
-      visit(batch);
-      // Compressed batches can expand enormously, so let other requests run between them.
-      if (compression !== COMPRESSION.none)
-        await new Promise<void>((resolve) => this.#host.timers.soon(resolve));
-    }
-    for (const run of records) this.#host.slabs.release(run);
   }
 
   #checkLeading(): void {
@@ -230,18 +201,16 @@ export class DelayLog {
   }
 }
 
-/** Applies a batch to the index, and returns the offset after it. */
-function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): number {
+function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): void {
   const header = readBatchHeader(batch);
   const { attributes, producerId } = header;
   if ((attributes & ATTRIBUTE.control) !== 0) {
     const marker = readMarker(batch);
     if (marker) index.endTransaction(producerId, marker.isCommit);
-    return lastOffsetOf(header) + 1;
+    return;
   }
   const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
   for (const cursor = new RecordCursor(batch, header); cursor.next(); ) {
-    // Compaction can merge records that are already indexed into one batch with later records.
     if (cursor.offset < fromOffset || cursor.keyStart === cursor.keyEnd) continue;
     const record = new DelayRecord(cursor);
     const id = index.digest(record.key);
@@ -249,7 +218,6 @@ function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): n
     index.apply({ id, offset, entry: record.entry(id), transaction, isMove, previous });
     if (record.isSchedule) index.scheduleWrittenMs = Math.max(index.scheduleWrittenMs, record.timestamp);
   }
-  return lastOffsetOf(header) + 1;
 }
 
 /** Visits a batch's records at the offsets `wanted[from...]`. Returns the index of the first offset after it. */

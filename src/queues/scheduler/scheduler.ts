@@ -36,6 +36,8 @@ import { TransactionalWriter } from './transactional-writer.ts';
  * has gone back, or a transaction is open, which may be a predecessor's.
  */
 const FULL_TICK_MS = { min: 2_000, max: 60_000 };
+/** Small delay topics may exceed the node's limit by this share, so that a large one does not stop them. */
+const SMALL_TOPICS_SHARE = 0.1;
 const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
 /** The longest time that a request waits for a job that is being moved. */
 const MOVE_WAIT_MS = 1_000;
@@ -273,11 +275,18 @@ export class Scheduler {
     const { nodeId, delayedRecordsMax } = this.#host;
     const recordsMax = topic.config.delay?.recordsMax ?? 0;
     const inTopic = recordsMax - index.size;
-    const onNode = this.#all().reduce((left, { log }) => left - log.index.size, delayedRecordsMax);
+    const logs = this.#all().map(({ log }) => log);
+    const largest = logs.reduce<Pick<DelayLog, 'topic' | 'index'>>(
+      (a, b) => (b.index.size > a.index.size ? b : a),
+      { topic, index },
+    );
+    const reserve =
+      index.size < largest.index.size / 2 ? Math.floor(delayedRecordsMax * SMALL_TOPICS_SHARE) : 0;
+    const onNode = logs.reduce((left, log) => left - log.index.size, delayedRecordsMax + reserve);
     const reached =
       inTopic <= onNode
         ? `${topic.name} has reached delay.records.max (${recordsMax})`
-        : `node ${nodeId} has reached limits.delayedRecordsMax (${delayedRecordsMax})`;
+        : `node ${nodeId} has reached limits.delayedRecordsMax (${delayedRecordsMax}), and ${largest.topic.name} has the most`;
     const limit = `${reached}; raise the limit, cancel delayed jobs, or shorten the deduplication window`;
     return { entries: Math.min(inTopic, onNode), limit };
   }

@@ -277,6 +277,11 @@ export class LogDirectory {
     return this.#context.freeSpace.isLow;
   }
 
+  /** The bytes that can still be written before the logs reject appends. */
+  get spareBytes(): number {
+    return this.#context.freeSpace.spareBytes;
+  }
+
   get(topicId: string, partition: number): PartitionLog | undefined {
     const name = `${topicId}-${partition}`;
     return this.#changes.has(name) ? undefined : this.#logs.get(name);

@@ -11,8 +11,7 @@ import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './chec
 import { LogCleaner } from './compaction/log-cleaner.ts';
 import { isDiskFull } from './file-helpers.ts';
 import { emptyBatch, LogGaps } from './gaps.ts';
-import type { GroupCommit } from './group-commit.ts';
-import { LogFlusher } from './group-commit.ts';
+import { type GroupCommit, LogFlusher } from './group-commit.ts';
 import { KeyIndex } from './keys/key-index.ts';
 import { type EpochEnd, type EpochStart, LeaderEpochs } from './leader-epochs.ts';
 import { appendFollowerRecords, appendLeaderBatch, appendMarker, type LeaderAppend } from './log-append.ts';
@@ -38,6 +37,7 @@ export class PartitionLog {
   readonly partition: number;
   /** The name of the partition directory, `<topicId>-<partition>`. */
   readonly name: string;
+  readonly directory: string;
   /** @internal Writes this log to disk. For use by `LogDirectory` only. */
   readonly writer: LogWriter;
   /** @internal Connects this log to the group commit. For use by `LogDirectory` only. */
@@ -74,6 +74,7 @@ export class PartitionLog {
   }) {
     this.topicId = o.topicId;
     this.partition = o.partition;
+    this.directory = o.files.directory;
     this.name = `${o.topicId}-${o.partition}`;
     this.#state = o.state;
     this.#context = o.context;

@@ -65,6 +65,8 @@ export class PartitionFollower {
   readonly partition: number;
   readonly core: PartitionFollowerCore;
   readonly readers: FollowerReaders;
+  /** Fetching pauses while this returns true. */
+  mustWait: (() => boolean) | undefined;
   readonly #host: FollowerHost;
   readonly #log: ReplicaLog;
   readonly #exclusively: Exclusively;
@@ -107,6 +109,7 @@ export class PartitionFollower {
    * disk is full, or while a reassignment is throttled.
    */
   get retryAtMs(): number {
+    if (this.mustWait?.()) return this.#host.clock.monotonicMs() + this.#host.limits.fetchBackoffMsMin;
     if (!this.#isCopying && this.#log.hasRoom) return this.#retryAtMs;
     const { clock, copies, limits } = this.#host;
     const nowMs = clock.monotonicMs();

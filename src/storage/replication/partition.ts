@@ -29,6 +29,8 @@ export class Partition implements PartitionOwner {
   readonly topicId: string;
   readonly partition: number;
   readonly waiters: PartitionWaiters;
+  /** A follower pauses while this returns true, so that state which is derived from the log can catch up. */
+  mustPauseFetching: (() => boolean) | undefined;
   readonly #host: PartitionHost;
   readonly #resignation: Resignation;
   #assignment: PartitionAssignment;
@@ -269,6 +271,7 @@ export class Partition implements PartitionOwner {
     const followed = new PartitionFollower(this.#host, this.#assignment, log, reader, (operation) =>
       this.#exclusively(operation),
     );
+    followed.mustWait = () => this.mustPauseFetching?.() === true;
     this.#followed = followed;
     this.#followerReader = reader;
     this.#state = 'follower';

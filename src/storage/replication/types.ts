@@ -111,6 +111,8 @@ export interface ReplicaLog extends LogView {
   readonly compactedOffset: number;
   readonly topicId: string;
   readonly partition: number;
+  /** Files that are derived from the log belong here, so that they are deleted with it. */
+  readonly directory: string;
   readonly config: LogConfig;
   readonly sizeBytes: number;
   readonly epochs: readonly EpochStart[];

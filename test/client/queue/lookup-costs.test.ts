@@ -131,7 +131,7 @@ test.each(KINDS)(
 );
 
 test.each(KINDS)('%s are found on a leader of an earlier release', async (_, prepare) => {
-  const sim = await simulatedQueue(1, {}, { catalogueVersion: 21 });
+  const sim = await simulatedQueue(1, {}, { catalogueVersion: 22 });
   await bytesRead(sim, await prepare(sim, 100));
 });
 

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ShareGroups } from '../../../src/cluster/coordinator/share/share-groups.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
-import { StatusLog } from '../../../src/queues/jobs/status-log.ts';
+import { QueueOwner } from '../../../src/queues/jobs/queue-owner.ts';
 import { DelayLog } from '../../../src/queues/scheduler/delay-log.ts';
 import { Mover } from '../../../src/queues/scheduler/mover.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
@@ -158,7 +158,7 @@ test('a fetch that a quota delays for longer than a lock gets a whole lock', asy
 
 test('the outcome of a tracked job travels with the next start, unless that start needs no write', async () => {
   const { queue, run, work, until, wait } = await simulatedQueue();
-  const updates = vi.spyOn(StatusLog.prototype, 'update');
+  const updates = vi.spyOn(QueueOwner.prototype, 'update');
   const shared = () =>
     updates.mock.calls.filter(([commands]) =>
       [JOB_COMMAND.complete, JOB_COMMAND.start].every((wanted) =>

@@ -156,7 +156,7 @@ describe('a jobId', () => {
     expect(w.started).toEqual(['t', ...range(6)].map((value) => `${value}#1`));
   });
 
-  test('is rejected with an id, when the job is too large, and at the memory limit', async () => {
+  test('is rejected with an id or when the job is too large, but not for a backlog above the memory limit', async () => {
     const { queue, run, work, until } = await simulatedQueue(
       1,
       {},
@@ -169,12 +169,12 @@ describe('a jobId', () => {
     const addAll = async (prefix: string) => {
       for (const each of range(40)) await queue.add(each, { jobId: `${prefix}${each}` });
     };
-    expect(await run(codeOf(addAll('a')))).toMatch(/^POLICY_VIOLATION.*limits.trackedJobsBytesMax/);
+    // Waiting and finished jobs need no memory.
+    await run(addAll('a'));
     const w = work();
     await until(() => w.completed.length > 4);
-    // The statuses of finished jobs make room.
     for (const each of range(40)) await run(queue.request(each, { jobId: `b${each}` }));
-    expect(await run(queue.getJob('a0'))).toBeUndefined();
+    expect(await run(queue.getJob('a0'))).toMatchObject({ state: 'completed' });
   });
 });
 

@@ -13,31 +13,32 @@ const usage = (node: number, queue: string, value: number) => ({
   series: `odradek_tracked_jobs_memory_usage_ratio{instance="${node}",topic="${queue}.status"}`,
   values: `${value}x30`,
 });
-const events = (event: string, values: string) => ({
-  series: `odradek_tracked_job_events_total{instance="1",event="${event}"}`,
+const rejecting = (values: string) => ({
+  series: 'odradek_tracked_jobs_rejecting{instance="1",topic="a.status"}',
   values,
 });
 
 test("a node reports each queue's share of its limit", async () => {
-  await using cluster = await startCluster({ config: { limits: { trackedJobsBytesMax: 10_000 } } });
-  await cluster.client().queue('mail').add(1, { jobId: 'x' });
-  const text = await (await fetch(`${originOf(cluster)}/metrics`)).text();
+  await using cluster = await startCluster({ config: { limits: { trackedJobsBytesMax: 1_000_000 } } });
+  const queue = cluster.client().queue('mail');
+  let text = '';
+  queue.work(async () => {
+    text = await (await fetch(`${originOf(cluster)}/metrics`)).text();
+  });
+  await queue.request(1, { jobId: 'x' });
   const bytes = Number(/^odradek_tracked_jobs_memory_bytes (\d+)$/m.exec(text)?.[1]);
-  expect(bytes).toBeGreaterThan(0);
-  expect(text).toContain(`odradek_tracked_jobs_memory_usage_ratio{topic="mail.status"} ${bytes / 10_000}\n`);
+  const ratio = Number(/_usage_ratio{topic="mail.status"} (.+)/.exec(text)?.[1]);
+  expect(ratio).toBeGreaterThan(0);
+  // The rest is pages.
+  expect((bytes - Math.round(ratio * 1_000_000)) % 8192).toBe(0);
+  expect(text).toContain('odradek_tracked_jobs_rejecting{topic="mail.status"} 0');
 });
 
 test.skipIf(!hasPrometheus).each([
   ['OdradekJobMemoryNearLimit', 'two queues on one node', 1, [usage(1, 'a', 0.5), usage(1, 'b', 0.31)]],
   ['OdradekJobMemoryNearLimit', 'two queues on two nodes', 0, [usage(1, 'a', 0.5), usage(2, 'b', 0.79)]],
-  [
-    'OdradekJobsEvicted',
-    'the first evictions',
-    1,
-    [events('evicted', '_x25 9x5'), events('removed', '1x30')],
-  ],
-  ['OdradekJobsEvicted', 'more evictions', 1, [events('evicted', '9x25 20x5')]],
-  ['OdradekJobsEvicted', 'old evictions', 0, [events('evicted', '9x30'), events('rejected', '0+1x30')]],
+  ['OdradekQueueRejectsJobs', 'a full queue', 1, [rejecting('0x25 1x5')]],
+  ['OdradekQueueRejectsJobs', 'a queue that has recovered', 0, [rejecting('1x25 0x5')]],
 ])('the alert %s with %s fires %i times (needs prometheus)', (alert, _, value, series) => {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-alerts-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));

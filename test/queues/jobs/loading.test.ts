@@ -1,17 +1,14 @@
-/** A new owner loads its jobs in many turns of the event loop, so that it keeps its session meanwhile. */
+/** A new owner without a checkpoint reads its jobs in many turns of the event loop, so that it keeps its session meanwhile. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { RankedList } from '../../../src/queues/jobs/claims/ranked-list.ts';
 import { StoredMap } from '../../../src/queues/jobs/claims/stored-maps.ts';
-import { JobList } from '../../../src/queues/jobs/job-list.ts';
-import { JobStore } from '../../../src/queues/jobs/job-store.ts';
 import { JobTable } from '../../../src/queues/jobs/job-table.ts';
-import { PriorityLine } from '../../../src/queues/jobs/priority-line.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';
-import { StatusLog } from '../../../src/queues/jobs/status-log.ts';
+import { Rows } from '../../../src/queues/jobs/store/rows.ts';
+import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
 import { DelayIndex } from '../../../src/queues/scheduler/delay-index.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
-import { claimableQueue, idsOf } from './support.ts';
+import { claimableQueue, idsOf, storeOf } from './support.ts';
 
 const JOBS = 6_000;
 const PER_TURN_MAX = 2_500;
@@ -47,6 +44,7 @@ function expectSliced(...counted: ReturnType<typeof countCalls>[]): void {
 
 async function setUp() {
   const t = await simulatedQueue();
+  t.world.node('n1').disk.inject({ operation: 'open', path: 'jobs.pages', code: 'EMFILE', times: Infinity });
   const restart = () => {
     t.cluster.kill(t.cluster.member(1), 'process');
     return t.start();
@@ -59,14 +57,10 @@ async function setUp() {
   return { ...t, restart, addJobs };
 }
 
-test('tracked jobs are read, indexed and lined up in slices', async () => {
+test('tracked jobs are read in slices', async () => {
   const { queue, run, restart, addJobs } = await setUp();
   await addJobs((jobId) => ({ jobId, priority: 5 }));
-  const counted = [
-    countCalls(JobStore, 'load'),
-    countCalls(JobList, 'add'),
-    countCalls(PriorityLine, 'hold'),
-  ];
+  const counted = [countCalls(TrackedStore, 'load')];
   await restart();
   await run(queue.add(1, { jobId: 'next', priority: 5 }));
   expectSliced(...counted);
@@ -75,11 +69,11 @@ test('tracked jobs are read, indexed and lined up in slices', async () => {
 
 test('tickets that the previous owner has not written are resent in slices', async () => {
   const { queue, run, wait, restart, addJobs } = await setUp();
-  const stalled = vi.spyOn(Relay.prototype, 'enqueue').mockImplementation(() => {});
+  const stalled = vi.spyOn(Relay.prototype, 'release').mockImplementation(() => {});
   onTestFinished(() => stalled.mockRestore());
   await addJobs((jobId) => ({ jobId }));
   stalled.mockRestore();
-  const counted = [countCalls(Relay, 'restore'), countCalls(JobTable, 'onWritten')];
+  const counted = [countCalls(JobTable, 'onWritten')];
   await restart();
   await wait(5_000);
   expectSliced(...counted);
@@ -92,7 +86,7 @@ test('claimable jobs and their logs are indexed in slices', async () => {
   const ids = idsOf('job', JOBS);
   await mail.add(ids);
   await t.run(Promise.all(ids.map((id) => mail.session.change('log', { id, line: 'a line' }))));
-  const counted = [countCalls(RankedList, 'add'), countCalls(StoredMap, 'remember')];
+  const counted = [countCalls(Rows, 'replace'), countCalls(StoredMap, 'remember')];
   await t.restart();
   expect(await mail.claim()).toBe('job0');
   expectSliced(...counted);
@@ -100,7 +94,7 @@ test('claimable jobs and their logs are indexed in slices', async () => {
 
 test('the jobs of a large transaction are added in slices', async () => {
   const { queue, run, work } = await setUp();
-  const added = countCalls(JobList, 'add');
+  const added = countCalls(JobTable, 'execute');
   const jobs = idsOf('job', JOBS).map((jobId) => ({ value: 1, jobId }));
   const { worker } = work(async (_, context) => {
     worker.pause();
@@ -121,15 +115,13 @@ test('delayed jobs are indexed in slices', async () => {
 });
 
 test('an owner that resigns in the middle of a load stops it, and the next load has all jobs', async () => {
-  const { queue, run, restart, addJobs } = await setUp();
-  await addJobs((jobId) => ({ jobId }));
-  const reads = vi.spyOn(StatusLog.prototype, 'isCurrent', 'get');
-  onTestFinished(() => reads.mockRestore());
-  const indexed = countCalls(JobList, 'add', (total) => {
-    if (total === 1) (reads.mock.contexts.at(-1) as StatusLog).close();
+  const t = await setUp();
+  await t.addJobs((jobId) => ({ jobId, priority: 5 }));
+  const indexed = countCalls(Rows, 'replace', (total) => {
+    if (total === 1) storeOf(t, 1, 'jobs').close();
   });
-  await restart();
-  expect(await run(queue.countJobs())).toMatchObject({ waiting: JOBS });
+  await t.restart();
+  expect(await t.run(t.queue.countJobs())).toMatchObject({ waiting: JOBS });
   expect(indexed.total).toBeGreaterThan(JOBS);
   expect(indexed.total).toBeLessThan(JOBS + PER_TURN_MAX);
 });

@@ -1,194 +1,114 @@
-/** Memory pressure on the owner of tracked and claimable jobs: what it deletes, and which queue it rejects. */
+/** A node that lacks memory or disk space for its jobs: it deletes nothing, and rejects only the largest queue. */
 
 import { expect, test } from 'vitest';
+import { mustGiveWay } from '../../../src/queues/jobs/memory-budget.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
-import { claimableQueue, idsOf } from './support.ts';
+import { claimableQueue, idsOf, storeOf } from './support.ts';
 
-const BYTES_MAX = 2 ** 20;
-/** About 1% of the limit. */
-const TEXT = 'x'.repeat(10_000);
-const FULL = { code: 'POLICY_VIOLATION' };
+const BYTES_MAX = 2 ** 17;
+const TEXT = '’'.padEnd(10_000, 'x');
 const all = (state: string | null, length: number) => Array(length).fill(state);
 
-async function setUp(trackedJobsBytesMax = BYTES_MAX) {
-  const t = await simulatedQueue(1, {}, { limits: { trackedJobsBytesMax } });
-  const restart = async (bytesMax: number) => {
-    const member = t.cluster.member(1);
-    t.cluster.kill(member, 'process');
-    member.config = { ...member.config, limits: { trackedJobsBytesMax: bytesMax } };
-    await t.start();
+async function setUp(limits = {}) {
+  const t = await simulatedQueue(1, {}, { limits: { trackedJobsBytesMax: BYTES_MAX, ...limits } });
+  const restart = () => {
+    t.cluster.kill(t.cluster.member(1), 'power');
+    return t.start();
   };
-  return { ...t, restart, open: (name: string) => claimableQueue(t, name) };
+  const problemsOf = async (name: string) => (await t.run(t.client.admin().describeQueue(name))).problems;
+  return { ...t, restart, problemsOf, open: (name: string) => claimableQueue(t, name) };
 }
 
-/** Repeats a step until the node rejects it, and returns the number of accepted steps and the error. */
-async function untilRejected(step: (id: string) => Promise<unknown>) {
-  for (let count = 0; count < 300; count++) {
-    try {
-      await step(`fill${count}`);
-    } catch (error) {
-      expect(error).toMatchObject(FULL);
-      return { count, message: (error as Error).message };
-    }
-  }
-  throw new Error('the node has accepted three times its limit');
-}
+test('claimable jobs of many times the limit stay in every state, with their logs and events', async () => {
+  const t = await setUp();
+  const mail = t.open('mail');
+  for (const state of ['failed', 'completed'] as const)
+    for (const id of idsOf(state, 30)) await mail.runJob(id, state, TEXT);
+  await t.run(mail.session.change('log', { id: 'failed0', line: 'sent' }));
+  for (const id of idsOf('waiting', 100)) await mail.add([id], TEXT);
+  const { residentBytes, trees } = storeOf(t, 1, 'mail');
+  expect(residentBytes + trees.unwrittenBytes).toBeLessThan(trees.usedBytes / 4);
+  await t.restart();
+  for (const state of ['failed', 'completed', 'waiting'])
+    expect(await mail.statesOf(idsOf(state, 30))).toEqual(all(state, 30));
+  expect(await t.run(mail.session.query('job', { id: 'waiting99' }))).toMatchObject({ value: `"${TEXT}"` });
+  expect(await t.run(mail.session.query('log', { id: 'failed0', start: 0, end: -1 }))).toMatchObject({
+    items: ['sent'],
+  });
+  expect((await t.run(mail.session.query('events', { after: 0 })))?.events[0]?.[1]).toContain('failed0');
+});
+
+test('tracked jobs of many times the limit run once, in order, and keep their results', async () => {
+  const { queue, run, work, until, restart } = await setUp();
+  const ids = idsOf('job', 600);
+  await run(queue.addMany(ids.map((jobId) => ({ jobId, value: jobId, key: 'k' }))));
+  await restart();
+  const w = work(({ value }) => value);
+  await until(() => w.completed.length === ids.length);
+  expect(w.started).toEqual(ids.map((id) => `${id}#1`));
+  expect(await run(queue.countJobs())).toMatchObject({ completed: ids.length });
+  expect(await run(queue.waitForJob('job0'))).toBe('job0');
+});
+
+test('a queue whose running jobs fill the memory is rejected and named, while its neighbour works', async () => {
+  const { open, problemsOf } = await setUp();
+  const [mail, video] = [open('mail'), open('video')];
+  await video.add(idsOf('v', 300));
+  const running: string[] = [];
+  for (let id = await video.claim(); id; id = await video.claim()) running.push(id);
+  expect(running.length).toBeLessThan(200);
+  const reason = /limits\.trackedJobsBytesMax.*the queue video/;
+  await expect(video.add(['more'])).rejects.toThrow(reason);
+  await mail.runJob('m', 'completed');
+  expect([await problemsOf('video'), await problemsOf('mail')]).toEqual([
+    [expect.stringMatching(reason)],
+    [],
+  ]);
+  for (const id of running) await video.finish(id, 'completed');
+  expect([await video.add(['more']), await problemsOf('video')]).toEqual([['more'], []]);
+});
+
+test('a queue that fills the disk is rejected first, and can still be drained', async () => {
+  const { open, world, wait, problemsOf } = await setUp();
+  const [mail, video] = [open('mail'), open('video')];
+  await mail.runJob('before', 'completed');
+  await video.add(idsOf('v', 300), TEXT);
+  const { disk } = world.node('n1');
+  disk.capacityBytes = disk.usedBytes + 3 * 2 ** 20;
+  await wait(6_000);
+  await expect(video.add(['more'])).rejects.toThrow(/limits\.diskFreeBytesMin.*the queue video/);
+  expect(await problemsOf('video')).toHaveLength(1);
+  await mail.runJob('after', 'completed');
+  await video.finish((await video.claim()) as string, 'completed');
+});
+
+test('delayed jobs that fill the node leave room for a small queue', async () => {
+  const { client, queue, run } = await setUp({ delayedRecordsMax: 100 });
+  const job = { value: 1, delayMs: 3_600_000 };
+  await run(queue.addMany(Array(100).fill(job)));
+  await expect(run(queue.addMany([job]))).rejects.toThrow(/limits\.delayedRecordsMax.*jobs\.delayed/);
+  await run(client.queue('mail').addMany(Array(10).fill(job)));
+  await expect(run(client.queue('mail').addMany([job]))).rejects.toThrow(
+    /limits\.delayedRecordsMax.*jobs\.delayed/,
+  );
+});
 
 test.each([
-  ['a few jobs', ''],
-  ['a third of the memory', TEXT],
-])('a backlog deletes nothing of a neighbour with %s, which keeps working', async (_, text) => {
-  const { open, run, world } = await setUp();
-  const [mail, video] = [open('mail'), open('video')];
-  for (const id of idsOf('failed', 15)) await mail.runJob(id, 'failed', text);
-  for (const id of idsOf('done', 15)) await mail.runJob(id, 'completed', text);
-  await run(mail.session.change('log', { id: 'done0', line: 'sent' }));
-  const events = () => run(mail.session.query('events', { after: 0 }));
-  const before = await events();
-
-  const { message } = await untilRejected((id) => video.add([id], TEXT));
-  expect(message).toMatch(/limits\.trackedJobsBytesMax.*the largest queue is video/);
-  expect(JSON.stringify(world.log)).toContain('the largest queue is video');
-  expect(await events()).toEqual(before);
-  await mail.add(['done0']);
-  expect(await mail.claim()).toBeUndefined();
-  for (const id of idsOf('new', 10)) await mail.runJob(id, 'completed');
-  expect(await mail.statesOf(idsOf('failed', 15))).toEqual(all('failed', 15));
-  expect(await mail.statesOf(idsOf('done', 15))).toEqual(all('completed', 15));
+  [[90, 9], []],
+  [[90, 10], [90]],
+  [
+    [100, 100, 5],
+    [100, 100],
+  ],
+  [Array(100).fill(1), Array(100).fill(1)],
+])('of the sizes %j, these give way at a limit of 100: %j', (sizes, expected) => {
+  expect(sizes.filter((size) => mustGiveWay(size, sizes, 100))).toEqual(expected);
 });
 
-test('a busy neighbour of a backlog is rejected before it loses a completed job', async () => {
-  const { open } = await setUp();
-  const [mail, video] = [open('mail'), open('video')];
-  await untilRejected((id) => video.add([id], TEXT));
-  const { count, message } = await untilRejected((id) => mail.runJob(id, 'completed', TEXT));
-  expect(count).toBeGreaterThan(5);
-  expect(message).toContain('the largest queue is video');
-  expect(await mail.statesOf(idsOf('fill', count))).toEqual(all('completed', count));
-  await open('quiet').add(['job']);
-});
-
-test('queues that keep their completed jobs go on beside a small backlog, even if it is the largest queue', async () => {
-  const { open } = await setUp();
-  await open('video').add(idsOf('job', 20), TEXT);
-  const queues = idsOf('queue', 5).map(open);
-  for (const id of idsOf('done', 25)) for (const queue of queues) await queue.runJob(id, 'completed', TEXT);
-  expect(await queues[0]?.statesOf(['done0', 'done24'])).toEqual([null, 'completed']);
-});
-
-test('a backlog does not delete the completed jobs of a larger queue', async () => {
-  const { open } = await setUp();
-  const [mail, video] = [open('mail'), open('video')];
-  for (const id of idsOf('done', 55)) await mail.runJob(id, 'completed', TEXT);
-  await untilRejected((id) => video.add([id], TEXT));
-  await mail.runJob('new', 'completed');
-  expect(await mail.statesOf(idsOf('done', 55))).toEqual(all('completed', 55));
-});
-
-test('a backlog leaves the results and the adds of a tracked neighbour alone', async () => {
-  const { open, queue, run, work } = await setUp();
-  work(() => 7);
-  for (const jobId of idsOf('done', 20)) await run(queue.request(1, { jobId }));
-  const video = open('video');
-  await untilRejected((id) => video.add([id], TEXT));
-  expect(await run(queue.request(1, { jobId: 'new' }))).toBe(7);
-  expect(await run(queue.countJobs())).toMatchObject({ completed: 21 });
-});
-
-test('in a pipeline, every accepted job ends up completed, waiting or failed', async () => {
-  const { open } = await setUp();
-  const [first, second] = [open('first'), open('second')];
-  await first.add(idsOf('job', 80), TEXT);
-  const [failed, waiting]: [string[], string[]] = [[], []];
-  for (let id = await first.claim(); id; id = await first.claim()) {
-    const next = idsOf(`${id}-`, 2);
-    const isAdded = await second.add(next, TEXT).catch(() => false);
-    if (isAdded) waiting.push(...next);
-    else failed.push(id);
-    await first.finish(id, isAdded ? 'completed' : 'failed');
-  }
-  expect(failed.length).toBeGreaterThan(10);
-  expect(failed.length + waiting.length / 2).toBe(80);
-  expect(await first.statesOf(failed)).toEqual(all('failed', failed.length));
-  expect(await second.statesOf(waiting)).toEqual(all('waiting', waiting.length));
-});
-
-test('a queue is rejected before it loses a failed claimable job', async () => {
-  const mail = (await setUp()).open('mail');
-  const { count } = await untilRejected((id) => mail.runJob(id, 'failed', TEXT));
-  expect(await mail.statesOf(idsOf('fill', count))).toEqual(all('failed', count));
-});
-
-test.each(['with', 'without'])('a failed tracked job %s a dead letter is kept', async (kind) => {
-  const { queue, client, run, work, wait } = await setUp(20_000);
-  work(({ value }) => (value === 'bad' ? Promise.reject(new Error('no')) : 1), { attempts: 1 });
-  for (const jobId of idsOf('bad', 10)) await run(queue.request('bad', { jobId }).catch(() => {}));
-  await wait(1_000);
-  if (kind === 'without') await run(client.admin().deleteTopics(['dlq.jobs']));
-  await wait(2_000);
-  for (const jobId of idsOf('good', 60)) await run(queue.request('good', { jobId }));
-  expect(await run(queue.getJob('good0'))).toBeUndefined();
-  expect(await run(queue.countJobs())).toMatchObject({ failed: 10 });
-});
-
-test('a queue is rejected before it loses a failed tracked job', async () => {
-  const { queue, run, work, wait } = await setUp(20_000);
-  work(() => Promise.reject(new Error('no')), { attempts: 1 });
-  const { count } = await untilRejected((jobId) => run(queue.add(1, { jobId })).then(() => wait(200)));
-  expect(await run(queue.countJobs())).toMatchObject({ failed: count });
-});
-
-test('an owner that loads more than its limit deletes nothing, and workers go on', async () => {
-  const { open, restart, wait } = await setUp();
-  const [mail, video] = [open('mail'), open('video')];
-  for (const id of idsOf('done', 10)) await mail.runJob(id, 'completed', TEXT);
-  for (const id of idsOf('failed', 10)) await video.runJob(id, 'failed', TEXT);
-  await video.add(idsOf('job', 60), TEXT);
-  await restart(BYTES_MAX / 4);
-  await expect(video.add(['x'])).rejects.toMatchObject(FULL);
-  await expect(mail.add(['x'])).rejects.toMatchObject(FULL);
-  await video.finish((await video.claim()) as string, 'failed');
-  await wait(3_000);
-  expect(await mail.statesOf(idsOf('done', 10))).toEqual(all('completed', 10));
-  expect(await video.statesOf([...idsOf('failed', 10), 'job0'])).toEqual(all('failed', 11));
-});
-
-test('a queue that never removes completed jobs keeps working, also beside an idle one and after restarts', async () => {
-  const { open, restart } = await setUp();
-  const [idle, busy] = [open('idle'), open('busy')];
-  for (const id of idsOf('done', 150)) await idle.runJob(id, 'completed', TEXT);
-  for (const id of idsOf('failed', 40)) await idle.runJob(id, 'failed', TEXT);
-  const before = await idle.statesOf(idsOf('done', 150));
-  expect([before[0], before[149]]).toEqual([null, 'completed']);
-  for (const prefix of ['a', 'b', 'c', 'd']) {
-    for (const id of idsOf(prefix, 60)) await busy.runJob(id, 'completed', TEXT);
-    await restart(BYTES_MAX);
-  }
-  expect(await idle.statesOf(idsOf('done', 150))).toEqual(before);
-});
-
-test('a queue keeps working beside an idle one after a failover, although each had filled a node', async () => {
-  const { open, restart } = await setUp(4 * BYTES_MAX);
-  const [idle, busy] = [open('idle'), open('busy')];
-  for (const id of idsOf('done', 16)) await idle.runJob(id, 'completed', TEXT.repeat(5));
-  for (const id of idsOf('done', 15)) await busy.runJob(id, 'completed', TEXT.repeat(5));
-  await restart(BYTES_MAX);
-  for (const id of idsOf('new', 15)) await busy.runJob(id, 'completed', TEXT.repeat(5));
-  expect(await idle.statesOf(idsOf('done', 16))).toEqual(all('completed', 16));
-});
-
-test('the total has a bound, however many small queues add', async () => {
-  const { open } = await setUp();
-  let accepted = 0;
-  for (const name of idsOf('queue', 6)) {
-    const queue = open(name);
-    accepted += (await untilRejected((id) => queue.add([id], TEXT))).count;
-  }
-  expect(accepted * TEXT.length).toBeLessThan(1.15 * BYTES_MAX);
-});
-
-test('a text with a character above U+00FF is charged two bytes per character', async () => {
-  const mail = (await setUp()).open('mail');
-  const { count } = await untilRejected((id) => mail.add([id], `’${TEXT}`));
-  expect(count).toBeLessThan(BYTES_MAX / (2 * TEXT.length));
+test('a flow is cancelled even if its statuses exceed one batch', async () => {
+  const { client, queue, run } = await setUp();
+  await run(queue.addFlow({ jobId: 'root', value: 0, children: Array(1_000).fill({ value: 1 }) }));
+  await run(client.admin().alterConfigs({ topic: 'jobs.status' }, { 'max.message.bytes': '300000' }));
+  expect(await run(queue.cancel('root'))).toBe(true);
+  expect(await run(queue.countJobs())).toMatchObject({ cancelled: 1_001 });
 });

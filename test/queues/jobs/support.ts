@@ -30,3 +30,15 @@ export function claimableQueue({ client, run }: Awaited<ReturnType<typeof simula
 
 export const idsOf = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, at) => `${prefix}${at}`);
+
+/** Returns the job store of a queue on a node. */
+export function storeOf(
+  { cluster }: Awaited<ReturnType<typeof simulatedQueue>>,
+  nodeId: number,
+  queue: string,
+) {
+  const { node } = cluster.member(nodeId);
+  const store = node?.jobs.stores.get(node.store.image.topicIds.get(`${queue}.status`) ?? '');
+  if (!store) throw new Error(`node ${nodeId} has no store of ${queue}`);
+  return store;
+}

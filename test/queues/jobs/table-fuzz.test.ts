@@ -56,10 +56,13 @@ class Fuzzer {
       () => this.#report(random.pick(REPORTS)),
       () => some(world.letters, (letter) => this.#remove(letter, random.chance(0.8))),
       () =>
-        some(world.table.store.lists.running.walk(), (job) => world.step(() => world.table.onLeaseLost(job))),
+        some(
+          world.jobs.filter(({ state }) => state === 'running'),
+          (job) => world.step(() => world.table.onLeaseLost(job)),
+        ),
       () =>
         world.step(() =>
-          random.chance(0.1) ? world.table.evict(2) : world.table.expire(world.nowMs - 500, 9),
+          random.chance(0.1) ? world.table.expire(Infinity, 2) : world.table.expire(world.nowMs - 500, 9),
         ),
       () => [world.sync(), world.relay()],
       () => [world.sync(), world.relay()],
@@ -71,6 +74,7 @@ class Fuzzer {
     ];
     world.nowMs += random.between(0, 20);
     random.pick(actions)();
+    if (random.chance(0.2)) world.evict();
   }
 
   /** Runs every job that can run. What remains must have a reason to wait. */
@@ -87,7 +91,7 @@ class Fuzzer {
       }
     }
     const stuck = world.jobs.filter(
-      (job) => !job.isFinished && job.state !== 'waiting-children' && world.table.store.hasId(job),
+      (job) => !job.isFinished && job.state !== 'waiting-children' && job.hasId,
     );
     expect(stuck.map(({ token, state }) => `${token} is ${state}`)).toEqual([]);
   }
@@ -116,7 +120,8 @@ class Fuzzer {
       };
       return Object.entries(broken).flatMap(([what, is]) => (is ? `${job.token} ${what}` : []));
     });
-    if (store.bytes !== jobs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)) problems.push('wrong bytes');
+    if (store.rows.bytes !== jobs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
+      problems.push('wrong bytes');
     if (store.finishedCount !== jobs.filter(({ isFinished }) => isFinished).length)
       problems.push('wrong count');
     if (problems.length > 0) throw new Error(problems.join());
@@ -263,7 +268,7 @@ test.each([
       expect([
         world.jobs.map(({ token }) => token),
         [...world.compacted.keys()],
-        world.table.store.bytes,
+        world.table.store.rows.bytes,
       ]).toEqual([[], [], 0]);
     } catch (error) {
       (error as Error).message +=

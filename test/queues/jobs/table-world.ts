@@ -15,8 +15,9 @@ import { readUtf8 } from '../../../src/protocol/utf8.ts';
 import { checkCommand } from '../../../src/queues/jobs/command-checks.ts';
 import { statusRecord } from '../../../src/queues/jobs/job-format.ts';
 import { JobTable } from '../../../src/queues/jobs/job-table.ts';
-import type { Ticket, TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
+import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import type { RecordContent } from '../../../src/queues/scheduler/routing.ts';
+import { newTrees } from '../../storage/trees/support.ts';
 
 export const QUEUE = 'q';
 export const CONTENT = { queue: QUEUE, topic: QUEUE, key: null, value: new Uint8Array(3), headers: [] };
@@ -35,11 +36,11 @@ export class TableWorld {
   nowMs = 1_000;
   readonly tickets = new Set<Copy>();
   readonly letters = new Set<Copy>();
-  /** The tickets that are durable and not written yet. */
-  readonly unsent = new Set<Ticket>();
+  /** The tickets up to this order are durable. */
+  #issuedOrder = 0;
   readonly #durable: RecordContent[] = [];
   /** The steps that are appended and not durable, each with the jobs that it has left. */
-  #appended: { records: RecordContent[]; issued: Ticket[]; jobs: string[] }[] = [];
+  #appended: { records: RecordContent[]; issuedOrder: number; jobs: string[] }[] = [];
   #durableJobs: string[] = [];
   #offsets = 0;
 
@@ -49,7 +50,8 @@ export class TableWorld {
   }
 
   get jobs(): TrackedJob[] {
-    return JOB_STATES.flatMap((state) => [...this.table.store.lists[state].walk()]);
+    const { indexes, jobOf } = this.table.store;
+    return JOB_STATES.flatMap((state) => Array.from(indexes[state].walk(), jobOf));
   }
 
   /** The records that a compaction would leave. */
@@ -84,26 +86,26 @@ export class TableWorld {
 
   step<T>(change: () => T): T {
     const result = change();
-    const { groups, issued } = this.table.takeEffects();
-    this.#appended.push({ records: groups.flat(), issued, jobs: this.#described() });
+    const { groups, issuedOrder } = this.table.takeEffects();
+    this.#appended.push({ records: groups.flat(), issuedOrder, jobs: this.#described() });
     return result;
   }
 
   /** Makes that many steps durable. */
   sync(steps = Number.POSITIVE_INFINITY): void {
-    for (const { records, issued, jobs } of this.#appended.splice(0, steps)) {
+    for (const { records, issuedOrder, jobs } of this.#appended.splice(0, steps)) {
       this.#durable.push(...records);
       this.#durableJobs = jobs;
-      for (const ticket of issued) this.unsent.add(ticket);
+      this.#issuedOrder = Math.max(this.#issuedOrder, issuedOrder);
     }
   }
 
   /** Writes the tickets. Those for a delay topic are due at once. */
   relay(): void {
-    for (const ticket of this.unsent) {
-      const { job, turn, destination } = ticket;
-      this.unsent.delete(ticket);
-      if (job.unsent !== ticket) continue;
+    const unsent = this.jobs.flatMap((job) => job.unsent ?? []).sort((a, b) => a.order - b.order);
+    for (const ticket of unsent) {
+      const { job, turn, destination, order } = ticket;
+      if (job.unsent !== ticket || order > this.#issuedOrder) continue;
       expect(job.content ?? this.compacted.get(CONTENT_KEY_PREFIX + job.token), 'content').toBeDefined();
       const { token, children } = job;
       const wasDead = job.state === 'failed';
@@ -111,18 +113,37 @@ export class TableWorld {
       if (wasDead && this.tickets.delete(copy)) this.letters.add(copy);
       const [partition, offset] = destination === QUEUE ? [0, copy.offset] : [-1, -1];
       this.step(() => this.table.onWritten(ticket, partition, offset));
+      // As in the shell, this pins the job while its position is not stored.
+      if (offset >= 0) job.placedOffset = job.savedOrder;
     }
   }
 
   /** Loads a new table from the durable records, and checks that it has the jobs that those steps had left. */
   failOver(isCompacted: boolean): void {
     this.#appended = [];
-    this.unsent.clear();
+    this.#issuedOrder = 0;
     this.table = this.#newTable();
     for (const { key, value, headers = [] } of isCompacted ? this.compacted.values() : this.#durable)
       this.table.store.load(readUtf8(key as Uint8Array), { value, headers: [...headers], timestamp: 0 });
-    this.step(() => Array.from(this.table.finishLoading((ticket) => this.unsent.add(ticket))));
+    this.evict();
+    this.step(() => this.table.takeOver());
     expect(this.#described()).toEqual(this.#durableJobs);
+  }
+
+  /** Empties the cache, and checks that the rows have the same jobs. */
+  evict(): void {
+    const { rows } = this.table.store;
+    const isPinned = (job: TrackedJob) => job.placedOffset === job.savedOrder;
+    const statuses = () =>
+      this.jobs
+        .map((job) =>
+          readUtf8(statusRecord('', Object.assign(job, { followers: 0 }), true).value as Uint8Array),
+        )
+        .join();
+    const before = statuses();
+    rows.trim(0, isPinned);
+    expect(statuses()).toBe(before);
+    rows.trim(0, isPinned);
   }
 
   /** Describes the jobs as every feature level stores them. */
@@ -131,15 +152,14 @@ export class TableWorld {
       .map((job) => {
         const status = readUtf8(statusRecord('', job, false).value as Uint8Array);
         const { tracking: _, dueAt: __, ...shown } = JSON.parse(status);
-        const { token, options, priority, isOpen, isDead, hasContent } = job;
-        const hasId = this.table.store.hasId(job);
+        const { token, options, priority, isOpen, isDead, hasContent, hasId } = job;
         return JSON.stringify({ token, hasId, shown, options, priority, isOpen, isDead, hasContent });
       })
       .sort();
   }
 
   #newTable(): JobTable {
-    return new JobTable({
+    return new JobTable(newTrees(), {
       incarnation: 'i',
       hasRecords: () => this.hasRecords,
       nowMs: () => this.nowMs,

@@ -121,16 +121,23 @@ describe('a tracked schedule', () => {
   });
 
   test('drops its ticks at the memory limit, and continues when there is room', async () => {
-    const { queue, world, run, work, wait, until } = await scene(1, {
+    const { queue, world, run, work, wait, until, sleep } = await scene(1, {
       limits: { trackedJobsBytesMax: 2 ** 16 },
     });
     await run(queue.schedule('s', 's', { everyMs: 100, track: true }));
+    const gate = { isOpen: false };
+    const w = work(
+      async () => {
+        while (!gate.isOpen) await sleep(500);
+      },
+      { concurrency: 200 },
+    );
     await wait(20_000);
-    const { waiting } = await run(queue.countJobs());
-    expect(waiting).toBeLessThan(100);
+    const { waiting, running } = await run(queue.countJobs());
+    expect(waiting + running).toBeLessThan(100);
     expect(JSON.stringify(world.log)).toContain('have reached limits.trackedJobsBytesMax');
-    const w = work();
-    await until(() => w.completed.length > waiting + 5);
+    gate.isOpen = true;
+    await until(() => w.completed.length > waiting + running + 5);
   });
 
   test.each(['offline', 'missing'])('waits while its status topic is %s, and others do not', async (how) => {

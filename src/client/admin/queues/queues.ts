@@ -115,6 +115,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
   const failure = described.find((each) => each.status === 'rejected');
   const failed = all.filter((_, at) => described[at]?.status === 'rejected');
   if (failure) noting(`The jobs in ${partitionsText(failed)}`, ...JOB_COUNTS)(failure.reason);
+  if (tracked?.shortage) problems.push(`New jobs are rejected: ${tracked.shortage}`);
   if (delays?.blocked)
     problems.push(
       `Due jobs cannot enter the queue (${delays.blocked} blocked); see the log of the leader of ${topics.delayed}`,

@@ -65,6 +65,15 @@ export class CallLane {
     this.#options = options;
   }
 
+  /** The number of calls without a result. */
+  get size(): number {
+    return this.#pending.length;
+  }
+
+  hasOnly(names: readonly string[]): boolean {
+    return this.#pending.every(({ call }) => names.includes(call.name));
+  }
+
   send(name: string, args: unknown, isChange: boolean, mayCreate = true): Promise<CallResult> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ call: this.#encode(name, args), isChange, mayCreate, resolve, reject });

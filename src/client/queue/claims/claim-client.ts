@@ -25,6 +25,10 @@ import { JobOwner } from './job-owner.ts';
 /** A worker has its next job already, so it waits only this long for another queue to learn of the last one. */
 const RELAY_WAIT_MS = 1_000;
 const RELAY_TIMEOUT_MS = 30_000;
+/** A session with more calls in progress uses a second lane, so that it prepares one batch while the node runs another. */
+const OVERLAP_CALLS_MIN = 16;
+/** The calls of a worker's slots, which do not depend on each other's order. */
+const INDEPENDENT_CALLS = ['finish', 'claim'];
 
 /** The results of the added jobs that other queues have not given their own id, by key. */
 export type Renamed = Map<string, AddResult>;
@@ -63,7 +67,7 @@ export class ClaimClient {
   }
 
   session(queue: string, options: SessionOptions): ClaimSession {
-    return new ClaimSession(this, this.#lane(queue, options), options);
+    return new ClaimSession(this, () => this.#lane(queue, options), options);
   }
 
   /** Delivers the messages of a queue to these others, and then the messages that those cause. */
@@ -139,11 +143,14 @@ export class ClaimSession {
   readonly #lane: CallLane;
   readonly #options: SessionOptions;
   readonly #relays = new Set<Promise<unknown>>();
+  readonly #openLane: () => CallLane;
+  #secondLane: CallLane | undefined;
 
   /** Use `ClaimClient.session`. */
-  constructor(client: ClaimClient, lane: CallLane, options: SessionOptions) {
+  constructor(client: ClaimClient, openLane: () => CallLane, options: SessionOptions) {
     this.#client = client;
-    this.#lane = lane;
+    this.#lane = openLane();
+    this.#openLane = openLane;
     this.#options = options;
   }
 
@@ -152,11 +159,13 @@ export class ClaimSession {
    * @throws JobConflictError if the state of the job or queue rules it out
    */
   change<Name extends JobChange>(name: Name, args: ChangeArgs<Name>): Promise<JobChangeResults[Name]> {
-    return this.#lane.send(name, args, true).then(({ value, outboxes }: CallResult) => {
-      if (outboxes.length === 0) return value as never;
-      const { timers } = this.#client.cluster.runtime;
-      return atMost(timers, RELAY_WAIT_MS, this.relay(outboxes)).then(() => value as never);
-    });
+    return this.#laneFor(name)
+      .send(name, args, true)
+      .then(({ value, outboxes }: CallResult) => {
+        if (outboxes.length === 0) return value as never;
+        const { timers } = this.#client.cluster.runtime;
+        return atMost(timers, RELAY_WAIT_MS, this.relay(outboxes)).then(() => value as never);
+      });
   }
 
   /** Like `change`, but waits until the jobs have reached all their queues, and fails if they cannot. */
@@ -211,13 +220,25 @@ export class ClaimSession {
 
   /** Resolves once the calls so far have their outcome, and their messages are delivered. */
   settled(): Promise<unknown> {
-    return this.#lane.settled().then(() => Promise.allSettled(this.#relays));
+    return Promise.all([this.#lane.settled(), this.#secondLane?.settled()]).then(() =>
+      Promise.allSettled(this.#relays),
+    );
   }
 
   /** Waits at most this long for the calls so far, and then rejects all others with `error`. */
   async close(timeoutMs: number, error: Error): Promise<void> {
     if (timeoutMs > 0) await atMost(this.#client.cluster.runtime.timers, timeoutMs, this.settled());
     this.#lane.close(error);
+    this.#secondLane?.close(error);
+  }
+
+  #laneFor(name: JobChange): CallLane {
+    const first = this.#lane;
+    const isBusier =
+      name === 'finish' && first.size > Math.max(OVERLAP_CALLS_MIN, this.#secondLane?.size ?? 0);
+    if (!isBusier || !first.hasOnly(INDEPENDENT_CALLS)) return first;
+    this.#secondLane ??= this.#openLane();
+    return this.#secondLane;
   }
 
   #track<T>(relay: Promise<T>): Promise<T> {

@@ -4,7 +4,7 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import type { AddResult, NewJob, ParentLink, Tick } from '../../../protocol/job-calls.ts';
 import { jobKeyOf } from '../../../protocol/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
-import type { ClaimableJob } from './claimable-job.ts';
+import type { ClaimableJob, Content } from './claimable-job.ts';
 import { removeJob } from './removal.ts';
 import { delay, enqueue } from './waiting.ts';
 
@@ -26,7 +26,7 @@ export function checkJobs(store: ClaimStore, jobs: readonly NewJob[]): void {
 }
 
 /** Returns the length of all headers. @throws KafkaError if they are too large together */
-export function checkHeaders(store: ClaimStore, headers: ClaimableJob['headers']): number {
+export function checkHeaders(store: ClaimStore, headers: Content['headers']): number {
   let text = '';
   for (const [key, value] of headers) text += key + value;
   store.checkSize("a job's options and headers", text, 'value');

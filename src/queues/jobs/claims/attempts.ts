@@ -9,13 +9,15 @@ import type {
 } from '../../../protocol/job-calls.ts';
 import { endDeduplication } from './adding.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
-import type { ClaimableJob } from './claimable-job.ts';
+import type { ClaimableJob, Content } from './claimable-job.ts';
 import { hasPendingChildren, settle } from './flows.ts';
 import { expire } from './removal.ts';
 import { advanceAfter } from './schedules.ts';
 import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
 
 const NO_LOCK = '0';
+/** Running jobs stay in memory. A queue that lacks it may still run this many, so that it can recover. */
+const SCARCE_MEMORY = { running: 100, retryMs: 250 };
 const MINUTE_MS = 60_000;
 /** The `starts` of an interval in which no job may start. */
 const THROTTLED = Number.MAX_SAFE_INTEGER;
@@ -77,6 +79,8 @@ export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
   if (!mayStart(store)) return {};
   const job = store.lists.waiting.first;
   if (!job) return { dueAt: firstDueAt(store) };
+  if (store.lists.running.size >= SCARCE_MEMORY.running && store.rules.lacksMemory())
+    return { throttledMs: SCARCE_MEMORY.retryMs };
   if (request.advancesSchedule) advanceAfter(store, job);
   if (limit && job.failsFor === undefined) countStart(store, limit);
   store.move(job, 'running');
@@ -86,7 +90,7 @@ export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
   job.starts++;
   extend(store, job, request.lockMs);
   store.events.add(['active', job.id, 'prev', 'waiting']);
-  return { job: job.view };
+  return { job: store.viewOf(job) };
 }
 
 function extend(store: ClaimStore, job: ClaimableJob, lockMs: number): void {
@@ -114,8 +118,12 @@ function checkHolder(store: ClaimStore, job: ClaimableJob, lock: string): void {
 }
 
 /** Returns a job's headers, with these in place of those of the same names. */
-export const withHeaders = (job: ClaimableJob, headers: ClaimableJob['headers']): ClaimableJob['headers'] => [
-  ...job.headers.filter(([key]) => !headers.some(([other]) => other === key)),
+export const withHeaders = (
+  store: ClaimStore,
+  job: ClaimableJob,
+  headers: Content['headers'],
+): Content['headers'] => [
+  ...store.contentOf(job).headers.filter(([key]) => !headers.some(([other]) => other === key)),
   ...headers,
 ];
 
@@ -123,9 +131,7 @@ function endAttempt(store: ClaimStore, job: ClaimableJob, args: ChangeArgs<'fini
   const { lock, error, headers } = args;
   checkHolder(store, job, lock);
   job.error = error ?? job.error;
-  if (!headers) return;
-  job.headers = withHeaders(job, headers);
-  store.saveContent(job);
+  if (headers) store.saveContent(job, { headers: withHeaders(store, job, headers) });
 }
 
 /** The attempt has ended, so a claim that fails must not fail the call. The worker's next claim reports that error. */
@@ -141,8 +147,9 @@ export function finish(store: ClaimStore, args: ChangeArgs<'finish'>): Claimed {
   const { events, lists } = store;
   const job = store.require(id);
   const { parent } = job;
-  if (state === 'completed' && hasPendingChildren(job)) throw new JobConflict('pending-children');
-  if (state === 'completed' && job.children?.failed.size) throw new JobConflict('failed-children');
+  if (state === 'completed' && hasPendingChildren(store, job)) throw new JobConflict('pending-children');
+  if (state === 'completed' && store.children.count(job, 'failed') > 0)
+    throw new JobConflict('failed-children');
   endAttempt(store, job, args);
   job.attempts++;
   job.finishedAt = store.callMs;
@@ -162,11 +169,11 @@ export function finish(store: ClaimStore, args: ChangeArgs<'finish'>): Claimed {
       onFailure,
     });
   }
+  const isExhausted = state === 'failed' && job.attempts >= (store.contentOf(job).options.attempts ?? 0);
   if (keep) expire(store, job, keep);
   settle(store);
   events.add([state, id, state === 'completed' ? 'returnvalue' : 'failedReason', text, 'prev', 'active']);
-  if (state === 'failed' && job.attempts >= (job.options.attempts ?? 0))
-    events.add(['retries-exhausted', id, 'attemptsMade', String(job.attempts)]);
+  if (isExhausted) events.add(['retries-exhausted', id, 'attemptsMade', String(job.attempts)]);
   if (metricsMinutes) countFinished(store, state, metricsMinutes);
   const next = claimNext(store, args.next);
   if (lists.waiting.size + lists.running.size === 0 && next.dueAt === undefined)
@@ -205,8 +212,11 @@ export function release(store: ClaimStore, args: ChangeArgs<'release'>): Claimed
 
 export function suspend(store: ClaimStore, { id, lock, child }: ChangeArgs<'suspend'>): boolean {
   const job = store.require(id);
-  if (job.children?.failed.size) throw new JobConflict('failed-children');
-  if (child === undefined ? !hasPendingChildren(job) : !job.children?.pending.has(child)) return false;
+  if (store.children.count(job, 'failed') > 0) throw new JobConflict('failed-children');
+  if (
+    child === undefined ? !hasPendingChildren(store, job) : store.children.stateOf(job, child) !== 'pending'
+  )
+    return false;
   checkHolder(store, job, lock);
   store.move(job, 'waiting-children');
   store.events.add(['waiting-children', id, 'prev', 'active']);

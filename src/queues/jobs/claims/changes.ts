@@ -54,7 +54,7 @@ function checkJson(store: ClaimStore, what: string, text: string | undefined, ki
 
 function checkFailure(store: ClaimStore, { id, error, headers }: ChangeArgs<'finish' | 'release'>): void {
   store.checkSize("a job's error", error);
-  if (headers) checkHeaders(store, withHeaders(store.require(id), headers));
+  if (headers) checkHeaders(store, withHeaders(store, store.require(id), headers));
 }
 
 export const tokenOf = (store: ClaimStore, id: string): string | undefined =>
@@ -88,8 +88,7 @@ export const CHANGES: Changes = {
   update(store, { id, value }) {
     const job = store.require(id);
     store.checkSize("a job's value", value, 'value');
-    job.value = value;
-    store.saveContent(job);
+    store.saveContent(job, { value });
   },
   progress(store, { id, progress }) {
     const job = store.require(id);
@@ -126,7 +125,7 @@ export const CHANGES: Changes = {
     checkRoom(store);
     return setSchedule(store, args);
   },
-  // The memory limit does not apply, because a schedule that misses one job ends.
+  // A lack of room does not apply, because a schedule that misses one job ends.
   advanceSchedule(store, args) {
     checkJobs(store, [args.job]);
     return advanceSchedule(store, args);
@@ -149,7 +148,7 @@ export const CHANGES: Changes = {
   },
   trimEvents: (store, { eventsMax }) => store.events.trim(eventsMax),
   outbox: (store, { to, delivered }) => store.outbox.next(to, delivered),
-  // Nor here: the sender has accepted the jobs, and the messages behind them would free memory.
+  // A lack of room does not apply: the sender has accepted the jobs, and the messages behind them would make room.
   deliver(store, args, checkQueue) {
     for (const [, message] of args.messages) {
       if (message.type === 'add') checkNew(store, message.jobs, checkQueue);

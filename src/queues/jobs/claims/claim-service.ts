@@ -6,7 +6,6 @@
 import type { Clock } from '../../../platform/ports.ts';
 import type { Deadline, Deadlines } from '../../../platform/time/deadlines.ts';
 import type { ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
 import type { QueryArgs } from '../../../protocol/job-calls.ts';
 import {
   type CallBatch,
@@ -26,9 +25,10 @@ const QUERY_BYTES = 4 * 2 ** 20;
 
 /** The status topic, as its leader holds it. */
 export interface ClaimHost {
-  isLeading(): boolean;
-  /** Prepares a change, which may free memory. @throws KafkaError unless this node can append now */
-  beginChange(): void;
+  /** @throws KafkaError unless this node leads */
+  checkLeading(): void;
+  /** @throws KafkaError unless this node can append now */
+  checkWritable(): void;
   /** Appends the records as one batch, and resolves once they and everything before them are durable. */
   commit(records: RecordContent[]): Promise<void>;
 }
@@ -70,15 +70,18 @@ export class ClaimService {
       await loadCron();
       this.#hasCron = true;
     }
-    this.#log.beginChange();
+    this.#log.checkWritable();
     store.maps.cost = 0;
     store.outbox.touched.clear();
     const results = batches.map((batch) => ({ results: this.table.change(batch, checkQueue) }));
     const outboxes = [...store.outbox.touched];
     const committed = this.#log.commit(store.takeRecords());
     // A wake-up is only a hint, so it need not wait for the disk.
-    this.wake();
-    await committed;
+    try {
+      this.wake();
+    } finally {
+      await committed;
+    }
     return { batches: results, outboxes };
   }
 
@@ -113,13 +116,13 @@ export class ClaimService {
   /** Ends the waits that have a result. Only as many workers are woken as there are jobs for them. */
   wake(): void {
     let jobs = this.table.store.lists.waiting.size;
-    const { lastId } = this.table.store.events;
+    const { events } = this.table.store;
     for (const waiter of this.#waiters) {
       const { name, args } = waiter.query;
       const work = name === 'work' && this.table.query(name, args);
       const isReady = work
         ? work.dueAt !== 0 || work.hasPlainJobs || jobs-- > 0
-        : name === 'events' && lastId > (args.after ?? 0);
+        : name === 'events' && events.lastId > (args.after ?? 0);
       if (isReady) this.#end(waiter);
     }
   }
@@ -160,7 +163,7 @@ export class ClaimService {
       this.#waiters.add(waiter);
       onWait(end);
     });
-    if (!this.#log.isLeading()) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    this.#log.checkLeading();
   }
 
   #end(waiter: Waiter): void {

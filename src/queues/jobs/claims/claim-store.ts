@@ -5,11 +5,12 @@
 
 import * as z from 'zod';
 import type { ShareGroupConfig } from '../../../cluster/metadata/group-config.ts';
+import { assert } from '../../../platform/assert.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import {
-  CHILD_STATES,
   type ChildState,
   CLAIMABLE_STATES,
+  type ClaimableJobView,
   type ClaimableState,
   type Conflict,
   type FlowMessage,
@@ -18,16 +19,24 @@ import {
   type Schedule,
   schedule,
 } from '../../../protocol/job-calls.ts';
-import { CONTENT_KEY_PREFIX, jobKeyOf } from '../../../protocol/job-tracking.ts';
+import { CONTENT_KEY_PREFIX, jobKeyOf, textBytes } from '../../../protocol/job-tracking.ts';
 import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { utf8Bytes } from '../../../protocol/utf8.ts';
+import { END } from '../../../storage/trees/keys.ts';
+import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
+import { Scan } from '../../../storage/trees/scan.ts';
+import type { Tree } from '../../../storage/trees/tree.ts';
+import type { Trees } from '../../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import { pooledBytes } from '../job-format.ts';
-import type { LoadSteps } from '../load-steps.ts';
+import { CLAIMABLE_ROWS, type ClaimableRows, tokenKey } from '../store/claimable-rows.ts';
+import { Rows } from '../store/rows.ts';
+import { ChildLinks } from './child-links.ts';
 import {
   ClaimableJob,
   type Content,
+  contentOf,
   contentRecord,
   parseContent,
   parseJob,
@@ -46,6 +55,9 @@ const EVENTS_MAX = 10_000;
 const COST_MAX = 2 * 2 ** 20;
 /** The shares of the topic's `max.message.bytes`, which must hold all records of a step with their escapes. */
 const SIZE_DIVISOR = { value: 4, other: 16 };
+/** The number of jobs whose contents, logs and links one sweep examines. */
+const SWEPT_JOBS = 200;
+const STATUS_BYTES = [...textBytes(STATUS_START)];
 const CONTENT_START = CONTENT_KEY_PREFIX + CLAIMABLE_TOKEN_PREFIX;
 
 /** What the claimable jobs of a queue need to know of the world. */
@@ -59,14 +71,16 @@ export interface ClaimRules {
   advanceMs(): number;
   config(): Pick<ShareGroupConfig, 'isPaused' | 'concurrencyLimit' | 'rateLimit'>;
   maxMessageBytes(): number;
-  /** Returns an error if the node has no memory for more jobs. */
+  /** Returns an error if the node has no room for more jobs of this queue. */
   checkRoom(): KafkaError | undefined;
+  /** True if the node has no memory for more running jobs of this queue. */
+  lacksMemory(): boolean;
   /** True if the queue's topics may have records. */
   hasPlainJobs(): boolean;
   /** The other tracked jobs, which have the same range of ids. */
   readonly tracked: {
     byId(id: string): { readonly token: string } | undefined;
-    byToken(token: string): unknown;
+    readonly rows: { has(token: string): boolean };
   };
   onStalled(job: ClaimableJob): void;
 }
@@ -99,38 +113,12 @@ const deduplication = z.object({
   untilMs: z.number().optional(),
   next: newJob.optional(),
 });
-const link = z.object({ state: z.enum(CHILD_STATES), text: z.string().optional() });
-
-/** Collects the records of claimable jobs while the log is being loaded. */
-export class LoadedClaims {
-  readonly maps = new StoredMaps();
-  readonly statuses = new Map<string, string>();
-  readonly contents = new Map<string, Content>();
-
-  /** Returns false if the record is not one of those. It may still have replaced one. */
-  load(key: string, record: Pick<RecordData, 'value' | 'headers'>): boolean {
-    const { value } = record;
-    if (key.startsWith(STORED_KEY_PREFIX)) this.maps.load(key, value && textOf(value));
-    else if (key.startsWith(CONTENT_START)) {
-      const [token, content] = [key.slice(CONTENT_KEY_PREFIX.length), parseContent(record)];
-      if (content) this.contents.set(token, content);
-      else this.contents.delete(token);
-    } else if (value && textOf(value.subarray(0, STATUS_START.length)) === STATUS_START)
-      this.statuses.set(key, textOf(value));
-    else {
-      this.statuses.delete(key);
-      return false;
-    }
-    return true;
-  }
-}
 
 export class ClaimStore {
   readonly rules: ClaimRules;
   readonly maps: StoredMaps;
-  readonly lists = Object.fromEntries(CLAIMABLE_STATES.map((state) => [state, new RankedList()])) as Readonly<
-    Record<ClaimableState, RankedList<ClaimableJob>>
-  >;
+  readonly rows: ClaimableRows;
+  readonly lists: Readonly<Record<ClaimableState, RankedList>>;
   /** They are written with every step that writes anything, and with `saveCounters`. */
   readonly counters: z.infer<typeof counters>;
   readonly settings: StoredMap<string | number>;
@@ -142,6 +130,7 @@ export class ClaimStore {
   readonly received: StoredMap<number>;
   readonly events: EventLog;
   readonly logs: JobLogs;
+  readonly children: ChildLinks;
   readonly outbox: Outbox;
   /** The messages to this queue itself, which the current call has yet to apply. */
   readonly inbox: FlowMessage[] = [];
@@ -150,44 +139,83 @@ export class ClaimStore {
   /** The monotonic time of the last check for stalled jobs. */
   stallCheckMs = Number.NEGATIVE_INFINITY;
   readonly #counters: StoredMap<z.infer<typeof counters>>;
-  /** By the parent's token, a space, and the child's key. */
-  readonly #links: StoredMap<z.infer<typeof link>>;
-  readonly #byId = new Map<string, ClaimableJob>();
+  /** The value, headers and options of each job, by `tokenKey`. */
+  readonly #contents: Tree;
+  readonly #contentScan: Scan;
+  /** The maps whose order starts with the token of a job. */
+  readonly #attached: readonly {
+    readonly map: Pick<StoredMap<unknown>, 'size' | 'keys' | 'delete'>;
+    readonly scan: Scan;
+  }[];
+  /** The monotonic time since which the holders of locks could reach this owner. */
+  #reachableSinceMs = 0;
   readonly #changed = new Set<ClaimableJob>();
   #removals: RecordContent[] = [];
 
-  constructor(rules: ClaimRules, maps: StoredMaps) {
+  constructor(trees: Trees, rules: ClaimRules) {
+    const maps = new StoredMaps(trees);
     const { topicId } = rules;
     this.rules = rules;
     this.maps = maps;
     this.#counters = new StoredMap(maps, 'counters', counters);
-    this.#links = new StoredMap(maps, 'child', link);
+    // A running job is pinned, so only the locks of the previous owner are read.
+    this.rows = new Rows(trees, CLAIMABLE_ROWS, (job) => this.#extendLock(job));
+    this.lists = Object.fromEntries(
+      CLAIMABLE_STATES.map((state) => [state, new RankedList(this.rows, this.rows.indexes[state])]),
+    ) as ClaimStore['lists'];
+    this.#contents = trees.tree('contents');
+    this.#contentScan = new Scan(this.#contents, 'keys');
+    this.children = new ChildLinks(maps);
     this.settings = new StoredMap(maps, 'setting', z.union([z.string(), z.number()]));
-    this.deduplications = new StoredMap(maps, 'deduplication', deduplication);
-    this.schedules = new StoredMap(maps, 'schedule', schedule);
+    this.deduplications = new StoredMap(maps, 'deduplication', deduplication, {
+      orderOf: (_, { untilMs }) => [untilMs ?? Number.POSITIVE_INFINITY],
+    });
+    this.schedules = new StoredMap(maps, 'schedule', schedule, { orderOf: (_, { nextAt }) => [nextAt] });
     this.minutes = new StoredMap(maps, 'minutes', z.array(count));
     this.received = new StoredMap(maps, 'received', count);
     this.events = new EventLog(maps, (number) => this.stamp(number));
     this.logs = new JobLogs(maps);
+    this.#attached = [this.logs.lines, this.children.map].map((map) => ({
+      map,
+      scan: new Scan(map.places, 'keys'),
+    }));
     this.outbox = new Outbox(maps, rules.monotonicMs);
     this.counters = { topicId, id: 0, sequence: 0, stamp: 0, starts: 0, throttledUntilMs: 0 };
   }
 
-  /** Builds the store from the loaded records. It must not be used before the last step. */
-  *load({ statuses, contents }: LoadedClaims): LoadSteps {
+  /** Applies a record of the log. Returns false if it is not one of claimable jobs, but it may have replaced one. */
+  load(key: string, record: Pick<RecordData, 'value' | 'headers'>): boolean {
+    const { value } = record;
+    if (key.startsWith(STORED_KEY_PREFIX)) this.maps.load(key, value && textOf(value));
+    else if (key.startsWith(CONTENT_START))
+      this.#loadContent(key.slice(CONTENT_KEY_PREFIX.length), parseContent(record));
+    else {
+      const isStatus = value !== null && STATUS_BYTES.every((byte, at) => value[at] === byte);
+      this.#loadStatus(key, isStatus ? parseJob(textOf(value)) : undefined);
+      return isStatus;
+    }
+    return true;
+  }
+
+  /** Call it once, after the last `load` and before the first change. */
+  takeOver(): void {
     const { topicId } = this.rules;
-    const { settings, deduplications, schedules, minutes, received, events, logs, outbox } = this;
-    const maps = [this.#counters, this.#links, settings, deduplications, schedules, minutes, received];
-    for (const part of [...maps, events, logs, outbox]) yield* part.load();
     Object.assign(this.counters, this.#counters.get(''));
     // The original of a restored topic has handed out more ids, which must not name other jobs here.
     if (this.counters.topicId !== topicId) Object.assign(this.counters, { topicId, id: this.stamp(1) });
     this.counters.stamp = Math.max(this.counters.stamp, this.events.lastId);
-    yield* this.#index(statuses, contents);
+    this.counters.sequence = Math.max(this.counters.sequence, this.maps.trees.totals.claimSequence ?? 0);
+    this.outbox.takeOver();
+  }
+
+  /** Gives every lock its whole time again. */
+  extendLocks(): void {
+    this.#reachableSinceMs = this.rules.monotonicMs();
+    for (const job of this.rows.cached()) this.#extendLock(job);
   }
 
   get size(): number {
-    return this.#byId.size;
+    return this.rows.indexes.tokens.size;
   }
 
   get eventsMax(): number {
@@ -205,18 +233,30 @@ export class ClaimStore {
   }
 
   get(id: string): ClaimableJob | undefined {
-    return this.#byId.get(id);
+    return this.rows.get(id);
   }
 
   require(id: string): ClaimableJob {
-    const job = this.#byId.get(id);
+    const job = this.rows.get(id);
     if (!job) throw new JobConflict('missing');
     return job;
   }
 
   /** True if a job of either kind has the id. */
   hasId(id: string): boolean {
-    return this.#byId.has(id) || this.rules.tracked.byId(id) !== undefined;
+    return this.rows.has(id) || this.rules.tracked.byId(id) !== undefined;
+  }
+
+  contentOf({ token, newContent }: ClaimableJob): Content {
+    if (newContent) return newContent;
+    const bytes = this.#contents.view(tokenKey(token));
+    assert(bytes, 'a job has its content');
+    const [value, headers, options] = unpackRow<[string, Content['headers'], Content['options']]>(bytes);
+    return { value, headers, options };
+  }
+
+  viewOf(job: ClaimableJob): ClaimableJobView {
+    return job.viewWith(this.contentOf(job));
   }
 
   keyOf({ id }: Pick<ClaimableJob, 'id'>): string {
@@ -252,69 +292,79 @@ export class ClaimStore {
 
   /** Creates a job, which the caller must then move to its first state. */
   create(id: string, given: NewJob): ClaimableJob {
-    const job = new ClaimableJob(id, CLAIMABLE_TOKEN_PREFIX + ++this.counters.sequence, given);
-    this.#byId.set(id, job);
-    this.maps.cost += job.contentBytes;
+    const job = new ClaimableJob(
+      id,
+      CLAIMABLE_TOKEN_PREFIX + ++this.counters.sequence,
+      given.name,
+      given.addedAt,
+    );
+    this.#setContent(job, contentOf(given));
     return job;
   }
 
   /** Lists and writes a job, as the last or the first of its rank. */
   move(job: ClaimableJob, state: ClaimableState, isFirst = false): void {
-    if (job.order !== 0) this.lists[job.state].delete(job);
     if (state !== 'delayed') job.dueAt = undefined;
     if (state !== 'running') job.lock = undefined;
     job.state = state;
     job.rank = job.wantedRank;
     job.order = isFirst ? -++this.counters.sequence : ++this.counters.sequence;
-    this.lists[state].add(job);
+    this.rows.index(job);
     this.save(job);
   }
 
   save(job: ClaimableJob): void {
     this.#changed.add(job);
-    this.maps.cost += job.statusBytes;
+    this.maps.cost += job.sizeBytes;
   }
 
-  /** Like `save`, after a change of the value or the headers. */
-  saveContent(job: ClaimableJob): void {
-    job.isContentStored = false;
-    this.maps.cost += job.contentBytes;
+  /** Replaces the value or the headers of a job. */
+  saveContent(job: ClaimableJob, change: Partial<Content>): void {
+    this.#setContent(job, { ...this.contentOf(job), ...change });
     this.save(job);
   }
 
   saveCounters(): void {
-    this.#counters.set('', this.counters);
+    this.#counters.setLater('', this.counters);
   }
 
-  /** Deletes a job with its log and the links to its children. */
+  /** Deletes a job. What the request cannot afford to delete of its log and links is left to `sweep`. */
   delete(job: ClaimableJob): void {
     const isChanged = this.#changed.delete(job);
     job.isRemoved = true;
-    this.#byId.delete(job.id);
-    this.lists[job.state].delete(job);
-    this.maps.bytes -= job.bytes;
-    this.maps.cost += job.statusBytes;
+    this.rows.delete(job);
+    this.maps.cost += job.sizeBytes;
     if (job.isStored) {
-      if (isChanged || !job.isFinished) this.#removals.push(statusRecord(job, this.rules.queue, this.callMs));
-      this.#removals.push(tombstone(job.id), tombstone(CONTENT_KEY_PREFIX + job.token));
+      if (isChanged || !job.isFinished) this.#removals.push(this.#statusOf(job));
+      this.#removals.push(tombstone(job.id));
+      this.#deleteContent(job.token);
     }
-    this.logs.trim(job.token, 0);
-    for (const keys of Object.values(job.children ?? {}))
-      for (const key of keys) this.#links.delete(`${job.token} ${key}`);
+    this.#detach(job.token);
   }
 
-  linkOf({ token }: ClaimableJob, child: string): z.infer<typeof link> | undefined {
-    return this.#links.get(`${token} ${child}`);
+  /** Deletes some of the contents, logs and links that belong to no job. Returns true if many may be left. */
+  sweep(): boolean {
+    const { tokens } = this.rows.indexes;
+    let count = 0;
+    if (this.#contents.size > tokens.size)
+      this.#contentScan.run(SWEPT_JOBS, ({ key }) =>
+        tokens.has(key) ? undefined : void this.#deleteContent(key[1] as string),
+      );
+    for (const { scan } of this.#attached)
+      scan.run(SWEPT_JOBS, ({ key }) => {
+        const token = key[0] as string;
+        if (tokens.has(tokenKey(token)) || this.rules.tracked.rows.has(token)) return [token, END];
+        count++;
+        this.#detach(token);
+        return this.isSpent ? 'pause' : undefined;
+      });
+    return count > SWEPT_JOBS / 10;
   }
 
   /** Sets what a parent knows of a child. Without a state, it forgets the child. */
   link(parent: ClaimableJob, child: string, state: ChildState | undefined, text?: string): void {
-    const before = this.linkOf(parent, child)?.state;
-    if (before) parent.children?.[before].delete(child);
-    if (state) {
-      childrenOf(parent)[state].add(child);
-      this.#links.set(`${parent.token} ${child}`, { state, text });
-    } else this.#links.delete(`${parent.token} ${child}`);
+    const before = this.children.stateOf(parent, child);
+    this.children.set(parent, child, state, text);
     // The status counts the children.
     if (!before || !state) this.save(parent);
   }
@@ -334,10 +384,15 @@ export class ClaimStore {
     const entries = [...maps.changed];
     const records = entries.splice(-1).map(recordOf).concat(this.#removals);
     for (const job of this.#changed) {
-      if (!job.isContentStored) records.push(contentRecord(job));
-      records.push(statusRecord(job, this.rules.queue, this.callMs));
-      job.isStored = job.isContentStored = true;
-      this.#charge(job);
+      const { token, newContent } = job;
+      if (newContent) {
+        records.push(contentRecord(token, newContent));
+        this.#putContent(token, newContent);
+      }
+      records.push(this.#statusOf(job));
+      job.isStored = true;
+      job.newContent = undefined;
+      this.rows.put(job);
     }
     for (const entry of entries) records.push(recordOf(entry));
     maps.changed.clear();
@@ -347,49 +402,65 @@ export class ClaimStore {
     return records;
   }
 
-  #charge(job: ClaimableJob): void {
-    const bytes = job.statusBytes + job.contentBytes;
-    this.maps.bytes += bytes - job.bytes;
-    job.bytes = bytes;
+  #statusOf(job: ClaimableJob): RecordContent {
+    return statusRecord(job, this.rules.queue, this.children.count(job), this.callMs);
   }
 
-  /** Lists the loaded jobs, and deletes what belongs to none of them. */
-  *#index(statuses: ReadonlyMap<string, string>, contents: ReadonlyMap<string, Content>): LoadSteps {
-    const byToken = new Map<string, ClaimableJob>();
-    const orders = new Set([0]);
-    for (const [id, json] of statuses) {
-      const job = parseJob(json, contents);
-      yield json.length + (job?.value.length ?? 0);
-      if (job?.id !== id || byToken.has(job.token) || orders.has(job.order)) continue;
-      byToken.set(job.token, job);
-      orders.add(job.order);
-      this.counters.sequence = Math.max(this.counters.sequence, Math.abs(job.order), +job.token.slice(1));
-      job.rank = job.wantedRank;
-      job.lockedUntilMs = this.rules.monotonicMs() + job.lockMs;
-      this.#byId.set(id, job);
-      this.lists[job.state].add(job);
-      this.#charge(job);
-    }
-    for (const token of contents.keys()) {
-      yield 0;
-      if (!byToken.has(token)) this.#removals.push(tombstone(CONTENT_KEY_PREFIX + token));
-    }
-    for (const token of this.logs.tokens()) {
-      yield this.logs.count(token);
-      if (token.startsWith(CLAIMABLE_TOKEN_PREFIX) && !byToken.has(token)) this.logs.trim(token, 0);
-    }
-    for (const [key, { state }] of this.#links.entries()) {
-      yield 0;
-      const parent = byToken.get(key.slice(0, key.indexOf(' ')));
-      if (parent) childrenOf(parent)[state].add(key.slice(parent.token.length + 1));
-      else this.#links.delete(key);
+  #extendLock(job: ClaimableJob): void {
+    if (job.lock !== undefined)
+      job.lockedUntilMs = Math.max(job.lockedUntilMs, this.#reachableSinceMs + job.lockMs);
+  }
+
+  #setContent(job: ClaimableJob, content: Content): void {
+    job.newContent = content;
+    this.maps.cost += content.value.length;
+    for (const [key, value] of content.headers) this.maps.cost += 100 + key.length + value.length;
+  }
+
+  #putContent(token: string, { value, headers, options }: Content): void {
+    this.#contents.set(tokenKey(token), packRow([value, headers, options]));
+  }
+
+  #deleteContent(token: string): void {
+    const { trees } = this.maps;
+    const before = trees.usedBytes;
+    this.#contents.delete(tokenKey(token));
+    // Each page of a large value is read before it is freed.
+    this.maps.cost += Math.max(0, before - trees.usedBytes) / 4;
+    this.#removals.push(tombstone(CONTENT_KEY_PREFIX + token));
+  }
+
+  #detach(token: string): void {
+    for (const { map } of this.#attached)
+      for (const key of map.size === 0 ? [] : map.keys([token], [token, END])) {
+        if (this.isSpent) return;
+        map.delete(key);
+      }
+  }
+
+  #loadContent(token: string, content: Content | undefined): void {
+    if (content) this.#putContent(token, content);
+    else if (this.#contents.delete(tokenKey(token))) {
+      const id = this.rows.indexes.tokens.get(tokenKey(token));
+      if (id !== undefined) this.#loadStatus(id, undefined);
     }
   }
-}
 
-function childrenOf(job: ClaimableJob): Record<ChildState, Set<string>> {
-  job.children ??= { pending: new Set(), completed: new Set(), ignored: new Set(), failed: new Set() };
-  return job.children;
+  /** A job's newest status follows its newest content, also in a compacted log. */
+  #loadStatus(id: string, job: ClaimableJob | undefined): void {
+    const { rows } = this;
+    const { totals } = this.maps.trees;
+    const previous = rows.get(id);
+    const isValid =
+      job?.id === id &&
+      (rows.indexes[job.state].get([job.rank, job.order]) ?? id) === id &&
+      (job.token === previous?.token ||
+        (this.#contents.has(tokenKey(job.token)) && !rows.indexes.tokens.has(tokenKey(job.token))));
+    if (isValid) {
+      totals.claimSequence = Math.max(totals.claimSequence ?? 0, Math.abs(job.order), +job.token.slice(1));
+      rows.replace(previous, job);
+    } else if (previous) rows.delete(previous);
+  }
 }
 
 const tombstone = (key: string): RecordContent => ({ key: pooledBytes(key), value: null });

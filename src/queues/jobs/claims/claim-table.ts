@@ -14,29 +14,21 @@ import {
   type JobQuery,
   type QueryArgs,
 } from '../../../protocol/job-calls.ts';
-import {
-  type CallBatch,
-  CLAIMABLE_TOKEN_PREFIX,
-  type EncodedCall,
-  FAILURE_MARK,
-} from '../../../protocol/messages/job-calls.ts';
+import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../../protocol/messages/job-calls.ts';
+import { END } from '../../../storage/trees/keys.ts';
+import { StoreClosedError } from '../../../storage/trees/page-file.ts';
+import type { Trees } from '../../../storage/trees/tree-store.ts';
 import { parseJson } from '../job-format.ts';
-import type { LoadSteps } from '../load-steps.ts';
 import { CHANGES, type CheckQueue } from './changes.ts';
-import { type ClaimRules, ClaimStore, JobConflict, type LoadedClaims } from './claim-store.ts';
+import { type ClaimRules, ClaimStore, JobConflict } from './claim-store.ts';
 import { settle } from './flows.ts';
 import { QUERIES, type StoreQuery } from './queries.ts';
-import { removeJob } from './removal.ts';
-import { StoredMap, type StoredMaps } from './stored-maps.ts';
+import { StoredMap } from './stored-maps.ts';
 
 /** A session is forgotten after this long without a batch. Its client must have given up or succeeded by then. */
 const SESSION_MS = 600_000;
-/** The number of entries of each kind that one tick examines. */
-const SWEPT_MAX = 10_000;
 /** The cost of a call besides its texts. */
 const CALL_COST = 200;
-/** Even if memory is short, readers must get the chance to see an event. */
-const EVENTS_KEPT_MIN = 500;
 
 /** A claimed job is remembered as its id and lock, because its content is stored already. */
 const session = z.object({
@@ -62,9 +54,10 @@ function argsOf(schemas: Readonly<Record<string, z.ZodType>>, { name, args }: En
 export const parseQuery = (call: EncodedCall): ParsedQuery =>
   ({ name: call.name, args: argsOf(JOB_QUERIES, call) }) as ParsedQuery;
 
-/** Returns the result of a call that has failed. Any other error is a bug. */
+/** Returns the result of a call that has failed. Any other error fails the whole request. */
 export function failureText(error: unknown): string {
-  if (!(error instanceof JobConflict || error instanceof KafkaError)) throw error;
+  if (error instanceof StoreClosedError || !(error instanceof JobConflict || error instanceof KafkaError))
+    throw error;
   const failure: CallFailure = error instanceof JobConflict ? error.reason : [error.errorCode, error.message];
   return FAILURE_MARK + JSON.stringify(failure);
 }
@@ -74,21 +67,20 @@ export class ClaimTable {
   readonly #sessions: StoredMap<z.infer<typeof session>>;
   readonly #onRejected: (error: KafkaError) => void;
   /** No session expires before this time, because its client may have been waiting for a new owner. */
-  #keptUntilMs: number;
-  #deduplications: ReturnType<ClaimStore['deduplications']['entries']> | undefined;
-  #logs: Iterator<string> | undefined;
+  #keptUntilMs = 0;
 
-  constructor(rules: ClaimRules, maps: StoredMaps, onRejected: (error: KafkaError) => void) {
-    this.store = new ClaimStore(rules, maps);
-    this.#sessions = new StoredMap(maps, 'session', session);
+  constructor(trees: Trees, rules: ClaimRules, onRejected: (error: KafkaError) => void) {
+    this.store = new ClaimStore(trees, rules);
+    this.#sessions = new StoredMap(this.store.maps, 'session', session, {
+      orderOf: (_, { atMs }) => [atMs],
+    });
     this.#onRejected = onRejected;
-    this.#keptUntilMs = rules.nowMs() + SESSION_MS;
   }
 
-  /** The table must not be used before the last step. */
-  *load(loaded: LoadedClaims): LoadSteps {
-    yield* this.store.load(loaded);
-    yield* this.#sessions.load();
+  /** Call it once the store reflects the whole log, and no job is cached. */
+  takeOver(): void {
+    this.store.takeOver();
+    this.onOutage();
   }
 
   /** Runs the first calls of a batch, for as long as the request has not cost enough, and returns their results. */
@@ -109,8 +101,8 @@ export class ClaimTable {
     if (id === '' || results.length === 0) return results;
     const entry = { sequence, atMs: store.rules.nowMs(), results: remembered };
     // Without an effect, the batch may run again after a failover.
-    if (store.hasChanges) this.#sessions.set(id, entry);
-    else this.#sessions.remember(id, entry, 0);
+    if (store.hasChanges) this.#sessions.setLater(id, entry);
+    else this.#sessions.remember(id, entry);
     return results;
   }
 
@@ -120,42 +112,26 @@ export class ClaimTable {
 
   /** Gives every lock and session its whole time again, after their clients could not be served. */
   onOutage(): void {
-    const { lists, rules } = this.store;
-    for (const job of lists.running.walk())
-      job.lockedUntilMs = Math.max(job.lockedUntilMs, rules.monotonicMs() + job.lockMs);
-    this.#keptUntilMs = rules.nowMs() + SESSION_MS;
+    this.store.extendLocks();
+    this.#keptUntilMs = this.store.rules.nowMs() + SESSION_MS;
   }
 
-  /** Deletes what has expired: sessions, delivered messages, deduplication ids, and the logs of other tracked jobs. */
-  sweep(): void {
-    const { rules, deduplications, logs, outbox } = this.store;
-    const nowMs = rules.nowMs();
-    this.store.maps.cost = 0;
-    outbox.expire();
-    for (const [id, { atMs }] of this.#sessions.entries()) {
-      if (Math.max(atMs + SESSION_MS, this.#keptUntilMs) > nowMs || this.store.isSpent) break;
-      this.#sessions.delete(id);
-    }
-    this.#deduplications = resume(this.#deduplications ?? deduplications.entries(), ([id, { untilMs }]) => {
-      if ((untilMs ?? Number.NaN) <= nowMs) deduplications.delete(id);
-    });
-    this.#logs = resume(this.#logs ?? logs.tokens(), (token) => {
-      if (token.startsWith(CLAIMABLE_TOKEN_PREFIX) || rules.tracked.byToken(token)) return;
-      // The next pass visits the token again.
-      if (!this.store.isSpent) logs.trim(token, 0);
-    });
-  }
-
-  /** Frees memory by deleting the oldest completed jobs or else events, and returns their number. */
-  evict(countMax: number): number {
+  /** Deletes expired sessions, messages and deduplication ids, and what removed jobs have left. Returns true if more may be due. */
+  sweep(): boolean {
     const { store } = this;
-    const { completed } = store.lists;
-    if (completed.size === 0) return store.events.trim(Math.max(EVENTS_KEPT_MIN, store.events.count / 2));
+    const nowMs = store.rules.nowMs();
+    const expire = (map: Pick<StoredMap<unknown>, 'keys' | 'delete'>, untilMs: number) => {
+      for (const key of map.keys([], [untilMs, END])) {
+        if (store.isSpent) return;
+        map.delete(key);
+      }
+    };
     store.maps.cost = 0;
-    let count = 0;
-    for (let job = completed.first; job && count < countMax && !store.isSpent; job = completed.first, count++)
-      removeJob(store, job, { isExpiry: true });
-    return count;
+    store.maps.flush();
+    store.outbox.expire(() => store.isSpent);
+    if (this.#keptUntilMs <= nowMs) expire(this.#sessions, nowMs - SESSION_MS);
+    expire(store.deduplications, nowMs);
+    return store.sweep() || store.isSpent;
   }
 
   #change(call: EncodedCall, checkQueue: CheckQueue): { text: string; claimed?: Remembered | undefined } {
@@ -167,8 +143,9 @@ export class ClaimTable {
       const id = (result as Claimed | null)?.job?.id;
       return { text: JSON.stringify(result), claimed: id ? [id, store.get(id)?.lock ?? null] : undefined };
     } catch (error) {
+      const text = failureText(error);
       if (error instanceof KafkaError) this.#onRejected(error);
-      return { text: failureText(error) };
+      return { text };
     } finally {
       settle(store);
     }
@@ -183,20 +160,7 @@ export class ClaimTable {
       const job = store.get(result[0]);
       if (job?.state !== 'running' || job.lock !== (result[1] ?? undefined)) return '{}';
       job.lockedUntilMs = store.rules.monotonicMs() + job.lockMs;
-      return JSON.stringify({ job: job.view });
+      return JSON.stringify({ job: store.viewOf(job) });
     });
   }
-}
-
-/** Visits the next items of an iterator, and returns it unless it has ended. */
-function resume<Item, Items extends Iterator<Item>>(
-  items: Items & Iterator<Item>,
-  visit: (item: Item) => void,
-): Items | undefined {
-  for (let count = 0; count < SWEPT_MAX; count++) {
-    const { done, value } = items.next();
-    if (done) return undefined;
-    visit(value);
-  }
-  return items;
 }

@@ -2,12 +2,12 @@
 
 import * as z from 'zod';
 import {
-  type ChildState,
   CLAIMABLE_STATES,
   type ClaimableJobView,
   type ClaimableOptions,
   type ClaimableState,
   claimableOptions,
+  type JobListName,
   type NewJob,
   type ParentLink,
   parentLink,
@@ -19,26 +19,33 @@ import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts'
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import { memberText, parseJson, pooledBytes } from '../job-format.ts';
-import { heapBytesOf } from '../memory-budget.ts';
+import type { Row } from '../store/rows.ts';
 
 /** The status of a claimable job starts with this, so it is recognized without being parsed. */
 export const STATUS_START = `{"tracking":{"token":"${CLAIMABLE_TOKEN_PREFIX}`;
 /** About the heap of a job without its texts. */
-const JOB_BYTES = 600;
-const NO_HEADERS: Content['headers'] = [];
+const JOB_BYTES = 900;
+const NO_HEADERS: NonNullable<NewJob['headers']> = [];
 const NO_OPTIONS: ClaimableOptions = {};
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export type Content = Pick<ClaimableJobView, 'value' | 'headers' | 'options'>;
 
-export class ClaimableJob {
+export const contentOf = ({ value, headers = NO_HEADERS, options = NO_OPTIONS }: NewJob): Content => ({
+  value,
+  headers,
+  options,
+});
+
+export const listOf = ({ state, priority }: ClaimableJob): JobListName =>
+  state === 'waiting' && priority > 0 ? 'prioritized' : state;
+
+/** Its content and its children are in the store, and are read only when they are needed. */
+export class ClaimableJob implements Row {
   readonly id: string;
   readonly token: string;
   readonly name: string;
   readonly addedAt: number;
-  readonly options: ClaimableOptions;
-  value: string;
-  headers: Content['headers'];
   state: ClaimableState = 'waiting';
   priority = 0;
   /** The delay that the job has, or that starts once its children have finished. */
@@ -63,8 +70,6 @@ export class ClaimableJob {
   parent: ParentLink | undefined = undefined;
   /** True if the parent was in another queue and is gone. */
   isOrphan = false;
-  /** The keys of the children. It is derived from the store's links. */
-  children: Record<ChildState, Set<string>> | undefined = undefined;
   /** The number of children that are announced, but have not arrived. */
   missingChildren = 0;
 
@@ -79,28 +84,18 @@ export class ClaimableJob {
   rank = 0;
   order = 0;
   bytes = 0;
+  isChargedAsRunning = false;
   isStored = false;
-  isContentStored = false;
   isRemoved = false;
+  indexKeys: Row['indexKeys'] = undefined;
+  /** Set from a change of the content until its record is written. */
+  newContent: Content | undefined = undefined;
 
-  constructor(
-    id: string,
-    token: string,
-    {
-      name,
-      addedAt,
-      value,
-      headers = NO_HEADERS,
-      options = NO_OPTIONS,
-    }: Pick<NewJob, 'name' | 'addedAt' | 'value' | 'options'> & { headers?: Content['headers'] | undefined },
-  ) {
+  constructor(id: string, token: string, name: string, addedAt: number) {
     this.id = id;
     this.token = token;
     this.name = name;
     this.addedAt = addedAt;
-    this.options = options;
-    this.value = value;
-    this.headers = headers;
   }
 
   get isFinished(): boolean {
@@ -112,26 +107,20 @@ export class ClaimableJob {
     return this.state === 'waiting' ? this.priority : (this.dueAt ?? this.finishedAt ?? 0);
   }
 
-  get statusBytes(): number {
+  /** V8 needs up to two bytes for each character. */
+  get sizeBytes(): number {
     const { id, name, error = '', progress = '', result = '' } = this;
-    const texts = heapBytesOf(name) + heapBytesOf(error) + heapBytesOf(progress) + heapBytesOf(result);
-    return JOB_BYTES + 2 * heapBytesOf(id) + texts;
+    return JOB_BYTES + 2 * (id.length + name.length + error.length + progress.length + result.length);
   }
 
-  get contentBytes(): number {
-    let bytes = heapBytesOf(this.value);
-    for (const [key, value] of this.headers) bytes += 100 + key.length + heapBytesOf(value);
-    return bytes;
-  }
-
-  get view(): ClaimableJobView {
+  viewWith({ value, headers, options }: Content): ClaimableJobView {
     return {
       id: this.id,
       name: this.name,
       state: this.state,
-      value: this.value,
-      headers: this.headers,
-      options: this.options,
+      value,
+      headers,
+      options,
       addedAt: this.addedAt,
       delayMs: this.delayMs,
       priority: this.priority,
@@ -154,8 +143,13 @@ export class ClaimableJob {
 }
 
 /** The last status of a job that was removed before it had finished is `cancelled`, for those who wait for it. */
-export function statusRecord(job: ClaimableJob, queue: string, nowMs: number): RecordContent {
-  const { children, progress, result } = job;
+export function statusRecord(
+  job: ClaimableJob,
+  queue: string,
+  children: number,
+  nowMs: number,
+): RecordContent {
+  const { progress, result } = job;
   const isCancelled = job.isRemoved && !job.isFinished;
   // Readers take any error of a completed job for the failure to store its result.
   const showsError = job.state !== 'completed' && !isCancelled;
@@ -190,7 +184,7 @@ export function statusRecord(job: ClaimableJob, queue: string, nowMs: number): R
     error: showsError ? job.error : undefined,
     name: job.name,
     parent: job.parent?.id,
-    children: children && Object.values(children).reduce((sum, { size }) => sum + size, job.missingChildren),
+    children: children === 0 ? undefined : children + job.missingChildren,
   });
   const raw =
     (progress === undefined ? '' : `,"progress":${progress}`) +
@@ -198,7 +192,7 @@ export function statusRecord(job: ClaimableJob, queue: string, nowMs: number): R
   return { key: pooledBytes(job.id), value: pooledBytes(raw === '' ? text : `${text.slice(0, -1)}${raw}}`) };
 }
 
-export const contentRecord = ({ token, value, headers, options }: ClaimableJob): RecordContent => ({
+export const contentRecord = (token: string, { value, headers, options }: Content): RecordContent => ({
   key: pooledBytes(CONTENT_KEY_PREFIX + token),
   value: pooledBytes(options === NO_OPTIONS ? '{}' : JSON.stringify(options)),
   headers: contentHeaders({
@@ -255,14 +249,13 @@ const storedStatus = z.object({
   name: z.string(),
 });
 
-/** Returns undefined unless the status is valid and its content exists, because any producer can write records. */
-export function parseJob(json: string, contents: ReadonlyMap<string, Content>): ClaimableJob | undefined {
+/** Returns undefined unless the status is valid, because any producer can write records. */
+export function parseJob(json: string): ClaimableJob | undefined {
   const parsed = parseJson(json);
   const { data: status } = storedStatus.safeParse(parsed);
-  const content = status && contents.get(status.tracking.token);
-  if (!status || !content) return undefined;
+  if (!status) return undefined;
   const { tracking, name, addedAt } = status;
-  const job = new ClaimableJob(status.id, tracking.token, { name, addedAt, ...content });
+  const job = new ClaimableJob(status.id, tracking.token, name, addedAt);
   const member = (key: string) => (parsed[key] === undefined ? undefined : memberText(json, key));
   job.state = status.state;
   job.starts = status.attempts;
@@ -288,6 +281,7 @@ export function parseJob(json: string, contents: ReadonlyMap<string, Content>): 
   job.parent = tracking.parent;
   job.isOrphan = tracking.isOrphan ?? false;
   job.missingChildren = tracking.missingChildren ?? 0;
-  job.isStored = job.isContentStored = true;
+  job.rank = job.wantedRank;
+  job.isStored = true;
   return job;
 }

@@ -10,8 +10,8 @@ import { delay, enqueue } from './waiting.ts';
 
 type Message<Type> = Extract<FlowMessage, { type: Type }>;
 
-export const hasPendingChildren = ({ children, missingChildren }: ClaimableJob): boolean =>
-  missingChildren > 0 || Boolean(children?.pending.size);
+export const hasPendingChildren = (store: ClaimStore, job: ClaimableJob): boolean =>
+  job.missingChildren > 0 || store.children.count(job, 'pending') > 0;
 
 /** Applies the messages that this queue has sent to itself, and those that they cause. */
 export function settle(store: ClaimStore): void {
@@ -44,7 +44,7 @@ function receive(store: ClaimStore, message: FlowMessage): AddResult[] {
 
 function onChild(store: ClaimStore, { id, child, change, text, onFailure }: Message<'child'>): void {
   const parent = store.get(id);
-  const state = parent && store.linkOf(parent, child)?.state;
+  const state = parent && store.children.stateOf(parent, child);
   if (!parent) return;
   const isPending = change === 'added' || change === 'retried';
   if (change === 'added' || (isPending && state)) store.link(parent, child, 'pending');
@@ -55,7 +55,7 @@ function onChild(store: ClaimStore, { id, child, change, text, onFailure }: Mess
   else store.link(parent, child, 'ignored', text);
   // A parent must not run as if a child that it never got had completed.
   if (parent.state !== 'waiting-children' || change === 'rejected') return;
-  if (hasPendingChildren(parent) && !(change === 'failed' && onFailure === 'continue')) return;
+  if (hasPendingChildren(store, parent) && !(change === 'failed' && onFailure === 'continue')) return;
   if (change === 'discarded') removeJob(store, parent, { change });
   else resume(store, parent);
 }

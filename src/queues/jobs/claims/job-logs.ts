@@ -1,54 +1,44 @@
 /** The log lines of jobs, by token. Each line is one record. */
 
 import * as z from 'zod';
-import type { LoadSteps } from '../load-steps.ts';
+import { END } from '../../../storage/trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 export class JobLogs {
   /** By the token, a space, and the number of the line. */
-  readonly #lines: StoredMap<string>;
-  readonly #spans = new Map<string, { first: number; end: number }>();
+  readonly lines: StoredMap<string>;
 
   constructor(maps: StoredMaps) {
-    this.#lines = new StoredMap(maps, 'log', z.string());
-  }
-
-  *load(): LoadSteps {
-    yield* this.#lines.load();
-    for (const [key] of this.#lines.entries()) {
-      yield 0;
-      const [token = '', number] = key.split(' ');
-      const span = this.#spans.get(token);
-      if (span?.end === Number(number)) span.end++;
-      else if (!span && /^\d{1,15}$/.test(number ?? ''))
-        this.#spans.set(token, { first: Number(number), end: Number(number) + 1 });
-    }
-  }
-
-  tokens(): IterableIterator<string> {
-    return this.#spans.keys();
+    this.lines = new StoredMap(maps, 'log', z.string(), {
+      orderOf(key) {
+        const [, token, number] = /^(\S+) (\d{1,15})$/.exec(key) ?? [];
+        return token === undefined ? undefined : [token, Number(number)];
+      },
+    });
   }
 
   count(token: string): number {
-    const { first = 0, end = 0 } = this.#spans.get(token) ?? {};
-    return end - first;
+    return this.lines.places.count([token]);
   }
 
   line(token: string, index: number): string {
-    return this.#lines.get(`${token} ${(this.#spans.get(token)?.first ?? 0) + index}`) ?? '';
+    const { lines } = this;
+    return lines.valueAt(lines.placeAt(lines.places.rank([token]) + index) ?? []) ?? '';
   }
 
   add(token: string, line: string): void {
-    const span = this.#spans.get(token) ?? { first: 0, end: 0 };
-    this.#spans.set(token, span);
-    this.#lines.set(`${token} ${span.end++}`, line);
+    const { lines } = this;
+    const [owner, number] = lines.placeAt(lines.places.rank([token, END]) - 1) ?? [];
+    lines.set(`${token} ${owner === token ? Number(number) + 1 : 0}`, line);
   }
 
   /** Deletes all but the last `keep` lines. */
   trim(token: string, keep: number): void {
-    const span = this.#spans.size === 0 ? undefined : this.#spans.get(token);
-    if (!span) return;
-    while (span.end - span.first > keep) this.#lines.delete(`${token} ${span.first++}`);
-    if (span.first === span.end) this.#spans.delete(token);
+    let excess = this.count(token) - keep;
+    if (excess <= 0) return;
+    for (const key of this.lines.keys([token])) {
+      this.lines.delete(key);
+      if (--excess <= 0) return;
+    }
   }
 }

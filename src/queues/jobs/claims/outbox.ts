@@ -5,7 +5,7 @@
 
 import { firstIndex } from '../../../platform/binary-search.ts';
 import { type FlowMessage, flowMessage, type JobChangeResults } from '../../../protocol/job-calls.ts';
-import type { LoadSteps } from '../load-steps.ts';
+import { END } from '../../../storage/trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 /**
@@ -18,9 +18,12 @@ const OVERDUE_MS = 2_000;
 const PAGE = { count: 1_000, bytes: 2 ** 20 };
 
 interface Line {
-  /** The stamps of the stored messages, oldest first, and the monotonic time at which each was added or delivered. */
-  readonly entries: { readonly stamp: number; atMs: number }[];
+  /** The stamp of the last message that was delivered. */
   delivered: number;
+  /** The monotonic time since which the next message has waited. */
+  sinceMs: number;
+  /** The deliveries whose messages are still stored, oldest first. */
+  readonly deliveries: { readonly stamp: number; readonly atMs: number }[];
 }
 
 export class Outbox {
@@ -32,22 +35,24 @@ export class Outbox {
   readonly #monotonicMs: () => number;
 
   constructor(maps: StoredMaps, monotonicMs: () => number) {
-    this.#messages = new StoredMap(maps, 'message', flowMessage);
+    this.#messages = new StoredMap(maps, 'message', flowMessage, {
+      orderOf(key) {
+        const [, to, stamp] = /^([\w.-]{1,200}) (\d{1,16})$/.exec(key) ?? [];
+        return to === undefined ? undefined : [to, Number(stamp)];
+      },
+    });
     this.#monotonicMs = monotonicMs;
   }
 
-  *load(): LoadSteps {
-    yield* this.#messages.load();
-    for (const [key] of this.#messages.entries()) {
-      yield 0;
-      const [, to, stamp] = /^([\w.-]{1,200}) (\d{1,16})$/.exec(key) ?? [];
-      if (to) this.#list(to, Number(stamp));
-    }
+  /** A new owner does not know which messages were delivered, so it offers all of them. */
+  takeOver(): void {
+    for (const to of this.#messages.places.groups()) this.#lineOf(to);
   }
 
   add(to: string, stamp: number, message: FlowMessage): void {
+    const line = this.#lineOf(to);
+    if (this.#lastStamp(to) <= line.delivered) line.sinceMs = this.#monotonicMs();
     this.#messages.set(`${to} ${stamp}`, message);
-    this.#list(to, stamp);
     this.touched.add(to);
   }
 
@@ -55,42 +60,54 @@ export class Outbox {
   next(to: string, deliveredStamp: number): JobChangeResults['outbox'] {
     const line = this.#lines.get(to);
     if (!line) return { messages: [], lastStamp: 0 };
-    const end = firstIndex(line.entries, ({ stamp }) => stamp > deliveredStamp);
-    for (const entry of line.entries.slice(line.delivered, end)) entry.atMs = this.#monotonicMs();
-    line.delivered = Math.max(line.delivered, end);
+    const lastStamp = this.#lastStamp(to);
+    const stamp = Math.min(deliveredStamp, lastStamp);
+    if (stamp > line.delivered) {
+      line.delivered = stamp;
+      line.sinceMs = this.#monotonicMs();
+      line.deliveries.push({ stamp, atMs: line.sinceMs });
+    }
     const page: [number, FlowMessage][] = [];
     let bytes = 0;
-    for (const { stamp } of line.entries.slice(line.delivered, line.delivered + PAGE.count)) {
-      const message = this.#messages.get(`${to} ${stamp}`) as FlowMessage;
+    for (const { key } of this.#messages.places.walk([to, line.delivered, END], [to, END], 'keys')) {
+      const message = this.#messages.valueAt(key) as FlowMessage;
       bytes += JSON.stringify(message).length;
-      if (bytes > PAGE.bytes && page.length > 0) break;
-      page.push([stamp, message]);
+      if (page.length === PAGE.count || (bytes > PAGE.bytes && page.length > 0)) break;
+      page.push([key[1] as number, message]);
     }
-    return { messages: page, lastStamp: line.entries.at(-1)?.stamp ?? 0 };
+    return { messages: page, lastStamp };
   }
 
   /** Returns the queues that have undelivered messages: any, or only overdue ones. */
   receivers(onlyOverdue: boolean): string[] {
     const untilMs = onlyOverdue ? this.#monotonicMs() - OVERDUE_MS : Number.POSITIVE_INFINITY;
-    return [...this.#lines].flatMap(([to, { entries, delivered }]) =>
-      (entries[delivered]?.atMs ?? untilMs) < untilMs ? to : [],
+    return [...this.#lines].flatMap(([to, { sinceMs, delivered }]) =>
+      sinceMs < untilMs && delivered < this.#lastStamp(to) ? to : [],
     );
   }
 
-  expire(): void {
+  /** Deletes delivered messages until `isSpent`. */
+  expire(isSpent: () => boolean): void {
     const untilMs = this.#monotonicMs() - KEPT_MS;
-    for (const [to, line] of this.#lines) {
-      const kept = line.entries.findIndex(({ atMs }, at) => at === line.delivered || atMs > untilMs);
-      const expired = line.entries.splice(0, kept < 0 ? line.delivered : kept);
-      for (const { stamp } of expired) this.#messages.delete(`${to} ${stamp}`);
-      line.delivered -= expired.length;
-      if (line.entries.length === 0) this.#lines.delete(to);
+    for (const [to, { deliveries }] of this.#lines) {
+      const count = firstIndex(deliveries, ({ atMs }) => atMs > untilMs);
+      for (const key of this.#messages.keys([to], [to, deliveries[count - 1]?.stamp ?? 0, END])) {
+        if (isSpent()) return;
+        this.#messages.delete(key);
+      }
+      deliveries.splice(0, count);
+      if (this.#lastStamp(to) === 0) this.#lines.delete(to);
     }
   }
 
-  #list(to: string, stamp: number): void {
-    const line = this.#lines.get(to) ?? { entries: [], delivered: 0 };
+  #lastStamp(to: string): number {
+    const [receiver, stamp] = this.#messages.placeAt(this.#messages.places.rank([to, END]) - 1) ?? [];
+    return receiver === to ? Number(stamp) : 0;
+  }
+
+  #lineOf(to: string): Line {
+    const line = this.#lines.get(to) ?? { delivered: 0, sinceMs: this.#monotonicMs(), deliveries: [] };
     this.#lines.set(to, line);
-    line.entries.push({ stamp, atMs: this.#monotonicMs() });
+    return line;
   }
 }

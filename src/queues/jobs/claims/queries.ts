@@ -10,38 +10,38 @@ import {
   type Page,
   type QueryArgs,
 } from '../../../protocol/job-calls.ts';
+import type { Key } from '../../../storage/trees/keys.ts';
 import { deduplicationOf } from './adding.ts';
 import { isFull, mayStart, rateLimitOf, throttledMs } from './attempts.ts';
 import { tokenOf } from './changes.ts';
 import type { ClaimStore } from './claim-store.ts';
-import { findLocks, listOf } from './removal.ts';
+import { listOf } from './claimable-job.ts';
+import type { Ranked } from './ranked-list.ts';
+import { findLocks } from './removal.ts';
 import { firstDueAt } from './waiting.ts';
 
-const PAGE = { count: 10_000, bytes: 2 ** 20 };
+const PAGE = { count: 2_500, bytes: 2 ** 20 };
 
 /** The shell serves the others, which concern clients and not jobs. */
 export type StoreQuery = Exclude<JobQuery, 'attend' | 'clients'>;
 
 type Queries = { [Name in StoreQuery]: (store: ClaimStore, args: QueryArgs<Name>) => JobQueryResults[Name] };
 
-/** Returns the start of a range. `slice` has an exclusive end, and `sizeOf` is needed if items can be large. */
+/** Returns the start of a range. `sizeOf` is needed if items can be large. */
 function pageOf<Item>(
   total: number,
   range: IndexRange,
-  slice: (start: number, end: number) => Item[],
+  itemAt: (index: number) => Item,
   sizeOf: (item: Item) => number = () => 0,
 ): Page<Item> {
   const start = Math.max(0, range.start < 0 ? total + range.start : range.start);
   const end = Math.min(total - 1, range.end < 0 ? total + range.end : range.end);
-  const stop = Math.max(start, Math.min(end + 1, start + PAGE.count));
-  if (stop === start) return { items: [], total };
-  const all = range.isReversed ? slice(total - stop, total - start).reverse() : slice(start, stop);
-  let bytes = 0;
-  const items = all.filter((item) => {
-    const fits = bytes < PAGE.bytes;
+  const items: Item[] = [];
+  for (let [at, bytes] = [start, 0]; at <= end && items.length < PAGE.count && bytes < PAGE.bytes; at++) {
+    const item = itemAt(range.isReversed ? total - 1 - at : at);
+    items.push(item);
     bytes += sizeOf(item);
-    return fits;
-  });
+  }
   return {
     items,
     total,
@@ -58,8 +58,37 @@ function spanOf({ lists }: ClaimStore, name: JobListName) {
     : { list, first: 0, size: plain };
 }
 
+/** Workers shift the indexes between two pages, so the rest of a range is also named by its first and last job. */
+function listPage(store: ClaimStore, args: QueryArgs<'list'>): Page<string> {
+  const { list, first, size } = spanOf(store, args.list);
+  const { between, isReversed } = args;
+  const jobAt = (at: number) => list.slice(first + at, first + at + 1)[0] as Ranked;
+  const flipped = ({ start, end }: IndexRange) =>
+    isReversed ? { start: size - 1 - end, end: size - 1 - start } : { start, end };
+  let range: IndexRange = args;
+  if (between) {
+    const start = Math.max(0, list.countBefore(between[0], between[1]) - first);
+    const end = Math.min(size, list.countBefore(between[2], between[3] + 1) - first) - 1;
+    if (end < start) return { items: [], total: size };
+    range = { ...flipped({ start, end }), isReversed };
+  }
+  const page = pageOf(
+    size,
+    range,
+    (at) => jobAt(at).id,
+    ({ length }) => length,
+  );
+  store.maps.cost += 100 * page.items.length;
+  if (!page.rest) return page;
+  const [low, high] = [jobAt(flipped(page.rest).start), jobAt(flipped(page.rest).end)];
+  return { ...page, rest: { ...page.rest, between: [low.rank, low.order, high.rank, high.order] } };
+}
+
 export const QUERIES: Queries = {
-  job: (store, { id }) => store.get(id)?.view ?? null,
+  job(store, { id }) {
+    const job = store.get(id);
+    return job ? store.viewOf(job) : null;
+  },
   state(store, { id }) {
     const job = store.get(id);
     return job ? listOf(job) : null;
@@ -79,42 +108,40 @@ export const QUERIES: Queries = {
   },
   priorityCounts: ({ lists: { waiting } }, { priorities }) =>
     priorities.map((each) => waiting.countBefore(each, Number.POSITIVE_INFINITY) - waiting.countBefore(each)),
-  list(store, args) {
-    const { list, first, size } = spanOf(store, args.list);
-    const slice = (start: number, end: number) => list.slice(first + start, first + end).map(({ id }) => id);
-    return pageOf(size, args, slice, ({ length }) => length);
-  },
+  list: listPage,
   log(store, args) {
     const token = tokenOf(store, args.id) ?? '';
-    const slice = (start: number, end: number) =>
-      Array.from({ length: end - start }, (_, at) => store.logs.line(token, start + at));
-    return pageOf(store.logs.count(token), args, slice, ({ length }) => length);
+    return pageOf(
+      store.logs.count(token),
+      args,
+      (at) => store.logs.line(token, at),
+      ({ length }) => length,
+    );
   },
   children(store, args) {
-    const job = store.get(args.id);
-    const keys = [...(job?.children?.[args.state] ?? [])];
-    const slice = (start: number, end: number) =>
-      keys
-        .slice(start, end)
-        .map((key): [string, string | null] => [key, (job && store.linkOf(job, key)?.text) ?? null]);
-    store.maps.cost += keys.length;
-    return pageOf(keys.length, args, slice, ([key, text]) => key.length + (text?.length ?? 0));
+    const job = store.get(args.id) ?? { token: '' };
+    const childAt = (at: number) => store.children.at(job, args.state, at);
+    return pageOf(
+      store.children.count(job, args.state),
+      args,
+      childAt,
+      ([key, text]) => key.length + (text?.length ?? 0),
+    );
   },
   childCounts(store, { id }) {
     const job = store.get(id);
-    const counts = CHILD_STATES.map((state) => [state, job?.children?.[state].size ?? 0]);
+    const counts = CHILD_STATES.map((state) => [state, job && store.children.count(job, state)]);
     return job ? (Object.fromEntries(counts) as Record<ChildState, number>) : null;
   },
-  childState: (store, { id, child }) => store.linkOf(store.require(id), child)?.state ?? null,
+  childState: (store, { id, child }) => store.children.stateOf(store.require(id), child) ?? null,
   locks: (store, { ids }) => findLocks(store, ids),
   deduplicated: (store, { id }) => deduplicationOf(store, id)?.jobId ?? null,
   schedule: (store, { id }) => store.schedules.get(id) ?? null,
-  schedules(store, range) {
-    const all = Array.from(store.schedules.entries(), ([id, { nextAt }]): [string, number] => [id, nextAt]);
-    all.sort(([a, aAt], [b, bAt]) => aAt - bAt || (a < b ? -1 : 1));
-    store.maps.cost += 100 * all.length;
-    return pageOf(all.length, range, (start, end) => all.slice(start, end));
-  },
+  schedules: ({ schedules }, range) =>
+    pageOf(schedules.size, range, (at) => {
+      const place = schedules.placeAt(at) as Key;
+      return [schedules.keyAt(place), place[0] as number];
+    }),
   settings: (store) => ({
     settings: [...store.settings.entries()],
     isPaused: store.rules.config().isPaused,
@@ -128,7 +155,7 @@ export const QUERIES: Queries = {
     const minutes = store.minutes.get(args.state) ?? [];
     const { count = 0, sinceMs = 0, earlierCount = 0 } = store.counters[args.state] ?? {};
     return {
-      ...pageOf(minutes.length, args, (start, end) => minutes.slice(start, end)),
+      ...pageOf(minutes.length, args, (at) => minutes[at] as number),
       count,
       sinceMs,
       earlierCount,

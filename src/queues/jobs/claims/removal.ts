@@ -1,12 +1,20 @@
 /** Removes claimable jobs, and tells their parents and children. */
 
-import type { ChangeArgs, ChildState, JobListName, KeepRule } from '../../../protocol/job-calls.ts';
+import {
+  CHILD_STATES,
+  type ChangeArgs,
+  type JobListName,
+  type KeepRule,
+} from '../../../protocol/job-calls.ts';
 import { parseJobKey } from '../../../protocol/job-tracking.ts';
+import { END } from '../../../storage/trees/keys.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
-import type { ClaimableJob } from './claimable-job.ts';
+import { type ClaimableJob, listOf } from './claimable-job.ts';
 
 /** The number of jobs that one finished job removes by their age, unless its rule has a limit. */
 const AGED_MAX = 1_000;
+/** This many of the oldest jobs are cleaned in the order of their list, as BullMQ does. */
+const SORTED_MAX = 1_000;
 /** The number of ids in one message. */
 const MESSAGE_IDS_MAX = 1_000;
 /** The names of the states in events. */
@@ -22,9 +30,6 @@ export interface Removal {
   readonly isExpiry?: boolean;
 }
 
-export const listOf = ({ state, priority }: ClaimableJob): JobListName =>
-  state === 'waiting' && priority > 0 ? 'prioritized' : state;
-
 export function removeJob(store: ClaimStore, job: ClaimableJob, removal: Removal): void {
   const { id, parent, state, deduplicationId } = job;
   const { change, children = 'orphaned' } = removal;
@@ -36,7 +41,7 @@ export function removeJob(store: ClaimStore, job: ClaimableJob, removal: Removal
       child: store.keyOf(job),
       change: parent.queue === store.rules.queue ? change : 'removed',
     });
-  if (job.children) {
+  if (store.children.count(job) > 0) {
     if (children === 'idle') tellChildren(store, job, 'idle');
     tellChildren(store, job, children === 'removed' ? children : 'orphaned');
   }
@@ -51,8 +56,8 @@ export function tellChildren(
   job: ClaimableJob,
   change: NonNullable<Removal['children']>,
 ): void {
-  const states = Object.entries(job.children ?? {}) as [ChildState, Set<string>][];
-  const keys = states.flatMap(([state, all]) => (change !== 'idle' || state === 'pending' ? [...all] : []));
+  const states = change === 'idle' ? (['pending'] as const) : CHILD_STATES;
+  const keys = states.flatMap((state) => [...store.children.keys(job, state)]);
   for (const [queue, ids] of idsByQueue(keys)) {
     // A child in this queue sees for itself whether its parent exists.
     if (change === 'orphaned' && queue === store.rules.queue) continue;
@@ -89,7 +94,7 @@ export function findLocks(
   for (const id of own) {
     const job = store.get(id);
     if (job && store.isLocked(job)) return { isLocked: true, others: [] };
-    for (const key of job?.children?.pending ?? []) {
+    for (const key of job ? store.children.keys(job, 'pending') : []) {
       const child = parseJobKey(key);
       if (child.queue === store.rules.queue) own.add(child.id);
       else others.push(key);
@@ -122,7 +127,8 @@ export function expire(store: ClaimStore, job: ClaimableJob, { count, ageMs, lim
   }
   if (ageMs !== undefined) {
     const aged = list.countBefore(store.callMs - ageMs, Number.POSITIVE_INFINITY);
-    for (const each of list.slice(0, Math.min(aged, limit ?? AGED_MAX))) if (!store.isSpent) drop(each);
+    for (let left = Math.min(aged, limit ?? AGED_MAX); left >= 1 && !store.isSpent; left--)
+      drop(list.first as ClaimableJob);
   }
   while (count !== undefined && list.size > count && !store.isSpent) drop(list.first as ClaimableJob);
 }
@@ -132,7 +138,27 @@ function* jobsIn({ lists }: ClaimStore, list: JobListName): Generator<ClaimableJ
   const all = list === 'prioritized' ? lists.waiting.walk(Number.MIN_VALUE) : lists[list].walk();
   for (const job of all) {
     if (list === 'waiting' && job.priority > 0) return;
-    if (!job.isRemoved) yield job;
+    yield job;
+  }
+}
+
+/** Yields the jobs of a list that have finished, started or been added by a time. It reads few others. */
+export function* jobsUntil(store: ClaimStore, list: JobListName, untilMs: number): Generator<ClaimableJob> {
+  if (list === 'running' || list === 'completed' || list === 'failed') {
+    for (const job of jobsIn(store, list)) {
+      if ((job.finishedAt ?? job.startedAt ?? job.addedAt) <= untilMs) yield job;
+      else if (job.isFinished) return;
+    }
+    return;
+  }
+  const { ages } = store.rows.indexes;
+  for (let start = ages.rank([list]); ; ) {
+    const oldest = ages.slice(start, Math.min(start + SORTED_MAX, ages.rank([list, untilMs, END])));
+    const last = oldest.at(-1);
+    if (!last) return;
+    oldest.sort(({ key: a }, { key: b }) => Number(a[2]) - Number(b[2]) || Number(a[3]) - Number(b[3]));
+    for (const { value } of oldest) yield store.rows.require(value);
+    start = ages.rank([...last.key, END]);
   }
 }
 
@@ -152,12 +178,10 @@ export function clean(
 ): { ids: string[]; hasMore: boolean } {
   const ids: string[] = [];
   let visited = 0;
-  for (const job of jobsIn(store, list)) {
+  for (const job of jobsUntil(store, list, untilMs)) {
     if (ids.length >= limit || store.isSpent) return { ids, hasMore: ids.length < limit };
-    const sinceMs = job.finishedAt ?? (list === 'prioritized' ? undefined : job.startedAt) ?? job.addedAt;
-    if (job.isFinished && sinceMs > untilMs) break;
     visited++;
-    if (sinceMs > untilMs || store.isLocked(job) || (!job.isFinished && isScheduled(store, job))) continue;
+    if (store.isLocked(job) || (!job.isFinished && isScheduled(store, job))) continue;
     removeJob(store, job, { change: 'discarded' });
     ids.push(job.id);
   }
@@ -176,10 +200,10 @@ export function obliterate(store: ClaimStore, { withRunning, limit }: ChangeArgs
       if (count++ >= Math.max(1, limit) || store.isSpent) return true;
       removeJob(store, job, { change: 'discarded' });
     }
-  // Their parents go next, and cause events.
+  // Finish later: removing the parents of these jobs still emits events.
   if (store.inbox.length > 0) return true;
   for (const map of [store.schedules, store.deduplications, store.settings, store.minutes])
-    for (const [key] of map.entries()) {
+    for (const key of map.keys()) {
       if (store.isSpent) return true;
       map.delete(key);
     }

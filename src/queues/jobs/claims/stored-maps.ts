@@ -1,94 +1,162 @@
-/** Maps whose entries are records of the status topic, under the key `odradek.claims.MAP:KEY`. */
+/** Maps in the store whose entries are records of the status topic, under the key `odradek.claims.MAP:KEY`. */
 
 import type * as z from 'zod';
+import { KEY_TEXT_CHARS_MAX, type Key } from '../../../storage/trees/keys.ts';
+import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
+import type { Tree } from '../../../storage/trees/tree.ts';
+import type { Trees } from '../../../storage/trees/tree-store.ts';
 import { parseJson } from '../job-format.ts';
-import type { LoadSteps } from '../load-steps.ts';
-import { heapBytesOf } from '../memory-budget.ts';
 
 export const STORED_KEY_PREFIX = 'odradek.claims.';
-/** About the heap of an entry without its texts. */
-const ENTRY_BYTES = 150;
+/** Its tombstone alone would let one request delete too many entries. */
+const REMOVAL_COST = 300;
+/** The entries that may wait for their tree in one map. */
+const DEFERRED = { count: 16, chars: 4096 };
 
 /** What the maps of one queue share. */
 export class StoredMaps {
-  /** The estimated memory of the queue's claimable jobs, with everything that belongs to them. */
-  bytes = 0;
+  readonly trees: Trees;
   /** About the bytes that the current request has written or read. */
   cost = 0;
   /** The texts to write by key. Null deletes a key. */
   readonly changed = new Map<string, string | null>();
-  /** The newest text of each key, by map, while the log is being loaded. */
-  readonly #loaded = new Map<string, Map<string, string>>();
+  readonly byPrefix = new Map<string, Pick<StoredMap<unknown>, 'load' | 'flush'>>();
+
+  constructor(trees: Trees) {
+    this.trees = trees;
+  }
 
   write(key: string, text: string | null): void {
-    // The order of the records is that of log lines and events after a failover.
+    // Other replicas order the children of a job by their records.
     this.changed.delete(key);
     this.changed.set(key, text);
     this.cost += key.length + (text?.length ?? 0);
   }
 
-  load(key: string, text: string | null): void {
-    const end = key.indexOf(':') + 1;
-    const entries = this.#loaded.get(key.slice(0, end)) ?? new Map<string, string>();
-    this.#loaded.set(key.slice(0, end), entries);
-    entries.delete(key.slice(end));
-    if (text !== null) entries.set(key.slice(end), text);
+  /** Brings the trees up to date with every `setLater`. */
+  flush(): void {
+    for (const map of this.byPrefix.values()) map.flush();
   }
 
-  /** Returns and forgets the loaded texts of the keys with a prefix, in the order of their last writes. */
-  takeLoaded(prefix: string): ReadonlyMap<string, string> {
-    const entries = this.#loaded.get(prefix) ?? new Map<string, string>();
-    this.#loaded.delete(prefix);
-    return entries;
+  /** Applies a record of the log. */
+  load(key: string, text: string | null): void {
+    const end = key.indexOf(':') + 1;
+    this.byPrefix.get(key.slice(0, end))?.load(key.slice(end), text);
   }
 }
 
-/** Its entries are in the order of their last changes. A value that is modified must be set again. */
+interface Ordering<Value> {
+  /** Returns what an entry is sorted by before its key, or undefined if its key is invalid. */
+  orderOf(key: string, value: Value, text: string): Key | undefined;
+  /** Called when an entry enters or leaves the map. */
+  onChange?(order: Key, sign: 1 | -1): void;
+}
+
+/** A value that is modified must be set again. */
 export class StoredMap<Value> {
+  /** The *place* of an entry is its key in this tree: its order, and then its own key. Only this class changes it. */
+  readonly places: Tree;
   readonly #maps: StoredMaps;
   readonly #prefix: string;
   readonly #schema: z.ZodType<Value>;
-  readonly #entries = new Map<string, { readonly value: Value; readonly bytes: number }>();
+  readonly #ordering: Ordering<Value> | undefined;
+  readonly #orders: Tree;
+  readonly #deferred = new Map<string, { readonly value: Value; readonly text: string }>();
 
-  constructor(maps: StoredMaps, name: string, schema: z.ZodType<Value>) {
+  constructor(maps: StoredMaps, name: string, schema: z.ZodType<Value>, ordering?: Ordering<Value>) {
+    this.places = maps.trees.tree(`map.${name}`);
+    this.#orders = maps.trees.tree(`map.${name}.orders`);
     this.#maps = maps;
     this.#prefix = `${STORED_KEY_PREFIX}${name}:`;
     this.#schema = schema;
-  }
-
-  /** Takes the entries that were loaded. Any producer can write to the topic, so invalid ones are skipped. */
-  *load(): LoadSteps {
-    for (const [key, text] of this.#maps.takeLoaded(this.#prefix)) {
-      const { success, data } = this.#schema.safeParse(parseJson(text));
-      if (success) this.remember(key, data, heapBytesOf(text));
-      yield text.length;
-    }
+    this.#ordering = ordering;
+    maps.byPrefix.set(this.#prefix, this);
   }
 
   get size(): number {
-    return this.#entries.size;
+    return this.places.size;
+  }
+
+  /** Applies a record. Any producer can write to the topic, so an invalid one only deletes its key. */
+  load(key: string, text: string | null): void {
+    const parsed = text === null ? undefined : this.#schema.safeParse(parseJson(text));
+    if (parsed?.success) this.remember(key, parsed.data, text as string);
+    else this.#forget(key);
   }
 
   get(key: string): Value | undefined {
-    return this.#entries.get(key)?.value;
+    const deferred = this.#deferred.get(key);
+    if (deferred) return deferred.value;
+    const order = this.orderOf(key);
+    return order && this.valueAt([...order, key]);
+  }
+
+  /** Returns undefined if the map is ordered and lacks the key. */
+  orderOf(key: string): Key | undefined {
+    if (this.size === 0) return undefined;
+    if (!this.#ordering) return [];
+    const bytes = this.#orders.view([key]);
+    return bytes && unpackRow<Key>(bytes);
+  }
+
+  placeAt(index: number): Key | undefined {
+    return this.places.at(index, 'keys')?.key;
+  }
+
+  valueAt(place: Key): Value | undefined {
+    const row = this.places.get(place);
+    return row && JSON.parse(row.slice(row.indexOf('\n') + 1));
+  }
+
+  keyAt(place: Key): string {
+    const key = place.at(-1) as string;
+    if (key.length < KEY_TEXT_CHARS_MAX) return key;
+    const row = this.places.get(place) as string;
+    return JSON.parse(row.slice(0, row.indexOf('\n')));
+  }
+
+  /** Yields the keys from one order on, and before another. The map may change meanwhile. */
+  *keys(from?: Key, before?: Key): Generator<string> {
+    for (const { key } of this.places.walk(from, before, 'keys')) yield this.keyAt(key);
   }
 
   *entries(): Generator<[string, Value]> {
-    for (const [key, { value }] of this.#entries) yield [key, value];
+    for (const key of this.keys()) yield [key, this.get(key) as Value];
   }
 
-  set(key: string, value: Value): void {
-    const text = JSON.stringify(value);
-    this.remember(key, value, heapBytesOf(text));
+  set(key: string, value: Value, text = JSON.stringify(value)): void {
+    this.remember(key, value, text);
     this.#maps.write(this.#prefix + key, text);
   }
 
-  /** Like `set`, but only in memory. */
-  remember(key: string, value: Value, textBytes: number): void {
-    const bytes = ENTRY_BYTES + key.length + textBytes;
-    this.#forget(key);
-    this.#entries.set(key, { value, bytes });
-    this.#maps.bytes += bytes;
+  /** Like `set`, for an entry that nearly every request replaces. Until `flush`, only `get` sees it. */
+  setLater(key: string, value: Value): void {
+    const text = JSON.stringify(value);
+    this.#deferred.set(key, { value, text });
+    this.#maps.write(this.#prefix + key, text);
+    if (this.#deferred.size > DEFERRED.count || text.length > DEFERRED.chars) this.flush();
+  }
+
+  flush(): void {
+    for (const [key, { value, text }] of this.#deferred) this.remember(key, value, text);
+  }
+
+  /** Like `set`, but without a record. */
+  remember(key: string, value: Value, text = JSON.stringify(value)): void {
+    this.#deferred.delete(key);
+    const ordering = this.#ordering;
+    const order = ordering ? ordering.orderOf(key, value, text) : [];
+    if (!order) return;
+    if (ordering) {
+      this.#leavePlace(key);
+      this.#orders.set([key], packRow(order));
+      ordering.onChange?.(order, 1);
+    }
+    // A place has only the start of a long key.
+    this.places.set(
+      [...order, key],
+      `${key.length < KEY_TEXT_CHARS_MAX ? '' : JSON.stringify(key)}\n${text}`,
+    );
   }
 
   delete(key: string): boolean {
@@ -98,7 +166,16 @@ export class StoredMap<Value> {
   }
 
   #forget(key: string): boolean {
-    this.#maps.bytes -= this.#entries.get(key)?.bytes ?? 0;
-    return this.#entries.delete(key);
+    const existed = this.#leavePlace(key);
+    this.#orders.delete([key]);
+    return existed;
+  }
+
+  #leavePlace(key: string): boolean {
+    const order = this.orderOf(key);
+    if (!order || !this.places.delete([...order, key])) return false;
+    this.#ordering?.onChange?.(order, -1);
+    this.#maps.cost += REMOVAL_COST;
+    return true;
   }
 }

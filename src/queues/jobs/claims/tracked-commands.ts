@@ -12,14 +12,14 @@ import {
 } from '../../../protocol/messages/update-jobs.ts';
 import { isAdding, mayReopen } from '../command-checks.ts';
 import { parseJson } from '../job-format.ts';
-import type { JobPage } from '../job-store.ts';
 import type { JobTable } from '../job-table.ts';
 import type { JobState } from '../tracked-job.ts';
+import type { JobPage } from '../tracked-store.ts';
 import { APPLIED, IGNORED, rejection, UNTRACKED, verdict } from '../verdicts.ts';
 import type { ClaimStore } from './claim-store.ts';
 import { type ClaimableJob, textOf } from './claimable-job.ts';
 import { settle } from './flows.ts';
-import { isScheduled, removeJob } from './removal.ts';
+import { isScheduled, jobsUntil, removeJob } from './removal.ts';
 import { delay, promote, reprioritize, retry } from './waiting.ts';
 
 const invalid = (message: string) => rejection(new KafkaError('INVALID_RECORD', message));
@@ -89,8 +89,7 @@ function change(store: ClaimStore, job: ClaimableJob, command: JobCommand): JobR
     const value = textOf(jobs[0]?.value ?? null);
     if (parseJson(value) === undefined)
       return invalid('the value of a job that BullMQ has added must be JSON');
-    job.value = value;
-    store.saveContent(job);
+    store.saveContent(job, { value });
   } else if (type === JOB_COMMAND.promote && state === 'delayed') promote(store, job);
   else if (type === JOB_COMMAND.reschedule && state !== 'running') {
     const isHigh = topic.endsWith('.high');
@@ -111,13 +110,14 @@ function change(store: ClaimStore, job: ClaimableJob, command: JobCommand): JobR
 function clean(store: ClaimStore, { text, delayMs }: JobCommand, others: JobResult): JobResult {
   const state = text === HELD_JOBS ? 'waiting' : (text ?? '');
   let number = Math.max(0, others.number ?? 0);
-  for (const job of isClaimable(state) ? store.lists[state].walk() : []) {
-    const isRecent = delayMs > 0 && (job.finishedAt ?? job.startedAt ?? job.addedAt) > store.callMs - delayMs;
-    if (number >= JOBS_CLEANED_MAX || (isRecent && job.isFinished)) break;
-    if (isRecent || (!job.isFinished && isScheduled(store, job))) continue;
-    removeJob(store, job, { change: 'discarded', hasEvent: !job.isFinished });
-    number++;
-  }
+  const untilMs = delayMs > 0 ? store.callMs - delayMs : Number.POSITIVE_INFINITY;
+  for (const list of state === 'waiting' ? ([state, 'prioritized'] as const) : [state].filter(isClaimable))
+    for (const job of jobsUntil(store, list, untilMs)) {
+      if (number >= JOBS_CLEANED_MAX) break;
+      if (!job.isFinished && ((job.startedAt ?? 0) > untilMs || isScheduled(store, job))) continue;
+      removeJob(store, job, { change: 'discarded', hasEvent: !job.isFinished });
+      number++;
+    }
   return { ...others, number };
 }
 

@@ -3,13 +3,16 @@
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { statusTopicOf as statusTopicName } from '../../../protocol/job-tracking.ts';
-import { QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
+import { callBytesOf, QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
 import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
 import { deferredPermission, revocationOf } from '../auth/access-control.ts';
 import type { BrokerContext } from '../context.ts';
 import { closeCallbacks } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { statusTopicOf } from './tracked-jobs.ts';
+
+/** The size of a small job in a call, from which their number is estimated before the calls are parsed. */
+const BYTES_PER_JOB = 250;
 
 export const runJobCalls = serves(RunJobCalls, async (context, { topic, batches }, from) => {
   const checkQueue = (queue: string) => {
@@ -20,7 +23,12 @@ export const runJobCalls = serves(RunJobCalls, async (context, { topic, batches 
     ]);
     throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', context.access.explain(from, 'write', 'topic', other));
   };
-  return await withClaims(context, topic, (claims) => claims.change(batches, checkQueue));
+  return await withClaims(
+    context,
+    topic,
+    (claims) => claims.change(batches, checkQueue),
+    callBytesOf({ batches }) / BYTES_PER_JOB,
+  );
 });
 
 export const queryJobs = serves(QueryJobs, async (context, request, from) => {
@@ -43,12 +51,13 @@ async function withClaims<T>(
   { image, catchUp, jobs }: BrokerContext,
   name: string,
   use: (claims: ClaimService) => Promise<T>,
+  changedJobs = 0,
 ): Promise<T> {
   // The client may just have created the topic, or have seen the level rise.
   if (!image().topicByName(name) || image().featureLevel < FEATURE_LEVEL.claimableJobs)
     await catchUp.confirm();
   requireLevel(image(), FEATURE_LEVEL.claimableJobs, 'BullMQ and the logs of jobs require');
   const { id } = statusTopicOf(image(), name);
-  const claims = await jobs.claims(id);
+  const claims = await jobs.claims(id, changedJobs);
   return await jobs.isolated(id, () => use(claims));
 }

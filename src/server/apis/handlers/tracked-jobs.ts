@@ -37,10 +37,11 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
   return await readJobs(context, topic, (table, claims) => {
     const claimable = JOB_STATES.map((state) => countOf(claims.table.store, state));
     return {
-      counts: JOB_STATES.map((state, at) => table.store.lists[state].size + (claimable[at] ?? 0)),
+      counts: JOB_STATES.map((state, at) => table.store.indexes[state].size + (claimable[at] ?? 0)),
       held: table.heldCount + countOf(claims.table.store, 'waiting'),
       claimable,
       workers: claims.workerCount,
+      shortage: claims.table.store.rules.checkRoom()?.message ?? '',
     };
   });
 });

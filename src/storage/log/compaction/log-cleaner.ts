@@ -38,7 +38,7 @@ const MAP_BYTES_MAX = 16 * 2 ** 20;
  */
 const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
-/** Compaction stops waiting for a backup at this size, because a new leader of a queue must read all of it. */
+/** Compaction stops waiting for a backup at this size, because a new leader of a delay topic must read all of it. */
 const POSTPONED_BYTES_MAX = 64 * 2 ** 20;
 
 /** The services that the node's cleaner provides while one log is compacted. */

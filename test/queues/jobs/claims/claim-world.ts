@@ -8,17 +8,20 @@ import {
   type JobChange,
 } from '../../../../src/protocol/job-calls.ts';
 import type { CallBatch } from '../../../../src/protocol/messages/job-calls.ts';
-import { type ClaimRules, LoadedClaims } from '../../../../src/queues/jobs/claims/claim-store.ts';
+import type { ClaimRules, ClaimStore } from '../../../../src/queues/jobs/claims/claim-store.ts';
 import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
 import { textOf } from '../../../../src/queues/jobs/claims/claimable-job.ts';
+import { newTrees } from '../../../storage/trees/support.ts';
 
-type StoredRecord = Parameters<LoadedClaims['load']>[1];
+type StoredRecord = Parameters<ClaimStore['load']>[1];
 
 export class ClaimWorld {
   readonly queue: string;
   readonly time: { nowMs: number };
   /** The newest record of each key, in the order of the log. */
   readonly log = new Map<string, StoredRecord>();
+  /** All records, as a follower applies them. */
+  readonly history: [string, StoredRecord][] = [];
   isPaused = false;
   isFull = false;
   table: ClaimTable;
@@ -30,7 +33,7 @@ export class ClaimWorld {
   }
 
   /** Returns the table that a new owner would have. */
-  load(): ClaimTable {
+  load(records: Iterable<[string, StoredRecord]> = this.log): ClaimTable {
     const rules: ClaimRules = {
       queue: this.queue,
       topicId: 'topic',
@@ -41,13 +44,15 @@ export class ClaimWorld {
       maxMessageBytes: () => 2 ** 20,
       checkRoom: () => (this.isFull ? new KafkaError('POLICY_VIOLATION') : undefined),
       hasPlainJobs: () => false,
-      tracked: { byId: () => undefined, byToken: () => undefined },
+      tracked: { byId: () => undefined, rows: { has: () => false } },
+      lacksMemory: () => false,
       onStalled: () => {},
     };
-    const loaded = new LoadedClaims();
-    for (const [key, record] of this.log) loaded.load(key, record);
-    const table = new ClaimTable(rules, loaded.maps, () => {});
-    Array.from(table.load(loaded));
+    const table = new ClaimTable(newTrees(), rules, () => {});
+    for (const [key, record] of records) table.store.load(key, record);
+    table.store.rows.trim(0, () => false);
+    table.takeOver();
+    table.store.sweep();
     return table;
   }
 
@@ -55,9 +60,11 @@ export class ClaimWorld {
   flush(): number {
     const records = this.table.store.takeRecords();
     for (const { key, value, headers = [] } of records) {
+      this.history.push([textOf(key), { value, headers }]);
       this.log.delete(textOf(key));
       if (value) this.log.set(textOf(key), { value, headers });
     }
+    this.table.store.rows.trim(0, ({ state }) => state === 'running');
     return records.length;
   }
 
@@ -82,7 +89,7 @@ export class ClaimWorld {
 export function stateOf({ store }: ClaimTable): unknown {
   const { lists, logs } = store;
   const jobs = CLAIMABLE_STATES.flatMap((state) => [...lists[state].walk()]).map((job) => ({
-    ...job.view,
+    ...store.viewOf(job),
     token: job.token,
     order: job.order,
     rank: job.rank,
@@ -91,7 +98,7 @@ export function stateOf({ store }: ClaimTable): unknown {
     isOrphan: job.isOrphan,
     missingChildren: job.missingChildren,
     children: CHILD_STATES.map((state) =>
-      Array.from(job.children?.[state] ?? [], (key) => [key, store.linkOf(job, key)]),
+      Array.from({ length: store.children.count(job, state) }, (_, at) => store.children.at(job, state, at)),
     ),
     log: Array.from({ length: logs.count(job.token) }, (_, at) => logs.line(job.token, at)),
   }));

@@ -99,15 +99,18 @@ test('calls name the feature level that they require, and work once the node is 
   expect(await add(job('x'))).toEqual(['x']);
 });
 
-test('at the memory limit, adding fails while workers go on, and finished jobs make room', async () => {
-  const { session, run, add, stateOf } = await setUp({ limits: { trackedJobsBytesMax: 2 ** 20 } });
-  const large = job('large', { value: JSON.stringify('x'.repeat(2 ** 20)) });
-  await add(large);
-  await expect(add(job('x'))).rejects.toThrow('limits.trackedJobsBytesMax');
-  await run(session.change('claim', CLAIM));
-  await run(session.change('finish', { id: 'large', lock: CLAIM.lock, state: 'completed' }));
-  expect([await add(job('x')), await stateOf('large')]).toEqual([['x'], null]);
-});
+test.each([false, true])(
+  'a list misses no job while others leave it between its pages (reversed: %s)',
+  async (isReversed) => {
+    const { session, run, add } = await setUp();
+    const ids = Array.from({ length: 3_000 }, (_, at) => `j${at}`);
+    await add(...ids.map((id) => job(id)));
+    if (isReversed) ids.reverse();
+    const listed = session.range('list', { list: 'waiting', start: 0, end: -1, isReversed });
+    await run(session.change('remove', { id: ids[0] as string, withChildren: false }));
+    expect((await run(listed)).items).toEqual(ids);
+  },
+);
 
 test('an id belongs to one job of either kind, also after a restart', async () => {
   const { session, queue, cluster, start, run, add, stateOf } = await setUp();

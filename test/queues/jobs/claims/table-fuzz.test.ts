@@ -81,10 +81,13 @@ function play(random: Prng, worlds: ClaimWorld[], steps: number): void {
     }
     if (random.chance(0.1)) {
       world.table.sweep();
-      if (random.chance(0.3)) world.table.evict(2);
       expectStored(world, world.flush() > 0);
     }
-    if (random.chance(0.05)) world.table = world.load();
+    if (random.chance(0.05)) {
+      const follower = world.load(world.history);
+      expectSame(stateOf(follower), stateOf(world.table), 'a follower is equal');
+      world.table = random.chance(0.5) ? follower : world.load();
+    }
   }
 }
 
@@ -108,7 +111,7 @@ test.each(SEEDS)('seed %i: a reloaded table is equal, a retry has no effect, and
   for (const world of worlds) {
     const left = [...world.log.keys()].filter((key) => !/^odradek\.claims\.(counters|received):/.test(key));
     expect(left).toEqual([]);
-    expect(world.table.store.maps.bytes).toBe(world.load().store.maps.bytes);
+    expect(world.table.store.rows.bytes).toBe(0);
   }
 });
 

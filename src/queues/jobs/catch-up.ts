@@ -1,0 +1,148 @@
+/** Keeps an owner's store current: it reads the log's tail, and runs the commands of committed transactions. */
+
+import { sleep } from '../../platform/time/retry.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { JOB_COMMAND, JOB_VERDICT, type JobCommand } from '../../protocol/messages/update-jobs.ts';
+import { nextTurn } from '../scheduler/log-follower.ts';
+import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
+import { checkCommand } from './command-checks.ts';
+import type { JobHost } from './host.ts';
+import type { Inbox } from './inbox.ts';
+import { parseOptions } from './job-format.ts';
+import type { StatusWriter } from './status-writer.ts';
+import type { StatusReplica } from './store/status-replica.ts';
+
+/** The longest time for which a request waits for the commands of committed transactions, and its poll interval. */
+const COMMIT_WAIT_MS = { max: 2_000, poll: 2 };
+const UNWRITTEN_STEPS_MAX = 500;
+
+export class CatchUp {
+  readonly #host: JobHost;
+  readonly #replica: StatusReplica;
+  readonly #writer: StatusWriter;
+  readonly #inbox: Inbox;
+  readonly #beforeCommands: () => void;
+  #stepping: Promise<void> | undefined;
+
+  /** `beforeCommands` is called whenever the log is read to its end. Its first call must take the jobs over. */
+  constructor(host: JobHost, replica: StatusReplica, writer: StatusWriter, beforeCommands: () => void) {
+    this.#host = host;
+    this.#replica = replica;
+    this.#writer = writer;
+    this.#inbox = replica.jobs.inbox;
+    this.#beforeCommands = beforeCommands;
+  }
+
+  /** True if the store reflects the whole log, with its committed commands. */
+  get isCurrent(): boolean {
+    return this.#replica.jobs.isOwned && this.#replica.isAtEnd && !this.#inbox.hasCommitted;
+  }
+
+  /** Catches up in the background. */
+  start(): void {
+    if (this.#stepping || this.isCurrent || !this.#writer.isLeading) return;
+    this.untilCurrent().catch((error: unknown) => this.#replica.onFailure(error));
+  }
+
+  /** @throws KafkaError if this node no longer leads */
+  async untilCurrent(): Promise<void> {
+    while (!this.isCurrent) await this.#step();
+    this.#writer.checkLeading();
+  }
+
+  /**
+   * Resolves once the log shows the effect of every transaction that was committed before the call.
+   * @throws KafkaError if that takes too long
+   */
+  async settle(): Promise<void> {
+    const deadlineMs = this.#host.clock.monotonicMs() + COMMIT_WAIT_MS.max;
+    await this.untilCommitted();
+    let offset = this.#writer.committedOffset;
+    await this.#until(deadlineMs, () => {
+      offset = Math.min(offset, this.#writer.committedOffset);
+      return offset <= this.#replica.log.highWatermark;
+    });
+  }
+
+  /**
+   * Reads the log, and waits for the markers of the transactions that are committed and concern the same jobs as the
+   * commands. A producer learns of its commit before those are written, and its next call must not overtake them.
+   */
+  async untilCommitted(commands?: readonly JobCommand[]): Promise<void> {
+    const { clock, confirmImage, image } = this.#host;
+    while (!this.isCurrent) await this.#step();
+    const isAboutAll = !commands || commands.some(({ id }) => id === '');
+    const producers = this.#inbox.producers(isAboutAll ? undefined : commands.map(({ id }) => id));
+    if (producers.length === 0) return;
+    const open = new Map(producers.map((id) => [id, this.#inbox.transactionOf(id)]));
+    await confirmImage();
+    const committing = [...image().openTransactions.values()].flatMap(({ state, marker }) =>
+      state === 'PrepareCommit' && marker && open.has(marker.producerId) ? marker.producerId : [],
+    );
+    await this.#until(clock.monotonicMs() + COMMIT_WAIT_MS.max, () =>
+      committing.every((id) => this.#inbox.transactionOf(id) !== open.get(id)),
+    );
+  }
+
+  /** Follows the log until the store is current and the condition holds. */
+  async #until(deadlineMs: number, isDone: () => boolean): Promise<void> {
+    const { clock, timers } = this.#host;
+    for (;;) {
+      while (!this.isCurrent) await this.#step();
+      this.#writer.checkLeading();
+      if (isDone()) return;
+      if (clock.monotonicMs() >= deadlineMs)
+        throw new KafkaError(
+          'OFFSET_NOT_AVAILABLE',
+          `a committed transaction has not reached ${this.#replica.jobs.topic.name} yet`,
+        );
+      await sleep(timers, COMMIT_WAIT_MS.poll);
+    }
+  }
+
+  #step(): Promise<void> {
+    this.#stepping ??= this.#readNext().finally(() => {
+      this.#stepping = undefined;
+    });
+    return this.#stepping;
+  }
+
+  async #readNext(): Promise<void> {
+    const replica = this.#replica;
+    this.#writer.checkLeading();
+    if (!replica.isAtEnd || replica.isBusy) await replica.advance(replica.log.logEndOffset);
+    if (replica.closing) this.#writer.checkLeading();
+    if (!replica.isAtEnd) return;
+    this.#beforeCommands();
+    // The records of a large transaction must not pile up in memory while they cannot be appended.
+    if (this.#inbox.hasCommitted && replica.jobs.tracked.store.unwrittenSteps > UNWRITTEN_STEPS_MAX)
+      this.#writer.checkWritable();
+    this.#runCommitted();
+    if (this.#inbox.hasCommitted) await nextTurn(this.#host.timers);
+  }
+
+  /**
+   * Runs the next committed commands. Their transaction cannot fail any more, so a lack of room stops only the ticks
+   * of schedules, which nothing else would stop.
+   */
+  #runCommitted(): void {
+    const { jobs, log } = this.#replica;
+    const full = this.#host.shortageOf(log.topicId)?.error;
+    for (const [key, command] of this.#inbox.take()) {
+      const problem = command
+        ? (checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??
+          (full && isTick(command) ? full : undefined))
+        : new KafkaError('INVALID_RECORD', `${key} is not a command`);
+      if (problem) jobs.reject(problem);
+      else if (command && jobs.execute(command, true).verdict === JOB_VERDICT.ignored && isTick(command))
+        this.#host.meter.counter(SCHEDULER_METRICS.skippedTicks).add();
+      jobs.tracked.store.deleteKey(key);
+      this.#writer.committedOffset = Number.POSITIVE_INFINITY;
+    }
+    // Otherwise the records stay in the store until a tick or a command can append them.
+    if (this.#writer.isWritable) void this.#writer.flush();
+  }
+}
+
+const isTick = (command: JobCommand | undefined): boolean =>
+  command?.type === JOB_COMMAND.add && parseOptions(command.jobs[0]?.options ?? null)?.schedule !== undefined;

@@ -1,0 +1,40 @@
+/** What the jobs of one status topic need from their node. */
+
+import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import type { Isolation } from '../../platform/isolation.ts';
+import type { Disk, Random } from '../../platform/ports.ts';
+import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
+import type { KafkaError } from '../../protocol/errors.ts';
+import type { PageCache } from '../../storage/trees/page-cache.ts';
+import type { FollowerHost } from '../scheduler/log-follower.ts';
+import type { JobMemory } from './memory-budget.ts';
+import type { RelayHost } from './relay.ts';
+
+export interface JobPorts extends RelayHost, FollowerHost {
+  readonly nodeId: number;
+  readonly random: Random;
+  readonly disk: Disk;
+  readonly leaders: Pick<LeaderClient, 'produce' | 'retry' | 'lookupKeys'>;
+  /** False if this broker's session may have expired, so that another node may lead the partition. */
+  hasLease(): boolean;
+  /** Resolves once this node's image has every change that the controller had made before the call. */
+  confirmImage(): Promise<void>;
+}
+
+/** Why a queue may not add jobs. */
+export interface Shortage {
+  readonly resource: 'memory' | 'disk';
+  readonly error: KafkaError;
+}
+
+export interface JobHost extends JobPorts {
+  readonly jobClock: SteadyJobClock;
+  readonly memory: JobMemory;
+  readonly cache: PageCache;
+  /** The sums over all open stores, which each of them updates. */
+  readonly usage: { stores: number; objectBytes: number; residentBytes: number };
+  shortageOf(topicId: string): Shortage | undefined;
+  /** True if the topics of a queue may have records. */
+  hasRecords(queue: string): boolean;
+  isolationOf(topicId: string): Isolation;
+}

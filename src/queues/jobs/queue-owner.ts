@@ -1,0 +1,220 @@
+/**
+ * The leader of a status topic, which runs the commands and the periodic work of its jobs. An instance lasts for one
+ * leader epoch, or until its store is closed.
+ */
+
+import { Deadlines } from '../../platform/time/deadlines.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import {
+  JOB_COMMAND,
+  JOB_VERDICT,
+  type JobCommand,
+  type JobResult,
+} from '../../protocol/messages/update-jobs.ts';
+import type { Partition } from '../../storage/replication/partition.ts';
+import { CatchUp } from './catch-up.ts';
+import { ClaimService } from './claims/claim-service.ts';
+import { checkCommand, checkTargets, isAdding } from './command-checks.ts';
+import type { JobHost } from './host.ts';
+import { Placements } from './placements.ts';
+import { QueueWatch } from './queue-watch.ts';
+import { RELAY_WAIT_MS, Relay } from './relay.ts';
+import { StatusWriter } from './status-writer.ts';
+import type { JobStore } from './store/job-store.ts';
+import type { StatusReplica } from './store/status-replica.ts';
+import { TurnGate } from './turn-gate.ts';
+import { BUSY } from './verdicts.ts';
+
+/** The number of finished jobs that one slice of the periodic work deletes. */
+const EXPIRED_MAX = 1_000;
+/** The pause between two such slices while work is left. */
+const SLICE_PAUSE_MS = 20;
+
+export interface UpdatedJobs {
+  readonly results: JobResult[];
+  readonly offset: number;
+  readonly hasPlaced: boolean;
+}
+
+export class QueueOwner {
+  readonly replica: StatusReplica;
+  readonly writer: StatusWriter;
+  readonly catchUp: CatchUp;
+  readonly gate: TurnGate;
+  /** The service may be used once `catchUp` has been current. */
+  readonly claims: ClaimService;
+  readonly #host: JobHost;
+  readonly #jobs: JobStore;
+  readonly #placements: Placements;
+  readonly #relay: Relay;
+  readonly #deadlines: Deadlines;
+  /** Set once the jobs are taken over. */
+  #watch: QueueWatch | undefined;
+  /** The log end offset at the last tick. */
+  #tickOffset = 0;
+  #hasNextSlice = false;
+
+  constructor(host: JobHost, partition: Partition, replica: StatusReplica) {
+    this.replica = replica;
+    this.gate = new TurnGate(host.timers);
+    this.#host = host;
+    this.#jobs = replica.jobs;
+    this.#deadlines = new Deadlines(host.clock, host.timers);
+    this.#placements = new Placements(host, replica, {
+      flush: () => this.writer.flush(),
+      onImage: () => this.onImage(),
+      later: (delayMs, run) => this.#later(delayMs, run),
+    });
+    this.#relay = new Relay(host, this.#placements);
+    this.writer = new StatusWriter(host, partition, replica, this.#relay);
+    this.claims = new ClaimService(replica.jobs.claimable, this.writer, host.clock, this.#deadlines);
+    this.catchUp = new CatchUp(host, replica, this.writer, () => {
+      if (!this.#watch) this.#takeOver();
+      this.onImage();
+    });
+    // The owner waits like a consumer's fetch, to notice the commands and markers of transactions.
+    const watcher = { wake: () => this.catchUp.start() };
+    partition.waiters.consumerFetches.add(watcher);
+    replica.onClose = () => {
+      partition.waiters.consumerFetches.delete(watcher);
+      this.claims.close();
+      this.#deadlines.clear();
+      this.#relay.close();
+    };
+    this.catchUp.start();
+  }
+
+  /**
+   * Runs commands in order, and resolves once their outcome is durable.
+   * @throws KafkaError if the outcome is unknown
+   */
+  async update(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
+    const { writer, catchUp } = this;
+    const placements = this.#placements;
+    const { inbox, tracked } = this.#jobs;
+    if (inbox.hasOpen || !catchUp.isCurrent) await catchUp.untilCommitted(commands.filter(isFromClient));
+    writer.checkWritable();
+    this.onImage();
+    // It is not known yet from which of the two times a delay must be counted.
+    if (this.#host.jobClock.unconfirmedMs !== 0 && commands.some(hasDelay))
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', "the leader's clock has just jumped; retry later");
+    const offset = this.replica.log.logEndOffset;
+    const starting = commands.flatMap(
+      ({ type, token }) => (type === JOB_COMMAND.start && tracked.store.byToken(token)) || [],
+    );
+    const unplaced = placements.unstored(starting);
+    const results = this.#run(commands);
+    const updated = { results, offset, hasPlaced: unplaced.length > 0 };
+    // A job may start before that is durable, because the worker repeats the command while the job runs.
+    // The worker of an updated job looks up its content first, and a lookup returns only what is durable.
+    const mayRun = (at: number) =>
+      commands[at]?.type === JOB_COMMAND.start &&
+      results[at]?.verdict === JOB_VERDICT.applied &&
+      (commands[at].isRenewal || !results[at].grant?.isUpdated);
+    if (commands.every((_, at) => mayRun(at)) && this.#host.hasLease()) {
+      placements.flush(unplaced);
+      // Its position must be durable, or the next leader would write the job again and let that copy run too.
+      if (!placements.areDurable(starting)) await placements.storing;
+      if (this.replica.closing) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+      if (placements.areDurable(starting) && writer.isLeading) return updated;
+    }
+    this.claims.wake();
+    await writer.append(true);
+    await this.#untilRelayed(commands);
+    return updated;
+  }
+
+  /** Call it after each change of the metadata. */
+  onImage(): void {
+    if (!this.#watch || this.replica.closing) return;
+    this.#watch.onImage(this.#host.image(), this.#targets);
+    this.claims.wake();
+  }
+
+  /** Runs the periodic checks. */
+  tick(): void {
+    const { log } = this.replica;
+    this.catchUp.start();
+    if (!this.writer.isWritable || log.highWatermark < this.#tickOffset) this.#jobs.claimable.onOutage();
+    this.#tickOffset = log.logEndOffset;
+    this.#runSlice();
+  }
+
+  get #targets(): readonly string[] {
+    return this.#jobs.topic.config.jobs?.targets ?? [];
+  }
+
+  #takeOver(): void {
+    const jobs = this.#jobs;
+    jobs.trim(0, 0, true);
+    jobs.isOwned = true;
+    this.#watch = new QueueWatch(jobs.tracked, jobs.rules);
+    jobs.claimable.takeOver();
+    jobs.tracked.takeOver();
+  }
+
+  #run(commands: readonly JobCommand[]): JobResult[] {
+    const jobs = this.#jobs;
+    const { topic } = jobs;
+    const image = this.#host.image();
+    const moving = jobs.inbox.movingTokens();
+    const full = commands.some(isAdding) ? this.#host.shortageOf(topic.id)?.error : undefined;
+    return commands.map((command) => {
+      const { type, token } = command;
+      const problem =
+        checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??
+        (isAdding(command) ? full : undefined) ??
+        (isAdding(command) || type === JOB_COMMAND.update ? checkTargets(command, topic, image) : undefined);
+      if (problem) return jobs.reject(problem);
+      const isMoving =
+        moving && (type === JOB_COMMAND.flush || (type === JOB_COMMAND.start && moving.has(token)));
+      return isMoving ? BUSY : jobs.execute(command, false);
+    });
+  }
+
+  #runSlice(): void {
+    const { writer } = this;
+    const { tracked, claimable, inbox, rules, topic } = this.#jobs;
+    if (!writer.isWritable) return;
+    const hasSweepsLeft = claimable.sweep();
+    writer.add(claimable.store.takeRecords());
+    const expired = tracked.expire(rules.nowMs() - (topic.config.jobs?.retentionMs ?? 0), EXPIRED_MAX);
+    this.onImage();
+    // A move writes its command before it finishes the ticket, so that command must have been read.
+    const hasChangesLeft =
+      this.catchUp.isCurrent && this.#watch?.tick(this.#host.image(), this.#targets, inbox.movingTokens());
+    void writer.flush(writer.hasUnconfirmed);
+    this.replica.maintain();
+    const hasMore = hasSweepsLeft || hasChangesLeft || expired > EXPIRED_MAX / 10;
+    if (!hasMore || this.#hasNextSlice || this.replica.isBusy) return;
+    this.#hasNextSlice = true;
+    this.#later(SLICE_PAUSE_MS, () => {
+      this.#hasNextSlice = false;
+      this.#runSlice();
+    });
+  }
+
+  #later(delayMs: number, run: () => void): void {
+    if (!this.replica.closing) this.#deadlines.set(delayMs, () => this.replica.quietly(run));
+  }
+
+  /** A job with a key must be in its queue first, or the caller's next job for that key could overtake it. */
+  async #untilRelayed(commands: readonly JobCommand[]): Promise<void> {
+    const isFlush = commands.some(({ type }) => type === JOB_COMMAND.flush);
+    const keyed = commands
+      .filter(({ type, jobs }) => type === JOB_COMMAND.add && jobs[0]?.key)
+      .map(({ token }) => token);
+    if (!isFlush && keyed.length === 0) {
+      if (this.#relay.isBehind && commands.some(isAdding)) await this.#relay.flush(undefined, RELAY_WAIT_MS);
+      return;
+    }
+    if (!(await this.#relay.flush(isFlush ? undefined : keyed, RELAY_WAIT_MS)))
+      throw new KafkaError('REQUEST_TIMED_OUT', 'the jobs are stored, but have not reached their queue yet');
+  }
+}
+
+const hasDelay = ({ type, delayMs, jobs }: JobCommand): boolean =>
+  (type === JOB_COMMAND.reschedule && delayMs > 0) || jobs.some((job) => job.delayMs > 0);
+
+/** The commands of workers and of moves are ordered by their lease and position, not by time. */
+const isFromClient = ({ type, attempt }: JobCommand): boolean => attempt === 0 && type !== JOB_COMMAND.placed;

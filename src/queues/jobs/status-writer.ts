@@ -1,0 +1,159 @@
+/** Appends the records of an owner's changes to the status topic, and acts on their effects once they are durable. */
+
+import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
+import { outsideIsolation } from '../../platform/isolation.ts';
+import { atMost } from '../../platform/time/retry.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import type { Partition } from '../../storage/replication/partition.ts';
+import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
+import type { RecordContent } from '../scheduler/routing.ts';
+import { batchesOf, groupsOf } from './batches.ts';
+import type { JobHost } from './host.ts';
+import type { Effects } from './job-machine.ts';
+import { RELAY_WAIT_MS, type Relay } from './relay.ts';
+import type { StatusReplica } from './store/status-replica.ts';
+
+const WRITE_TIMEOUT_MS = 5_000;
+/** Deleting this key changes nothing, but its replication proves that the store is current and durable. */
+const BARRIER_KEY = 'odradek.barrier';
+
+export class StatusWriter {
+  readonly leader: PartitionLeader;
+  /** The effects of the committed commands are durable at this high watermark. It is infinite until they are appended. */
+  committedOffset = 0;
+  readonly #host: JobHost;
+  readonly #partition: Partition;
+  readonly #replica: StatusReplica;
+  readonly #relay: Relay;
+  /** The effects whose records are appended but not known to be durable, oldest first. */
+  readonly #unconfirmed: Effects[] = [];
+  #lastAppend:
+    | { readonly endOffset: number; readonly pending: ReturnType<PartitionLeader['produce']> }
+    | undefined;
+
+  constructor(host: JobHost, partition: Partition, replica: StatusReplica, relay: Relay) {
+    this.leader = partition.led as PartitionLeader;
+    this.#host = host;
+    this.#partition = partition;
+    this.#replica = replica;
+    this.#relay = relay;
+  }
+
+  get isLeading(): boolean {
+    return !this.#replica.closing && this.#partition.ledFor(-1, -1) === this.leader;
+  }
+
+  /** Changing the store while appends are bound to fail would only force it to be opened again. */
+  get isWritable(): boolean {
+    const { jobs, log } = this.#replica;
+    return (
+      jobs.isOwned &&
+      this.isLeading &&
+      this.leader.core.hasEnoughReplicas &&
+      log.hasRoom &&
+      !isFrozen(this.#host.image(), log.topicId)
+    );
+  }
+
+  get hasUnconfirmed(): boolean {
+    return this.#unconfirmed.length > 0;
+  }
+
+  checkLeading(): void {
+    if (!this.isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+  }
+
+  checkWritable(): void {
+    if (this.isWritable) return;
+    this.checkLeading();
+    const frozen = frozenAppendError(this.#host.image(), this.#topic.id);
+    if (frozen) throw frozen;
+    throw this.#replica.log.hasRoom
+      ? new KafkaError('NOT_ENOUGH_REPLICAS', this.leader.core.describeShortage())
+      : new KafkaError('KAFKA_STORAGE_ERROR', `the disk of the leader of ${this.#topic.name} is full`);
+  }
+
+  /**
+   * Resolves once the jobs' present state is durable. Until then, lookups return the one before.
+   * @throws KafkaError if it could not be replicated
+   */
+  async untilDurable(): Promise<void> {
+    if (!this.#lastAppend || this.#lastAppend.endOffset <= this.#replica.log.highWatermark) return;
+    const { errorCode, errorMessage } = await this.#lastAppend.pending;
+    if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
+  }
+
+  /** Adds records of claimable jobs to the next append. */
+  add(records: RecordContent[]): void {
+    this.#replica.jobs.tracked.store.writeGroup(records);
+  }
+
+  /** Without records, it writes only if a deposed leader could otherwise confirm what it has read. */
+  async commit(records: RecordContent[]): Promise<void> {
+    const { logEndOffset, highWatermark } = this.#replica.log;
+    if (records.length === 0) this.#replica.maintain();
+    if (records.length === 0 && this.#host.hasLease()) {
+      if (highWatermark >= logEndOffset) return;
+      const last = this.#lastAppend?.endOffset === logEndOffset ? await this.#lastAppend.pending : undefined;
+      if (last?.errorCode === ERROR_CODE.NONE) return;
+    }
+    if (records.length === 0) this.checkWritable();
+    this.add(records);
+    await this.append(records.length === 0);
+  }
+
+  /** Like `append`, but never fails. The next tick makes up for a failure. */
+  flush(isBarrier = false): Promise<void> {
+    return this.append(isBarrier).catch((error: unknown) => {
+      if (!(error instanceof KafkaError)) this.#replica.onFailure(error);
+    });
+  }
+
+  /** Appends the store's records synchronously. With `isBarrier`, it writes even if there are none. */
+  async append(isBarrier: boolean): Promise<void> {
+    const replica = this.#replica;
+    const { log } = replica;
+    const table = replica.jobs.tracked;
+    if (replica.closing) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    let effects = table.takeEffects();
+    const isTracked = effects.issuedOrder + effects.withdrawn.length > 0 || isBarrier;
+    if (effects.groups.length === 0) {
+      if (!isTracked) return;
+      table.store.deleteKey(BARRIER_KEY);
+      effects = { ...effects, groups: table.takeEffects().groups };
+    }
+    const { groups } = effects;
+    const baseOffset = log.logEndOffset;
+    const endOffset = groups.reduce((sum, group) => sum + group.length, baseOffset);
+    // A step that the log rejects, such as cancelling a huge flow, would be retried forever, and block the queue.
+    const { maxMessageBytes } = this.#topic.config;
+    const parts = groups.splice(0).flatMap((group) => groupsOf(group, maxMessageBytes));
+    const batches = batchesOf(parts, Math.floor(this.#host.clock.wallMs()));
+    const pending = this.isLeading
+      ? outsideIsolation(this.#host.crash, () => this.leader.produce(batches, -1, WRITE_TIMEOUT_MS, {}))
+      : undefined;
+    if (pending) this.#lastAppend = { endOffset, pending };
+    // The store must not be used once it has records that the log lacks.
+    if (log.logEndOffset !== endOffset) replica.close();
+    else
+      replica.onAppended(
+        baseOffset,
+        batches.reduce((sum, { length }) => sum + length, 0),
+      );
+    if (this.committedOffset === Number.POSITIVE_INFINITY) this.committedOffset = endOffset;
+    if (isTracked) this.#unconfirmed.push(effects);
+    replica.maintain();
+    const { errorCode, errorMessage } = (await pending) ?? { errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER };
+    if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
+    const confirmed = this.#unconfirmed.splice(0, this.#unconfirmed.indexOf(effects) + 1);
+    for (const { issuedOrder } of confirmed) this.#relay.release(issuedOrder);
+    const withdrawn = confirmed.flatMap((each) => each.withdrawn);
+    if (withdrawn.length > 0) await atMost(this.#host.timers, RELAY_WAIT_MS, this.#relay.withdraw(withdrawn));
+    if (replica.isBusy) await replica.backpressure();
+  }
+
+  get #topic(): TopicImage {
+    return this.#replica.jobs.topic;
+  }
+}
