@@ -20,6 +20,7 @@ import type { SimLogLine } from '../sim/timeline.ts';
 import { SimWorld } from '../sim/world.ts';
 import { Situations } from '../situations.ts';
 import { Intrusion } from '../workloads/intruder.ts';
+import { TINY_JOB_MEMORY } from '../workloads/job-stores.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { TIERED_NODE, TIERED_TOPIC } from '../workloads/tiers/index.ts';
 import { Stuck } from '../workloads/workload.ts';
@@ -134,6 +135,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     ...(isTiered && TIERED_NODE),
     limits: {
       ...(isTiered && TIERED_NODE.limits),
+      ...(plan.pausesMs.jobStores ? TINY_JOB_MEMORY : {}),
       raftSnapshotEntries: SNAPSHOT_ENTRIES,
       retentionCheckMs: RETENTION_CHECK_MS,
       compactionCheckMs: COMPACTION_CHECK_MS,

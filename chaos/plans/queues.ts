@@ -110,4 +110,10 @@ export const QUEUES = {
   claimableJobs: failovers.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
   /** The calls on claimable jobs are duplicated, reordered, interrupted or late. */
   claimableJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
+  /** Like `jobModel`, with tiny caches, and with job stores whose files are corrupted or lost. */
+  jobStores: failovers.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60, jobStores: 2_000 } })),
+  /** Like `jobStores`, with claimable jobs. */
+  claimableJobStores: failovers.map(
+    (plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100, jobStores: 2_000 } }),
+  ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

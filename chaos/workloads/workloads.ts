@@ -13,6 +13,7 @@ import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
 import { jobModel } from './job-model/index.ts';
+import { jobStores } from './job-stores.ts';
 import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { standbys } from './mirrors/standbys.ts';
@@ -55,6 +56,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   progress,
   noEviction,
   claimableJobs,
+  jobStores,
 ];
 
 export interface WorkloadsOptions {

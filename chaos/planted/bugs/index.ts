@@ -6,6 +6,7 @@ import { COMPACTION_BUGS } from './compaction.ts';
 import { CONTENDED_BUGS } from './contended.ts';
 import { DRILL_BUGS } from './drills.ts';
 import { GROUP_BUGS } from './groups.ts';
+import { JOB_STORE_BUGS } from './job-stores.ts';
 import { JOURNAL_BUGS } from './journal.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
@@ -41,6 +42,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...MIRROR_BUGS,
   ...QUEUE_BUGS,
   ...TRACKED_JOB_BUGS,
+  ...JOB_STORE_BUGS,
   ...SUBSCRIPTION_BUGS,
   ...LOOKUP_BUGS,
   ...TIER_BUGS,

@@ -31,3 +31,11 @@ test('claimable jobs and their flows keep their guarantees', { timeout: TIMEOUT_
   const network = await simulate('queues', ['--scenario', 'claimableJobsNetwork', '--seeds', '2']);
   expect(CLAIMABLE_JOB_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
 });
+
+test.each(['jobStores', 'claimableJobStores'])(
+  '%s survive tiny caches and lost files',
+  { timeout: TIMEOUT_MS },
+  async (scenario) => {
+    expect(await simulate('queues', ['--scenario', scenario, '--seeds', '3'])).toContain('jobStores');
+  },
+);

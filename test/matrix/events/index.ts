@@ -1,5 +1,6 @@
 import type { Event } from '../feature.ts';
 import { acls } from './acls.ts';
+import { failoverWithBacklog, fullNode } from './backlogs.ts';
 import { pointInTime, restore } from './backups.ts';
 import { degraded } from './degraded.ts';
 import { dev } from './dev.ts';
@@ -17,6 +18,8 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   restart: rollingRestart,
   upgrade: rollingUpgrade,
   degraded,
+  neighbour: fullNode,
+  backlog: failoverWithBacklog,
   partitions: newPartitions,
   replicas: movedReplicas,
   compression: changedCompression,
