@@ -142,7 +142,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput aggregates background backups browser bulk bullmq compaction console end-users failover fanout figures floor groups idempotency idle keys \
+BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fanout figures floor groups idempotency idle keys \
 	limits logins members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
@@ -155,6 +155,7 @@ transactions.args = --only transactions $(compare_args)
 throughput.args = $(RECORDS)
 aggregates.args = $(or $(RECORDS),1000)
 background.args = $(or $(MEBIBYTES),1024) $(RATE)
+backlog.args = --parts '$(PARTS)' --apis '$(APIS)' --scale '$(SCALE)'
 bulk.args = --parts '$(PARTS)' --nodes '$(NODES)' --partitions '$(PARTITIONS)' --before '$(BEFORE)'
 end-users.args = --minutes '$(MINUTES)' --baseline '$(BASELINE)' --users '$(USERS)'
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'

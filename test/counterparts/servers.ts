@@ -30,6 +30,14 @@ export class Servers {
     await Promise.all(running.map(({ child }) => once(child, 'exit')));
   }
 
+  /** Kills the first server, and starts it again with its data. */
+  protected async respawn(): Promise<void> {
+    const { child } = this.#servers.shift() as { child: ChildProcess };
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    this.spawn(child.spawnfile, child.spawnargs.slice(1));
+  }
+
   protected spawn(program: string, args: readonly string[]): void {
     // Use a separate session, as Odradek's nodes do, because Linux divides CPU time among sessions first.
     const server = { child: spawn(program, args, { cwd: this.dir, detached: true }), log: '' };

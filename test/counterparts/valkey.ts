@@ -37,4 +37,9 @@ export class Valkey extends Servers {
     await valkey.untilLogged(/:M .*Ready to accept connections|REPLICA sync: Finished with success/);
     return valkey;
   }
+
+  async restart(): Promise<void> {
+    await this.respawn();
+    await this.untilLogged(/Ready to accept connections/);
+  }
 }

@@ -2,7 +2,8 @@
 export async function open(require, address) {
   const { Queue, Worker, setDefaultBackendFactory } = require('bullmq');
   const isOdradek = address.startsWith('ws://');
-  const connection = isOdradek ? {} : { host: '127.0.0.1', port: Number(address) };
+  // A restart is measured without the client's backoff.
+  const connection = isOdradek ? {} : { host: '127.0.0.1', port: Number(address), retryStrategy: () => 50, maxRetriesPerRequest: null, maxLoadingRetryTime: 50 };
   if (isOdradek) {
     const { odradekBackend } = await import('odradek/bullmq');
     setDefaultBackendFactory(odradekBackend({ bootstrap: address }));
@@ -12,10 +13,14 @@ export async function open(require, address) {
     const timestamp = Date.now();
     return { name: 'job', data: value, opts: dueMs ? { timestamp, delay: dueMs - timestamp } : {} };
   };
+  // A call that fails rejects anyway.
+  queue.on('error', () => {});
   await queue.waitUntilReady();
   return {
     add: (value) => queue.add('job', value),
     addMany: (jobs) => queue.addBulk(jobs.map(jobOf)),
+    addTracked: (jobs) => queue.addBulk(jobs.map(jobOf)),
+    countWaiting: () => queue.getWaitingCount(),
     work: (handle, concurrency) =>
       new Worker('jobs', async ({ data }) => handle(data), { connection, concurrency }),
     async serve(name, concurrency, onCompleted) {

@@ -105,6 +105,24 @@ const WORKLOADS = {
     return [performance.now() - startMs];
   },
 
+  /** Adds jobs that the server tracks by id, from two callers. */
+  async backlog(jobs, bytes) {
+    const text = randomBytes(bytes).toString('base64').slice(0, bytes - 2);
+    let left = jobs;
+    const call = async () => {
+      while (left > 0) {
+        const length = Math.min(left, CHUNK, Math.ceil(2 ** 20 / bytes));
+        left -= length;
+        await queue.addTracked(Array.from({ length }, () => ({ value: text, jobId: `job-${ids++}` })));
+      }
+    };
+    await Promise.all([call(), call()]);
+    return [];
+  },
+
+  /** Returns the number of those jobs. */
+  waiting: async () => [await queue.countWaiting()],
+
   /** The time counts from the first job, so it excludes the worker's startup. */
   async finish(jobs) {
     let startMs;

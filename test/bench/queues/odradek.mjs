@@ -6,6 +6,8 @@ export function open(require, bootstrap) {
   return {
     add: (value) => queue.add(value),
     addMany: (jobs) => queue.addMany(jobs.map(({ value, dueMs }) => ({ value, at: dueMs }))),
+    addTracked: (jobs) => queue.addMany(jobs),
+    countWaiting: async () => (await queue.countJobs()).waiting,
     work: (handle, concurrency) => queue.work(async ({ value }) => handle(value), { concurrency }),
     async serve(name, concurrency, onCompleted) {
       const own = client.queue(name);

@@ -20,6 +20,9 @@ export const KAFKA: string = `Apache Kafka ${kafkaVersion}`;
 /** The running nodes of one system. */
 export interface Cluster {
   readonly pids: readonly number[];
+  readonly local?: LocalCluster;
+  /** Kills the first node, and resolves once it is ready again. */
+  restart?(): Promise<void>;
   /** Returns the number of entries committed to the metadata log so far. Only Odradek reports it. */
   metadataEntries?(): Promise<number>;
   stop(): Promise<void>;
@@ -32,7 +35,16 @@ export interface QueueSystem extends AsyncDisposable {
   readonly clientPid: number;
   /** Runs a workload of driver.mjs and returns its results. */
   run(
-    workload: 'application' | 'idle' | 'add' | 'finish' | 'latency' | 'delay' | 'lateness',
+    workload:
+      | 'application'
+      | 'idle'
+      | 'add'
+      | 'finish'
+      | 'latency'
+      | 'delay'
+      | 'lateness'
+      | 'backlog'
+      | 'waiting',
     ...args: (number | string)[]
   ): Promise<number[]>;
 }
@@ -47,6 +59,11 @@ export async function odradekCluster(nodes: number): Promise<Cluster & { readonl
       const metrics = await (await fetch(`${local.consoleUrl}metrics`)).text();
       return Number(/^odradek_raft_commit_index (\S+)/m.exec(metrics)?.[1]);
     },
+    restart: () =>
+      local
+        .node(1)
+        .end('kill')
+        .then(() => local.start(1)),
     stop: async () => void (await local.down()),
   };
 }
