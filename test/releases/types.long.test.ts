@@ -39,12 +39,19 @@ const isParsable = ([fileName, code]: readonly string[]): boolean =>
     compilerOptions: { jsx: ts.JsxEmit.Preserve },
   }).diagnostics?.length === 0;
 
+/** In the guide to NestJS, `client` is the options of a client. */
+const localsOf = (code: string): string =>
+  code.includes('super(client)') ? "declare const client: import('odradek').OdradekOptions;" : '';
+
 function examplesIn(dir: string): Record<string, string> {
   const pages = pagesIn(join(dir, 'docs')).filter((page) => !page.startsWith('reference/client/'));
   const examples = pages.flatMap((page) =>
     Array.from(
       readFileSync(join(dir, 'docs', page), 'utf8').matchAll(/^```[jt]s(x?)\n(.*?)^```$/gms),
-      ([, x, code], at) => [`${page.replaceAll('/', '-')}-${at + 1}.ts${x}`, `${code}\nexport {};`],
+      ([, x, code], at) => [
+        `${page.replaceAll('/', '-')}-${at + 1}.ts${x}`,
+        `${code}\nexport {};${localsOf(code)}`,
+      ],
     ),
   );
   return Object.fromEntries(examples.filter(isParsable));
