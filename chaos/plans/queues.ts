@@ -104,6 +104,8 @@ export const QUEUES = {
   trackedJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { trackedJobs: 250 } })),
   /** Like `queueFailovers`, with random calls of the whole job API that are compared with a reference. */
   jobModel: failovers.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
+  /** Like `jobModel`, with handlers that wait for new children. */
+  jobModelSteps: failovers.map((plan): Plan => ({ ...plan, pausesMs: { jobModelSteps: 60 } })),
   /** Like `jobModel`, with requests that are duplicated, reordered, interrupted or late. */
   jobModelNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
   /** Like `queueFailovers`, with claimable jobs and their flows across queues. */

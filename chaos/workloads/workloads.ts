@@ -12,7 +12,7 @@ import { journalDrill } from './drills/journal-drill.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
-import { jobModel } from './job-model/index.ts';
+import { jobModel, jobModelSteps } from './job-model/index.ts';
 import { jobStores } from './job-stores.ts';
 import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
@@ -57,6 +57,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   noEviction,
   claimableJobs,
   jobStores,
+  jobModelSteps,
 ];
 
 export interface WorkloadsOptions {

@@ -54,10 +54,18 @@ export const jobModel: WorkloadKind = {
   start: (context) => new Driver(context),
 };
 
+/** Like `jobModel`, but a job gets children before its handler waits for them, which is otherwise rare. */
+export const jobModelSteps: WorkloadKind = {
+  name: 'jobModelSteps',
+  pausesMs: [],
+  start: (context) => new Driver(context, true),
+};
+
 const codeIn = (codes: readonly string[]) => (error: { code?: string }) =>
   codes.includes(error.code ?? '') ? error.code : Promise.reject(error);
 
 class Driver implements Workload {
+  readonly #hasSteps: boolean;
   readonly #run: ModelRun;
   readonly #handlers: Handlers;
   /** The calls with an unknown outcome, and the times at which they failed. */
@@ -69,7 +77,8 @@ class Driver implements Workload {
   #isStopped = false;
   #doing: string | undefined = 'its first call';
 
-  constructor(context: WorkloadContext) {
+  constructor(context: WorkloadContext, hasSteps = false) {
+    this.#hasSteps = hasSteps;
     this.#run = new ModelRun(context);
     this.#handlers = new Handlers(this.#run);
     this.#producer = this.#newProducer();
@@ -122,11 +131,14 @@ class Driver implements Workload {
     const { random } = run.context;
     const idle = [...this.#handlers.idle];
     if (random.chance(0.04)) return await this.#handlers.disturb();
-    if (idle.length > 0 && random.chance(0.4))
-      return await this.#handlers.decide(
-        random.pick(idle),
-        random.pick([...OUTCOMES, 'return', 'unrecoverable']),
-      );
+    if (idle.length > 0 && random.chance(0.4)) {
+      const handler = random.pick(idle);
+      const outcome = random.pick([...OUTCOMES, 'return', 'unrecoverable'] as const);
+      if (this.#hasSteps && outcome === 'waitForChildren' && IDS.includes(handler.job.id))
+        await this.#call(calls.addChildren(run, handler.job.id));
+      if (this.#handlers.idle.has(handler)) await this.#handlers.decide(handler, outcome);
+      return;
+    }
     const adding = () => random.pick([calls.add, calls.add, calls.addFlow, calls.rerun, calls.cancel])(run);
     const state = random.pick(JOB_STATES.filter((each) => each !== 'running'));
     const actions: [weight: number, act: () => Promise<unknown>][] = [

@@ -23,7 +23,8 @@ test('tracked jobs keep their statuses while nodes and workers crash', { timeout
 test('random calls of the job API match the reference', { timeout: TIMEOUT_MS }, async () => {
   const failovers = await simulate('queues', ['--scenario', 'jobModel', '--seeds', '5']);
   const network = await simulate('queues', ['--scenario', 'jobModelNetwork', '--base', '6', '--seeds', '3']);
-  expect(JOB_MODEL_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
+  const steps = await simulate('queues', ['--scenario', 'jobModelSteps', '--seeds', '2']);
+  expect(JOB_MODEL_SITUATIONS.filter((name) => !`${failovers}${network}${steps}`.includes(name))).toEqual([]);
 });
 
 test('claimable jobs and their flows keep their guarantees', { timeout: TIMEOUT_MS }, async () => {
