@@ -234,7 +234,10 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     const { message } = await checkSource(f.config).catch((error) => error);
     await f.sql(message.match(/^ {4}.*/gm).join('\n'));
     await f.postgres.restart();
-    expect(await checkSource(f.config)).toEqual([expect.stringContaining('max_slot_wal_keep_size')]);
+    expect(await checkSource(f.config)).toEqual([
+      expect.stringContaining('max_slot_wal_keep_size'),
+      expect.stringContaining('public.t has no key'),
+    ]);
     await f.follow();
     await f.sql('UPDATE t SET n = 2; UPDATE child SET n = 2');
     await f.expectMirror();

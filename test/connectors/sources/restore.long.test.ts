@@ -7,7 +7,7 @@ import { replaySource, resyncSource, type SourceConfig } from '../../../src/conn
 import { TIME_HEADER } from '../../../src/protocol/progress.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
-import { odradek } from '../../matrix/events/commands.ts';
+import { odradek, start } from '../../matrix/events/commands.ts';
 import { Fixture, failure, PLAIN, readTopic, useServers } from './support.ts';
 
 describe.skipIf(!hasPostgres)('a source that retains WAL (needs PostgreSQL)', () => {
@@ -54,7 +54,17 @@ describe.skipIf(!hasPostgres)('a source that retains WAL (needs PostgreSQL)', ()
         const { kind, ...keys } = f.config;
         const file = join(dir, 'source.yaml');
         writeFileSync(file, JSON.stringify(keys));
-        return odradek(cluster, 'source', kind, '--config', file, '--replay');
+        const { done, output } = start([
+          'source',
+          kind,
+          '--config',
+          file,
+          '--replay',
+          '--json',
+          '--bootstrap',
+          cluster.bootstrap,
+        ]);
+        return done.then(() => JSON.parse(output.stdout));
       },
     };
   }
