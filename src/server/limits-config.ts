@@ -31,7 +31,7 @@ export const limits = z.strictObject({
   delayedRecordsMax: count(0, 50_000_000)
     .default(10_000_000)
     .describe(
-      'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 60 to 120 bytes of memory. A failover can exceed the limit; new records are then rejected. Topics with less than half as many as the largest one may together exceed it by 10%.',
+      'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 60 to 120 bytes of memory. A failover can exceed the limit; new records are then rejected. With edition 2027, topics with less than half as many as the largest one may together exceed it by 10%.',
     ),
   trackedJobsBytesMax: bytes(1024)
     .default(512 * 1024 * 1024)

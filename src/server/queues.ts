@@ -61,6 +61,7 @@ export function createQueues(
     slabs: logs.slabs,
     checkAdd,
     delayedRecordsMax: config.limits.delayedRecordsMax,
+    hasReserve: config.edition !== undefined,
     sendToCoordinator: (api, request) => link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
     leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
   });

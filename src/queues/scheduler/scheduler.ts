@@ -48,6 +48,8 @@ export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'jobClock' |
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   /** The maximum number of entries in all delay topics that this node leads. */
   readonly delayedRecordsMax: number;
+  /** True if small topics may exceed that number. */
+  readonly hasReserve?: boolean;
 }
 
 export interface DelayStats {
@@ -281,7 +283,9 @@ export class Scheduler {
       { topic, index },
     );
     const reserve =
-      index.size < largest.index.size / 2 ? Math.floor(delayedRecordsMax * SMALL_TOPICS_SHARE) : 0;
+      this.#host.hasReserve && index.size < largest.index.size / 2
+        ? Math.floor(delayedRecordsMax * SMALL_TOPICS_SHARE)
+        : 0;
     const onNode = logs.reduce((left, log) => left - log.index.size, delayedRecordsMax + reserve);
     const reached =
       inTopic <= onNode

@@ -9,8 +9,8 @@ const BYTES_MAX = 2 ** 17;
 const TEXT = '’'.padEnd(10_000, 'x');
 const all = (state: string | null, length: number) => Array(length).fill(state);
 
-async function setUp(limits = {}) {
-  const t = await simulatedQueue(1, {}, { limits: { trackedJobsBytesMax: BYTES_MAX, ...limits } });
+async function setUp() {
+  const t = await simulatedQueue(1, {}, { limits: { trackedJobsBytesMax: BYTES_MAX } });
   const restart = () => {
     t.cluster.kill(t.cluster.member(1), 'power');
     return t.start();
@@ -82,8 +82,19 @@ test('a queue that fills the disk is rejected first, and can still be drained', 
   await video.finish((await video.claim()) as string, 'completed');
 });
 
+test('without the edition, no queue exceeds the limit on delayed jobs', async () => {
+  const { client, queue, run } = await simulatedQueue(1, {}, { limits: { delayedRecordsMax: 100 } });
+  const job = { value: 1, delayMs: 3_600_000 };
+  await run(queue.addMany(Array(100).fill(job)));
+  await expect(run(client.queue('mail').addMany([job]))).rejects.toThrow('limits.delayedRecordsMax');
+});
+
 test('delayed jobs that fill the node leave room for a small queue', async () => {
-  const { client, queue, run } = await setUp({ delayedRecordsMax: 100 });
+  const { client, queue, run } = await simulatedQueue(
+    1,
+    {},
+    { edition: 2027, limits: { delayedRecordsMax: 100 } },
+  );
   const job = { value: 1, delayMs: 3_600_000 };
   await run(queue.addMany(Array(100).fill(job)));
   await expect(run(queue.addMany([job]))).rejects.toThrow(/limits\.delayedRecordsMax.*jobs\.delayed/);
