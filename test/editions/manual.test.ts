@@ -1,7 +1,6 @@
 /** What a new user copies has the edition, and no other option for safety. */
 
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -16,9 +15,12 @@ const PLACES = [
   'config',
   'test/matrix',
 ];
-const samples = execFileSync('git', ['ls-files', ...PLACES], { encoding: 'utf8' })
-  .split('\n')
-  .filter((file) => file && !file.endsWith('.json'))
+const filesAt = (path: string): string[] =>
+  statSync(path).isDirectory()
+    ? readdirSync(path).flatMap((name) => (name === 'node_modules' ? [] : filesAt(`${path}/${name}`)))
+    : [path];
+const samples = PLACES.flatMap(filesAt)
+  .filter((file) => !file.endsWith('.json'))
   .flatMap((file) => {
     const text = readFileSync(file, 'utf8');
     if (!file.endsWith('.md')) return { file, language: '', text };
