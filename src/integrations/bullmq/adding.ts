@@ -1,13 +1,13 @@
-/** The methods of a backend that add jobs, flows and job schedulers. */
+/** The part of a backend that adds jobs and flows. */
 
-import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq';
-import type { AddResult, NewJob, Schedule } from '../../protocol/job-calls.ts';
+import type { JobJson } from 'bullmq';
+import type { AddResult, NewJob } from '../../protocol/job-calls.ts';
 import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import { JOBS_ADDED_MAX } from '../../protocol/messages/job-calls.ts';
-import { conflictError, failing } from './errors.ts';
-import { contentOf, newJobOf, numberOf } from './jobs.ts';
+import { conflictError } from './errors.ts';
+import { newJobOf } from './jobs.ts';
 import { qualifiedNameOf, queueNameOf } from './names.ts';
-import { ReadingBackend } from './reading.ts';
+import type { QueueScope } from './scope.ts';
 import { tracedAdd } from './tracing.ts';
 
 /** The characters of one part of a bulk or flow. Each part is atomic. */
@@ -46,7 +46,13 @@ function idOf(result: AddResult | undefined, { id, parent }: NewJob): string | E
   return conflictError(result.conflict, { command: 'addJob', parentKey });
 }
 
-export class AddingBackend extends ReadingBackend {
+export class Adding {
+  readonly #scope: QueueScope;
+
+  constructor(scope: QueueScope) {
+    this.#scope = scope;
+  }
+
   addJob(job: JobJson, jobId: string): Promise<string> {
     return this.addJobs([{ job, jobId }]).then(([id]) => id as string);
   }
@@ -57,7 +63,9 @@ export class AddingBackend extends ReadingBackend {
   ): Promise<string[]> {
     const jobs = entries.map(({ job, jobId }) => newJobOf(job, jobId));
     const isSimple = jobs.length === 1 && !jobs[0]?.parent;
-    const ids = await (isSimple ? this.#add(this.queue, jobs) : this.link.whole(this.#addChecked(jobs)));
+    const ids = await (isSimple
+      ? this.#add(this.#scope.queue, jobs)
+      : this.#scope.link.whole(this.#addChecked(jobs)));
     for (const [at, id] of ids.entries()) if (typeof id === 'string') onJobAdded?.(at, id);
     const error = ids.find((id) => typeof id !== 'string');
     if (error) throw error;
@@ -77,7 +85,7 @@ export class AddingBackend extends ReadingBackend {
     });
     const [first] = jobs;
     const ids = first
-      ? await this.link.whole(this.#addParts(first.parent?.queue ?? (first.queue as string), jobs))
+      ? await this.#scope.link.whole(this.#addParts(first.parent?.queue ?? (first.queue as string), jobs))
       : [];
     return ids.map((id) => (typeof id === 'string' ? [null, id] : [id, -1]));
   }
@@ -86,14 +94,14 @@ export class AddingBackend extends ReadingBackend {
   async #addChecked(jobs: readonly NewJob[]): Promise<(string | Error)[]> {
     const others = new Map<string, NewJob>();
     for (const job of jobs)
-      if (job.parent && job.parent.queue !== this.queue) others.set(jobKeyOf(job.parent), job);
+      if (job.parent && job.parent.queue !== this.#scope.queue) others.set(jobKeyOf(job.parent), job);
     const check = async (job: NewJob) => {
       const { queue, id } = job.parent as NonNullable<NewJob['parent']>;
-      if (!(await this.link.session(queue).query('state', { id })))
+      if (!(await this.#scope.link.session(queue).query('state', { id })))
         throw idOf({ conflict: 'missing-parent' }, job);
     };
     if (others.size > 0) await Promise.all(Array.from(others.values(), check));
-    return await this.#addParts(this.queue, jobs);
+    return await this.#addParts(this.#scope.queue, jobs);
   }
 
   async #addParts(queue: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
@@ -101,104 +109,19 @@ export class AddingBackend extends ReadingBackend {
     // Only a job that has a part to itself can be too large, and the parts before it must not be added then.
     for (const [job] of parts.slice(1))
       if ((job?.value.length ?? 0) > PART_CHARS / 2)
-        await this.link.session(queue).add({ jobs: [job as NewJob], isDryRun: true });
+        await this.#scope.link.session(queue).add({ jobs: [job as NewJob], isDryRun: true });
     const ids: (string | Error)[][] = [];
     for (const part of parts) ids.push(await this.#add(queue, part));
     return ids.flat();
   }
 
   async #add(queue: string, jobs: NewJob[]): Promise<(string | Error)[]> {
-    const session = this.link.session(queue);
-    const { results, renamed } = await tracedAdd(this.link.cluster, queue, jobs, () => session.add({ jobs }));
+    const session = this.#scope.link.session(queue);
+    const { results, renamed } = await tracedAdd(this.#scope.link.cluster, queue, jobs, () =>
+      session.add({ jobs }),
+    );
     return jobs.map((job, at) =>
       idOf(results[at] ?? renamed?.get(jobKeyOf({ queue: job.queue ?? queue, id: job.id ?? '' })), job),
     );
   }
-
-  async addJobScheduler(
-    id: string,
-    nextMillis: number | undefined,
-    templateData: string,
-    templateOpts: JobsOptions,
-    opts: RepeatableOptions,
-    jobOpts: JobsOptions,
-  ): Promise<[string, number]> {
-    const added = await this.session
-      .change('setSchedule', {
-        id: `${id}`,
-        nextAt: numberOf(nextMillis),
-        everyMs: numberOf(opts.every) || undefined,
-        offsetMs: numberOf(opts.offset),
-        cron: opts.pattern || undefined,
-        timeZone: opts.tz || undefined,
-        startAt: numberOf(opts.startDate),
-        endAt: numberOf(opts.endDate),
-        limit: numberOf(opts.limit),
-        details: JSON.stringify(templateOpts),
-        job: contentOf(opts.name, templateData, { ...jobOpts, delay: 0 }),
-      })
-      .catch(failing({ command: 'addJobScheduler' }));
-    return [added.id, added.delayMs];
-  }
-
-  updateJobSchedulerNextMillis(
-    id: string,
-    nextMillis: number | undefined,
-    _templateData: string,
-    jobOpts: JobsOptions & { repeat?: { count?: number } },
-    producerId = '',
-  ): Promise<string | null> {
-    const job = contentOf('', '', { ...jobOpts, delay: 0 });
-    const count = jobOpts.repeat?.count ?? 1;
-    return this.session.change('advanceSchedule', {
-      id,
-      after: producerId,
-      nextAt: numberOf(nextMillis),
-      count,
-      job,
-    });
-  }
-
-  /** Returns 0 if the scheduler existed. */
-  async removeJobScheduler(id: string): Promise<number> {
-    return (await this.session.change('removeSchedule', { id: `${id}` })) ? 0 : 1;
-  }
-
-  async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
-    const schedule = await this.session.query('schedule', { id: `${id}` });
-    return schedule ? [Object.entries(fieldsOf(schedule)).flat(), String(schedule.nextAt)] : [null, null];
-  }
-
-  async getJobSchedulerData(id: string): Promise<Record<string, string>> {
-    const schedule = await this.session.query('schedule', { id: `${id}` });
-    return schedule ? fieldsOf(schedule) : {};
-  }
-
-  async isJobScheduler(id: string): Promise<boolean> {
-    return (await this.session.query('schedule', { id: `${id}` })) !== null;
-  }
-
-  async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
-    const { items } = await this.session.range('schedules', { start, end, isReversed: !asc });
-    return items.flat().map(String);
-  }
-}
-
-function fieldsOf({ job, details, ...schedule }: Schedule): Record<string, string> {
-  const fields = {
-    name: job.name,
-    ic: schedule.count,
-    every: schedule.everyMs,
-    offset: schedule.offsetMs,
-    pattern: schedule.cron,
-    tz: schedule.timeZone,
-    startDate: schedule.startAt,
-    endDate: schedule.endAt,
-    limit: schedule.limit,
-    data: job.value === '{}' ? undefined : job.value,
-    opts: details === '{}' ? undefined : details,
-  };
-  return Object.fromEntries(
-    Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]])),
-  );
 }

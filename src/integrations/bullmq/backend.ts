@@ -1,276 +1,130 @@
-/** BullMQ's backend on claimable jobs. This file has the methods of a worker, and its base classes have the others. */
+/** Composes BullMQ's backend, which is one object with about a hundred methods, from its parts. */
 
-import type {
-  IQueueBackend,
-  JobJson,
-  JobProgress,
-  JobState,
-  KeepJobs,
-  MinimalJob,
-  MoveToDelayedOpts,
-  MoveToWaitingChildrenOpts,
-  RetryJobOpts,
-} from 'bullmq';
-import { applicationTimeMs } from '../../platform/time/clock.ts';
-import type { ChangeArgs, Claimed, ClaimRequest } from '../../protocol/job-calls.ts';
+import type { IQueueBackend, KeysMap } from 'bullmq';
+import { LruMap } from '../../platform/lru-map.ts';
 import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
-import { ChangingBackend } from './changing.ts';
-import { failing } from './errors.ts';
-import { clamped, failureOf, keepRuleOf, nextJobOf, numberOf } from './jobs.ts';
-import { keyOf } from './names.ts';
-import { TicketBridge } from './ticket-bridge.ts';
-import { AttemptSpans } from './tracing.ts';
+import { Adding } from './adding.ts';
+import { Changing } from './changing.ts';
+import { noRedis } from './errors.ts';
+import { Listening } from './listening.ts';
+import { Reading } from './reading.ts';
+import { Schedulers } from './schedulers.ts';
+import { QueueScope } from './scope.ts';
+import { Working } from './working.ts';
 
-const LOCK_MS = 30_000;
+const SIBLINGS_MAX = 1_000;
 
-type Keep = boolean | number | KeepJobs | undefined;
-type Finished = { result: unknown[] | undefined; finishedOn: number };
+/** The keys of a queue in Redis. BullMQ and its dashboards derive names from them. */
+const KEYS = [
+  '',
+  'active',
+  'wait',
+  'waiting-children',
+  'paused',
+  'id',
+  'delayed',
+  'prioritized',
+  'stalled-check',
+].concat(['completed', 'failed', 'stalled', 'repeat', 'limiter', 'meta', 'events', 'pc', 'marker', 'de']);
 
-export class OdradekBackend extends ChangingBackend implements IQueueBackend {
+// biome-ignore lint/suspicious/noExplicitAny: BullMQ's interface declares its listeners so
+type Listener = (...args: any[]) => void;
+
+type Methods<Part> = { [Name in keyof Part]: Part[Name] };
+
+export function createBackend(scope: QueueScope): IQueueBackend {
+  const calls = {
+    ...methodsOf(new Adding(scope)),
+    ...methodsOf(new Changing(scope)),
+    ...methodsOf(new Reading(scope)),
+    ...methodsOf(new Schedulers(scope)),
+  };
+  return Object.assign(
+    new OdradekBackend(scope),
+    calls,
+    methodsOf(new Listening(scope)),
+    methodsOf(new Working(scope, calls)),
+  );
+}
+
+/** Returns the public methods of a part, bound to it. A part has no other public members. */
+function methodsOf<Part extends object>(part: Part): Methods<Part> {
+  const prototype = Object.getPrototypeOf(part);
+  const names = Object.getOwnPropertyNames(prototype).filter((name) => name !== 'constructor');
+  return Object.fromEntries(names.map((name) => [name, prototype[name].bind(part)])) as Methods<Part>;
+}
+
+/** The members of a backend that send no call: its names and its listeners. */
+class OdradekBackend {
   readonly minimumBlockTimeout = 0.001;
   readonly maximumBlockTimeout = JOB_CALL_LIMITS.waitMs / 1_000;
-  /** Set once the queue is known to have jobs that our own API or a Kafka client has added. */
-  #bridge: TicketBridge | undefined;
-  #spans: AttemptSpans | undefined;
-  /** The first due time that the worker knows. */
-  #dueAt: number | undefined;
-  /** The backend of a `FlowProducer` for one of its queues does not own the connection. */
-  #isSibling = false;
+  readonly qualifiedName: string;
+  readonly #scope: QueueScope;
+  /** A `FlowProducer` asks for a backend for every job of a flow. */
+  readonly #siblings = new LruMap<string, IQueueBackend>(SIBLINGS_MAX);
+  #keys: KeysMap | undefined;
 
-  forQueue(queueName: string, prefix = this.prefix): OdradekBackend {
-    const sibling = new OdradekBackend(this.link, queueName, { ...this.opts, prefix });
-    sibling.#isSibling = true;
+  constructor(scope: QueueScope) {
+    this.#scope = scope;
+    this.qualifiedName = `${scope.prefix}:${scope.name}`;
+  }
+
+  forQueue(name: string, prefix = this.#scope.prefix): IQueueBackend {
+    const { link, opts } = this.#scope;
+    const key = `${prefix}:${name}`;
+    const sibling =
+      this.#siblings.get(key) ?? createBackend(new QueueScope(link, name, { ...opts, prefix }, false));
+    this.#siblings.set(key, sibling);
     return sibling;
   }
 
-  async close(force = false): Promise<void> {
-    if (this.#isSibling) return;
-    await this.link.close(force, async () => await this.#bridge?.close());
-    this.#spans?.close();
+  get closing(): Promise<void> | undefined {
+    return this.#scope.link.closing;
   }
 
-  disconnect(): Promise<void> {
-    return this.close(true);
+  get keys(): KeysMap {
+    this.#keys ??= Object.fromEntries(KEYS.map((key) => [key, this.#scope.toKey(key)]));
+    return this.#keys;
   }
 
-  /** A worker calls this when it pauses or closes, and `reconnectBlocking` once its jobs have finished. */
-  async disconnectBlocking(): Promise<void> {
-    this.link.interrupt(true);
-    this.link.rejoin();
-    this.#bridge?.pause();
+  /** A program that awaits the Redis client of a queue gets an error that says why there is none. */
+  get client(): Promise<never> {
+    const missing = Promise.reject(noRedis('The Redis client'));
+    missing.catch(() => {});
+    return missing;
   }
 
-  async reconnectBlocking(): Promise<void> {
-    this.link.interrupt(false);
+  toKey(type: string): string {
+    return this.#scope.toKey(type);
   }
 
-  async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
-    const { signal, id: client } = this.link;
-    // The worker was resumed before its pause had completed. This error makes it call `reconnectBlocking`.
-    signal.throwIfAborted();
-    const args = { client, dueAt: this.#dueAt, knowsPlainJobs: this.#bridge !== undefined };
-    const waitMs = Math.ceil(Math.min(blockTimeout * 1_000, JOB_CALL_LIMITS.waitMs));
-    const wait = (stop: AbortSignal) => this.session.wait('work', args, waitMs, stop);
-    const work = await (this.#bridge ? this.#bridge.unlessReady(wait, signal) : wait(signal)).catch(
-      (error) => (signal.aborted ? null : Promise.reject(error)),
+  /** A custom id has no colon, or exactly two, as that of a scheduler's job has. */
+  parseNodeKey(key: string): { prefix: string; queueName: string; id: string } {
+    const parts = key.split(':');
+    const extra = parts.length - this.#scope.prefix.split(':').length - 2;
+    const id = parts.splice(extra === 2 && key.startsWith(`${this.#scope.prefix}:`) ? -3 : -1).join(':');
+    const queueName = parts.pop() ?? '';
+    return { prefix: parts.join(':'), queueName, id };
+  }
+
+  on(event: string, listener: Listener): this {
+    this.#scope.link.listeners.set(
+      event,
+      (this.#scope.link.listeners.get(event) ?? new Set<Listener>()).add(listener),
     );
-    this.#dueAt = work?.dueAt || undefined;
-    if (work?.hasPlainJobs) this.#openBridge();
-    return work?.dueAt === undefined ? null : { member: '0', score: work.dueAt };
+    return this;
   }
 
-  async moveToActive(token: string, name?: string): Promise<unknown[]> {
-    // A worker also calls this after the wait that its pause or close has ended.
-    if (this.link.signal.aborted) return [];
-    const request = this.#claim(token, name);
-    return (await this.#bridge?.take(request)) ?? this.#next(await this.session.change('claim', request));
-  }
-
-  async moveToCompleted(
-    job: Pick<MinimalJob, 'id'>,
-    returnValue: unknown,
-    keep: Keep,
-    token: string,
-    fetchNext: boolean,
-  ): Promise<Finished> {
-    const result = JSON.stringify(returnValue) ?? 'null';
-    const rule = keepRuleOf(keep === undefined ? this.opts.removeOnComplete : keep);
-    return await this.#finish(
-      job,
-      { id: job.id ?? '', lock: token, state: 'completed', result, keep: rule },
-      fetchNext,
-    );
-  }
-
-  moveToFailed(
-    job: Pick<MinimalJob, 'id'>,
-    failedReason: string,
-    keep: Keep,
-    token: string,
-    fetchNext: boolean,
-    fields?: Record<string, string>,
-  ): Promise<Finished> {
-    const rule = keepRuleOf(keep === undefined ? this.opts.removeOnFail : keep);
-    const failure = failureOf({ stacktrace: '[]', ...fields, failedReason });
-    return this.#finish(
-      job,
-      { id: job.id ?? '', lock: token, state: 'failed', keep: rule, ...failure },
-      fetchNext,
-    );
-  }
-
-  async moveToDelayed(
-    id: string,
-    _timestamp: number,
-    delay: number,
-    token = '0',
-    { skipAttempt, fieldsToUpdate, fetchNext }: MoveToDelayedOpts = {},
-  ): Promise<unknown[] | undefined> {
-    const next = this.#nextClaim(token, fetchNext);
-    const args = {
-      id,
-      lock: token,
-      delayMs: clamped(delay),
-      isCounted: !skipAttempt,
-      ...failureOf(fieldsToUpdate),
-      next,
+  once(event: string, listener: Listener): this {
+    const first: Listener = (...args) => {
+      this.removeListener(event, first);
+      listener(...args);
     };
-    const claimed = await this.#release('moveToDelayed', args);
-    return next && claimed.job ? this.#next(claimed) : [];
+    return this.on(event, first);
   }
 
-  async retryJob(
-    id: string,
-    lifo: boolean,
-    token = '0',
-    { fieldsToUpdate }: RetryJobOpts = {},
-  ): Promise<void> {
-    await this.#release('retryJob', {
-      id,
-      lock: token,
-      isFirst: Boolean(lifo),
-      isCounted: true,
-      ...failureOf(fieldsToUpdate),
-    });
-  }
-
-  async moveJobFromActiveToWait(id: string, token = '0'): Promise<number> {
-    return (
-      (await this.#release('moveJobFromActiveToWait', { id, lock: token, isFirst: true })).throttledMs ?? 0
-    );
-  }
-
-  async moveToWaitingChildren(
-    id: string,
-    token = '0',
-    { child }: MoveToWaitingChildrenOpts = {},
-  ): Promise<boolean> {
-    const isWaiting = await this.session
-      .change('suspend', { id, lock: token, child: child && keyOf(child) })
-      .catch(failing({ command: 'moveToWaitingChildren', id }));
-    if (isWaiting) this.#spans?.end(id);
-    return isWaiting;
-  }
-
-  async extendLock(id: string, token: string, duration: number): Promise<number> {
-    return 1 - (await this.extendLocks([id], [token], duration)).length;
-  }
-
-  async extendLocks(ids: string[], tokens: string[], duration: number): Promise<string[]> {
-    const all = ids.map((id, at): [string, string] => [id, tokens[at] ?? '']);
-    const lost = await this.session.renew({
-      locks: all.filter(([id]) => !this.#bridge?.get(id)),
-      lockMs: clamped(duration),
-    });
-    return [...lost, ...ids.filter((id) => this.#bridge?.get(id)?.context.signal.aborted)];
-  }
-
-  async moveStalledJobsToWait(): Promise<string[]> {
-    const { maxStalledCount = 1, stalledInterval = LOCK_MS } = this.opts;
-    // A worker that always has claimable jobs never waits, so it would not learn of the others.
-    const work = this.#bridge ? null : this.session.query('work', { client: this.link.id });
-    const args = {
-      stallsMax: clamped(maxStalledCount),
-      intervalMs: clamped(stalledInterval),
-    };
-    const [stalled, known] = await Promise.all([this.session.change('recoverStalled', args), work]);
-    if (known?.hasPlainJobs) this.#openBridge();
-    return stalled;
-  }
-
-  override async getJobData(id: string): Promise<JobJson | undefined> {
-    return this.#bridge?.get(id)?.json ?? (await super.getJobData(id));
-  }
-
-  override async getState(id: string): Promise<JobState | 'unknown'> {
-    return this.#bridge?.get(id) ? 'active' : await super.getState(id);
-  }
-
-  override updateData(job: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
-    return this.#bridge?.get(job.id ?? '')?.context.update(data) ?? super.updateData(job, data);
-  }
-
-  override updateProgress(id: string, progress: JobProgress): Promise<void> {
-    return this.#bridge?.progress(id, progress) ?? super.updateProgress(id, progress);
-  }
-
-  /** A job that is not tracked has no log. Our worker then warns instead of failing the job. */
-  override addLog(id: string, logRow: string, keepLogs?: number): Promise<number> {
-    const held = this.#bridge?.get(id);
-    return super
-      .addLog(id, logRow, keepLogs)
-      .catch((error) =>
-        held && error.code === -1 ? held.context.log(`${logRow}`).then(() => 0) : Promise.reject(error),
-      );
-  }
-
-  #claim(lock: string, worker = this.opts.name): ClaimRequest {
-    const { lockDuration = LOCK_MS, limiter } = this.opts;
-    const rateLimit = limiter && {
-      jobs: clamped(limiter.max),
-      intervalMs: clamped(Math.abs(limiter.duration)),
-    };
-    return { lock, lockMs: clamped(lockDuration), worker, rateLimit };
-  }
-
-  /** The jobs of the bridge go first. The worker asks for one once it has been given no other. */
-  #nextClaim(token: string, isWanted: boolean | undefined): ClaimRequest | undefined {
-    return isWanted && !this.closing && !this.#bridge?.hasReady ? this.#claim(token) : undefined;
-  }
-
-  #next(claimed: Claimed): unknown[] {
-    const { job, dueAt } = claimed;
-    const { tracer } = this.link.cluster.runtime;
-    this.#dueAt = dueAt;
-    if (job && tracer) {
-      this.#spans ??= new AttemptSpans(tracer, this.queue);
-      this.#spans.start(job);
-    }
-    return nextJobOf(claimed);
-  }
-
-  async #finish(job: object, args: ChangeArgs<'finish'>, fetchNext: boolean): Promise<Finished> {
-    const { id, lock, error } = args;
-    const finishedOn = applicationTimeMs();
-    if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(job, args), finishedOn };
-    args.metricsMinutes = numberOf(this.opts.metrics?.maxDataPoints) || undefined;
-    args.next = this.#nextClaim(lock, fetchNext);
-    const claimed = await this.session
-      .change('finish', args)
-      .catch(failing({ command: 'moveToFinished', id }));
-    this.#spans?.end(id, error);
-    return { result: args.next ? this.#next(claimed) : fetchNext ? undefined : [], finishedOn };
-  }
-
-  async #release(command: string, args: ChangeArgs<'release'>): Promise<Claimed> {
-    if (this.#bridge?.get(args.id)) return await this.#bridge.release(args);
-    const claimed = await this.session.change('release', args).catch(failing({ command, id: args.id }));
-    this.#spans?.end(args.id, args.error);
-    return claimed;
-  }
-
-  #openBridge(): void {
-    if (this.link.role === 'worker' && !this.link.signal.aborted)
-      this.#bridge ??= new TicketBridge(this.link, this.queue, this.opts.concurrency ?? 1);
+  removeListener(event: string, listener: Listener): this {
+    this.#scope.link.listeners.get(event)?.delete(listener);
+    return this;
   }
 }

@@ -1,4 +1,4 @@
-/** The methods of a backend that change and remove jobs, and that change the queue. */
+/** The part of a backend that changes and removes jobs, and that changes the queue. */
 
 import type { JobProgress, MinimalJob, RetryOptions } from 'bullmq';
 import { AdminCalls } from '../../client/admin/calls.ts';
@@ -8,51 +8,64 @@ import { StatusTopic } from '../../client/queue/status-topic.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
 import type { QueueEvent } from '../../protocol/job-calls.ts';
 import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
-import { AddingBackend } from './adding.ts';
 import { conflictError, failing } from './errors.ts';
 import { clamped, numberOf } from './jobs.ts';
-import { eventIdOf, listOf, SETTINGS } from './reading.ts';
+import { eventIdOf } from './listening.ts';
+import { listOf, SETTINGS } from './reading.ts';
+import type { QueueScope } from './scope.ts';
 
 const JOBS_PER_CALL = 1_000;
 const TIME_MAX = Number.MAX_SAFE_INTEGER;
 
-export class ChangingBackend extends AddingBackend {
+export class Changing {
+  readonly #scope: QueueScope;
+
+  constructor(scope: QueueScope) {
+    this.#scope = scope;
+  }
+
   async updateData({ id = '' }: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
     const value = JSON.stringify(data) ?? '{}';
-    await this.session.change('update', { id, value }).catch(failing({ command: 'updateData', id }));
+    await this.#scope.session.change('update', { id, value }).catch(failing({ command: 'updateData', id }));
   }
 
   async updateProgress(id: string, progress: JobProgress): Promise<void> {
     const args = { id: `${id}`, progress: JSON.stringify(progress) ?? '0' };
-    await this.session.change('progress', args).catch(failing({ command: 'updateProgress', id }));
+    await this.#scope.session.change('progress', args).catch(failing({ command: 'updateProgress', id }));
   }
 
   addLog(id: string, logRow: string, keepLogs?: number): Promise<number> {
     const args = { id: `${id}`, line: `${logRow ?? ''}`, keep: numberOf(keepLogs) };
-    return this.session.change('log', args).catch(failing({ command: 'addLog', id }));
+    return this.#scope.session.change('log', args).catch(failing({ command: 'addLog', id }));
   }
 
   async clearLogs(id: string, keepLogs?: number): Promise<void> {
-    await this.session.change('trimLog', { id: `${id}`, keep: numberOf(keepLogs) ?? 0 });
+    await this.#scope.session.change('trimLog', { id: `${id}`, keep: numberOf(keepLogs) ?? 0 });
   }
 
   async changeDelay(id: string, delay: number): Promise<void> {
     const operation = { command: 'changeDelay', id, state: 'delayed' };
-    await this.session.change('reschedule', { id, delayMs: clamped(delay) }).catch(failing(operation));
+    await this.#scope.session.change('reschedule', { id, delayMs: clamped(delay) }).catch(failing(operation));
   }
 
   async changePriority(id: string, priority = 0, lifo = false): Promise<void> {
     const args = { id, priority: Number(priority), isFirst: Boolean(lifo) };
-    await this.session.change('reprioritize', args).catch(failing({ command: 'changePriority', id }));
+    await this.#scope.session.change('reprioritize', args).catch(failing({ command: 'changePriority', id }));
   }
 
   async promote(id: string): Promise<void> {
-    await this.session.change('promote', { id }).catch(failing({ command: 'promote', id, state: 'delayed' }));
+    await this.#scope.session
+      .change('promote', { id })
+      .catch(failing({ command: 'promote', id, state: 'delayed' }));
   }
 
   async promoteJobs(count = JOBS_PER_CALL): Promise<number> {
     return Number(
-      await this.session.change('retryAll', { state: 'delayed', limit: clamped(count), untilMs: TIME_MAX }),
+      await this.#scope.session.change('retryAll', {
+        state: 'delayed',
+        limit: clamped(count),
+        untilMs: TIME_MAX,
+      }),
     );
   }
 
@@ -65,7 +78,7 @@ export class ChangingBackend extends AddingBackend {
       resetsAttempts: Boolean(resetAttemptsMade),
       resetsStarts: Boolean(resetAttemptsStarted),
     };
-    await this.session
+    await this.#scope.session
       .change('retry', { id, state, isFirst: Boolean(opts.lifo), ...resets })
       .catch(failing({ command: 'reprocessJob', id, state }));
   }
@@ -76,7 +89,11 @@ export class ChangingBackend extends AddingBackend {
     timestamp = applicationTimeMs(),
   ): Promise<number> {
     return Number(
-      await this.session.change('retryAll', { state, limit: clamped(count), untilMs: clamped(timestamp) }),
+      await this.#scope.session.change('retryAll', {
+        state,
+        limit: clamped(count),
+        untilMs: clamped(timestamp),
+      }),
     );
   }
 
@@ -84,18 +101,18 @@ export class ChangingBackend extends AddingBackend {
     const id = `${jobId}`;
     const removing = async () =>
       !(withChildren && (await this.#hasLocks(id))) &&
-      (await this.session.change('remove', { id, withChildren }));
-    return this.link.whole(removing().then(Number, failing({ command: 'removeJob', id })));
+      (await this.#scope.session.change('remove', { id, withChildren }));
+    return this.#scope.link.whole(removing().then(Number, failing({ command: 'removeJob', id })));
   }
 
   /** Follows the unfinished descendants of a job through their queues. */
   async #hasLocks(id: string): Promise<boolean> {
-    const seen = new Set([jobKeyOf({ queue: this.queue, id })]);
+    const seen = new Set([jobKeyOf({ queue: this.#scope.queue, id })]);
     for (let level = [...seen]; level.length > 0; ) {
       const jobs = level.map(parseJobKey);
       const found = await Promise.all(
         Array.from(new Set(jobs.map(({ queue }) => queue)), (queue) =>
-          this.link
+          this.#scope.link
             .session(queue)
             .query('locks', { ids: jobs.flatMap((job) => (job.queue === queue ? job.id : [])) }),
         ),
@@ -107,27 +124,28 @@ export class ChangingBackend extends AddingBackend {
   }
 
   async removeUnprocessedChildren(id: string): Promise<void> {
-    await this.session.change('removeIdleChildren', { id });
+    await this.#scope.session.change('removeIdleChildren', { id });
   }
 
   async removeChildDependency(id: string, parentKey: string): Promise<boolean> {
     const operation = { command: 'removeChildDependency', id, parentKey };
-    const job = await this.session.query('job', { id });
+    const job = await this.#scope.session.query('job', { id });
     if (!job?.parent) throw conflictError(job ? 'missing-parent' : 'missing', operation);
-    const state = await this.link
+    const state = await this.#scope.link
       .session(job.parent.queue)
-      .query('childState', { id: job.parent.id, child: jobKeyOf({ queue: this.queue, id }) })
+      .query('childState', { id: job.parent.id, child: jobKeyOf({ queue: this.#scope.queue, id }) })
       .catch((error) =>
         Promise.reject(
           error instanceof JobConflictError ? conflictError('missing-parent', operation) : error,
         ),
       );
-    if (state === 'pending') await this.session.change('leaveParent', { id }).catch(failing(operation));
+    if (state === 'pending')
+      await this.#scope.session.change('leaveParent', { id }).catch(failing(operation));
     return state === 'pending';
   }
 
   async removeDeduplicationKey(id: string, jobId?: string): Promise<number> {
-    return Number(await this.session.change('endDeduplication', { id: `${id}`, jobId }));
+    return Number(await this.#scope.session.change('endDeduplication', { id: `${id}`, jobId }));
   }
 
   deleteDeduplicationKey(id: string): Promise<number> {
@@ -135,14 +153,14 @@ export class ChangingBackend extends AddingBackend {
   }
 
   async drain(delayed: boolean): Promise<void> {
-    while (await this.session.change('drain', { withDelayed: Boolean(delayed) }));
+    while (await this.#scope.session.change('drain', { withDelayed: Boolean(delayed) }));
   }
 
   async cleanJobsByState(state: string, untilMs: number, limit = 0): Promise<string[]> {
     const list = listOf(state);
     const ids: string[] = [];
     for (let hasMore = list !== undefined; list && hasMore; ) {
-      const cleaned = await this.session.change('clean', {
+      const cleaned = await this.#scope.session.change('clean', {
         list,
         untilMs,
         limit: (limit || TIME_MAX) - ids.length,
@@ -150,33 +168,34 @@ export class ChangingBackend extends AddingBackend {
       ids.push(...cleaned.ids);
       hasMore = cleaned.hasMore;
     }
-    await this.session.change('publish', { event: ['cleaned', null, 'count', String(ids.length)] });
+    await this.#scope.session.change('publish', { event: ['cleaned', null, 'count', String(ids.length)] });
     return list === 'waiting' || list === 'running' ? ids.reverse() : ids;
   }
 
   async obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
     const args = { withRunning: Boolean(force), limit: clamped(count) };
-    if (await this.session.change('obliterate', args).catch(failing({ command: 'obliterate' }))) return 1;
+    if (await this.#scope.session.change('obliterate', args).catch(failing({ command: 'obliterate' })))
+      return 1;
     await this.#setPaused(false);
     return 0;
   }
 
   pause(isPaused: boolean): Promise<void> {
     const event: QueueEvent = [isPaused ? 'paused' : 'resumed', null];
-    return this.link.whole(
+    return this.#scope.link.whole(
       this.#setPaused(isPaused)
-        .then(() => this.session.change('publish', { event }))
+        .then(() => this.#scope.session.change('publish', { event }))
         .then(),
     );
   }
 
   /** The queue's own setting is the only one, so our workers, the CLI and the console agree with BullMQ. */
   async #setPaused(isPaused: boolean): Promise<void> {
-    const calls = new AdminCalls(this.link.cluster, {});
-    await this.session.query('state', { id: '' });
-    await setQueuePaused(calls, this.queue, isPaused);
+    const calls = new AdminCalls(this.#scope.link.cluster, {});
+    await this.#scope.session.query('state', { id: '' });
+    await setQueuePaused(calls, this.#scope.queue, isPaused);
     // The owner catches up with the controller before it counts.
-    await new StatusTopic(calls, this.queue).count();
+    await new StatusTopic(calls, this.#scope.queue).count();
   }
 
   setQueueMeta(values: Record<string, string | number | null>): Promise<number> {
@@ -184,7 +203,7 @@ export class ChangingBackend extends AddingBackend {
       SETTINGS[field] ?? field,
       typeof value === 'number' ? String(value) : value,
     ]);
-    return this.session.change('configure', { settings });
+    return this.#scope.session.change('configure', { settings });
   }
 
   removeQueueMetaFields(fields: string[]): Promise<number> {
@@ -192,15 +211,15 @@ export class ChangingBackend extends AddingBackend {
   }
 
   async setRateLimit(expireTimeMs: number): Promise<void> {
-    await this.session.change('throttle', { ms: clamped(expireTimeMs) });
+    await this.#scope.session.change('throttle', { ms: clamped(expireTimeMs) });
   }
 
   async removeRateLimitKey(): Promise<number> {
-    return Number(await this.session.change('throttle', { ms: 0 }));
+    return Number(await this.#scope.session.change('throttle', { ms: 0 }));
   }
 
   trimEvents(maxLength: number): Promise<number> {
-    return this.session.change('trimEvents', { eventsMax: Number(maxLength) });
+    return this.#scope.session.change('trimEvents', { eventsMax: Number(maxLength) });
   }
 
   async publishEvent(
@@ -212,7 +231,7 @@ export class ChangingBackend extends AddingBackend {
       null,
       ...Object.entries(fields).flatMap(([key, value]) => [key, `${value ?? ''}`]),
     ];
-    return eventIdOf(await this.session.change('publish', { event, eventsMax: numberOf(maxEvents) }));
+    return eventIdOf(await this.#scope.session.change('publish', { event, eventsMax: numberOf(maxEvents) }));
   }
 
   /** Every job is in exactly one state, so none is orphaned. */

@@ -5,10 +5,11 @@ import type { OdradekClient } from '../../client/index.ts';
 import { Odradek, type OdradekOptions } from '../../client/node.ts';
 import { check, integer, object } from '../../client/option-rules.ts';
 import { LruMap } from '../../platform/lru-map.ts';
-import { OdradekBackend } from './backend.ts';
+import { createBackend } from './backend.ts';
 import { Connection, type SharedClient } from './connection.ts';
 import { queueNameOf } from './names.ts';
 import { prefixOf, serverOf, timeoutOf } from './redis-options.ts';
+import { QueueScope } from './scope.ts';
 
 /** The second argument of `odradekBackend`. */
 export interface BullMqBackendOptions {
@@ -55,7 +56,7 @@ export function odradekBackend(
       connection.cluster.warnOnce(
         `odradek/bullmq: the queue ${name} has two Redis servers in its options, but is one queue here; give each its own prefix`,
       );
-    return new OdradekBackend(connection, name, opts);
+    return createBackend(new QueueScope(connection, name, opts));
   };
 }
 

@@ -1,14 +1,13 @@
-/** The methods of a backend that read jobs, their children and the queue's settings and events. */
+/** The part of a backend that reads jobs, their children and the queue's settings. */
 
-import type { DependenciesOpts, JobJson, JobState, JobType, StreamReadRaw } from 'bullmq';
+import type { DependenciesOpts, JobJson, JobState, JobType } from 'bullmq';
 import { ClientError } from '../../client/errors.ts';
-import type { ChildState, JobListName, QueueEvent } from '../../protocol/job-calls.ts';
+import type { ChildState, JobListName } from '../../protocol/job-calls.ts';
 import { parseJobKey } from '../../protocol/job-tracking.ts';
-import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
-import { BackendBase } from './base.ts';
-import { connectionClosed } from './errors.ts';
 import { clamped, jobJsonOf } from './jobs.ts';
 import { bullKeyOf } from './names.ts';
+import { countSchedulers } from './schedulers.ts';
+import type { QueueScope } from './scope.ts';
 
 /** Our names of the settings that the owner applies. */
 export const SETTINGS: Readonly<Record<string, string>> = {
@@ -40,56 +39,25 @@ export function listOf(type: string): JobListName | undefined {
   throw new ClientError('INVALID_CONFIG', `Unknown job state: ${type}`);
 }
 
-/** The id of an event has the form that Redis gives it: a time in milliseconds and a number. */
-export const eventIdOf = (id: number): string => `${Math.floor(id / 1_000)}-${id % 1_000}`;
-
-const fieldsOf = ([name, jobId, ...fields]: QueueEvent): string[] =>
-  jobId === null ? ['event', name, ...fields] : ['event', name, 'jobId', jobId, ...fields];
-
 const indexes = (start: unknown, end: unknown) => ({
   start: clamped(Number(start)),
   end: clamped(Number(end)),
 });
 
-export class ReadingBackend extends BackendBase {
-  /** The last event when `QueueEvents` became ready. Its `$` means that, so that no event falls between two reads. */
-  #firstEventId = 0;
+export class Reading {
+  readonly #scope: QueueScope;
 
-  protected override async connect(): Promise<void> {
-    if (this.link.role !== 'events') return await super.connect();
-    this.#firstEventId = (await this.session.query('events', {}))?.lastId ?? 0;
-  }
-
-  override async setName(name: string): Promise<void> {
-    // `QueueEvents` calls this when it starts to listen, which may be long after it was created.
-    const events = this.link.role === 'events' && this.connect().catch(() => {});
-    await Promise.all([super.setName(name), events]);
-  }
-
-  async readEvents(id: string, blockTimeout: number): Promise<StreamReadRaw> {
-    const [ms, number = 0] = id.split('-').map(Number);
-    const waitMs = Math.ceil(
-      Math.min(blockTimeout > 0 ? blockTimeout : Number.POSITIVE_INFINITY, JOB_CALL_LIMITS.waitMs),
-    );
-    const { signal } = this.link;
-    try {
-      await this.waitUntilReady();
-      const after = id === '$' ? this.#firstEventId : Number(ms) * 1_000 + number;
-      const { events = [] } = (await this.session.wait('events', { after }, waitMs, signal)) ?? {};
-      const entries = events.map(([eventId, event]) => [eventIdOf(eventId), fieldsOf(event)]);
-      return (entries.length > 0 ? [[this.toKey('events'), entries]] : null) as StreamReadRaw;
-    } catch (error) {
-      throw signal.aborted ? connectionClosed() : error;
-    }
+  constructor(scope: QueueScope) {
+    this.#scope = scope;
   }
 
   async getJobData(jobId: string): Promise<JobJson | undefined> {
-    const job = await this.session.query('job', { id: `${jobId}` });
+    const job = await this.#scope.session.query('job', { id: `${jobId}` });
     return job ? jobJsonOf(job) : undefined;
   }
 
   async getState(jobId: string): Promise<JobState | 'unknown'> {
-    const state = await this.session.query('state', { id: `${jobId}` });
+    const state = await this.#scope.session.query('state', { id: `${jobId}` });
     return state === 'running' ? 'active' : (state ?? 'unknown');
   }
 
@@ -99,9 +67,9 @@ export class ReadingBackend extends BackendBase {
   }
 
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
-    const job = await this.session.query('job', { id: `${jobId}` });
+    const job = await this.#scope.session.query('job', { id: `${jobId}` });
     const status = job ? ['completed', 'failed'].indexOf(job.state) + 1 : -1;
-    const missing = `Missing key for job ${this.toKey(jobId)}. isFinished`;
+    const missing = `Missing key for job ${this.#scope.toKey(jobId)}. isFinished`;
     return returnValue
       ? [status, job ? ((status === 1 ? job.result : job.error) ?? 'null') : missing]
       : status;
@@ -113,7 +81,7 @@ export class ReadingBackend extends BackendBase {
     end: number,
     asc: boolean,
   ): Promise<{ logs: string[]; count: number }> {
-    const { items, total } = await this.session.range('log', {
+    const { items, total } = await this.#scope.session.range('log', {
       id: `${jobId}`,
       ...indexes(start, end),
       isReversed: !asc,
@@ -122,30 +90,30 @@ export class ReadingBackend extends BackendBase {
   }
 
   getDeduplicationJobId(deduplicationId: string): Promise<string | null> {
-    return this.session.query('deduplicated', { id: `${deduplicationId}` });
+    return this.#scope.session.query('deduplicated', { id: `${deduplicationId}` });
   }
 
   async getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
     const [counts, schedules] = await Promise.all([
-      this.session.query('counts', { dueBefore: delayedTimestamp }),
-      types.includes('repeat') ? this.getJobSchedulersCount() : 0,
+      this.#scope.session.query('counts', { dueBefore: delayedTimestamp }),
+      types.includes('repeat') ? countSchedulers(this.#scope) : 0,
     ]);
     return types.map((type) => (type === 'repeat' ? schedules : (counts[LISTS[type] as JobListName] ?? 0)));
   }
 
-  async getJobSchedulersCount(): Promise<number> {
-    return (await this.session.query('schedules', { start: 1, end: 0 })).total;
-  }
-
   getCountsPerPriority(priorities: number[]): Promise<number[]> {
-    return this.session.query('priorityCounts', { priorities: priorities.map(Number) });
+    return this.#scope.session.query('priorityCounts', { priorities: priorities.map(Number) });
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
     const ranges = types.map(async (type) => {
       const list = LISTS[type];
       if (!list) return [];
-      const { items } = await this.session.range('list', { list, ...indexes(start, end), isReversed: !asc });
+      const { items } = await this.#scope.session.range('list', {
+        list,
+        ...indexes(start, end),
+        isReversed: !asc,
+      });
       // BullMQ reverses the states that Redis keeps in lists.
       return asc && (list === 'waiting' || list === 'running') ? items.reverse() : items;
     });
@@ -153,7 +121,7 @@ export class ReadingBackend extends BackendBase {
   }
 
   async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
-    const counts = await this.session.query('childCounts', { id: `${jobId}` });
+    const counts = await this.#scope.session.query('childCounts', { id: `${jobId}` });
     return types.map((type) => counts?.[CHILDREN[type as keyof typeof CHILDREN]] ?? 0);
   }
 
@@ -187,13 +155,18 @@ export class ReadingBackend extends BackendBase {
     key: string,
     { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },
   ): Promise<{ cursor: string; items: { id: string; v?: unknown }[]; total: number; jobs: JobJson[] }> {
-    const [, id, kind] = /^(.*):(processed|dependencies)$/s.exec(key.slice(this.toKey('').length)) ?? [];
+    const [, id, kind] =
+      /^(.*):(processed|dependencies)$/s.exec(key.slice(this.#scope.toKey('').length)) ?? [];
     if (id === undefined) throw new ClientError('INVALID_CONFIG', `${key} is not a list of children`);
     const state = kind === 'processed' ? 'completed' : 'pending';
-    const { items, total } = await this.session.range('children', { id, state, ...indexes(start, end) });
+    const { items, total } = await this.#scope.session.range('children', {
+      id,
+      state,
+      ...indexes(start, end),
+    });
     const children = (fetchJobs ? items : []).map(([child]) => parseJobKey(child));
     const jobs = await Promise.all(
-      children.map(({ queue, id }) => this.link.session(queue).query('job', { id })),
+      children.map(({ queue, id }) => this.#scope.link.session(queue).query('job', { id })),
     );
     return {
       cursor: '0',
@@ -211,7 +184,7 @@ export class ReadingBackend extends BackendBase {
     start = 0,
     end = -1,
   ): Promise<[string[], string[], number]> {
-    const { count, sinceMs, earlierCount, items, total } = await this.session.range('metrics', {
+    const { count, sinceMs, earlierCount, items, total } = await this.#scope.session.range('metrics', {
       state,
       ...indexes(start, end),
     });
@@ -219,7 +192,7 @@ export class ReadingBackend extends BackendBase {
   }
 
   async getClientList(): Promise<string[]> {
-    const clients = await this.session.query('clients', {});
+    const clients = await this.#scope.session.query('clients', {});
     // The owner does not keep addresses, but Bull Board ignores a client without one.
     return [
       clients
@@ -229,7 +202,7 @@ export class ReadingBackend extends BackendBase {
   }
 
   async getQueueMeta(): Promise<Record<string, string>> {
-    const { settings, isPaused } = await this.session.query('settings', {});
+    const { settings, isPaused } = await this.#scope.session.query('settings', {});
     const fieldOf = (name: string) => Object.keys(SETTINGS).find((field) => SETTINGS[field] === name) ?? name;
     const meta = Object.fromEntries(settings.map(([name, value]) => [fieldOf(name), String(value)]));
     return isPaused ? { ...meta, paused: '1' } : meta;
@@ -249,16 +222,16 @@ export class ReadingBackend extends BackendBase {
   }
 
   async isMaxed(): Promise<boolean> {
-    return (await this.session.query('settings', {})).isFull;
+    return (await this.#scope.session.query('settings', {})).isFull;
   }
 
   /** Without a limit and a running interval, the result is -2, as in Redis. */
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
-    return (await this.session.query('throttledMs', { jobs: Number(maxJobs) || undefined })) ?? -2;
+    return (await this.#scope.session.query('throttledMs', { jobs: Number(maxJobs) || undefined })) ?? -2;
   }
 
   async #children(jobId: string, state: ChildState, start: number, end: number) {
-    const { items, total } = await this.session.range('children', {
+    const { items, total } = await this.#scope.session.range('children', {
       id: `${jobId}`,
       state,
       ...indexes(start, end),
