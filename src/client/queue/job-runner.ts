@@ -15,9 +15,10 @@ import type { Delivery } from '../share/delivery.ts';
 import { ShareMember } from '../share/member.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
 import { Alarm, ChangeSignal } from '../waiting.ts';
-import { Attempt, type AttemptHost, startJobSpan } from './attempt.ts';
+import { startJobSpan } from './attempt.ts';
 import { Claimer, type ClaimerHost } from './claims/claimer.ts';
 import type { QueueContext } from './context.ts';
+import { AcquiredJob, type DeliveryHost, DeliveryReporter } from './delivery-reporter.ts';
 import { errorWithCauses } from './error-report.ts';
 import { PRIORITIES } from './names.ts';
 import { Prefetch } from './prefetch.ts';
@@ -57,7 +58,7 @@ const REFETCH_MS_MAX = 500;
 /** The workers of these handlers run no claimable jobs, because a BullMQ worker beside them does. */
 export const unclaimingHandlers = new WeakSet<object>();
 
-export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, ClaimerHost<V, R> {
+export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, ClaimerHost<V, R> {
   readonly time: Time;
   readonly events: Emitter<WorkerEvents<V, R>>;
   readonly isolate: Isolate;
@@ -70,7 +71,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
   readonly #spec: WorkerSpec<V, R>;
   readonly #member: ShareMember;
   readonly #prefetch: Prefetch;
-  readonly #running = new Set<Attempt<V, R>>();
+  readonly #running = new Set<DeliveryReporter<V, R>>();
   readonly #settingsAlarm: Alarm;
   readonly #progress: ChangeSignal;
   readonly #stopListening: () => void;
@@ -165,7 +166,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
     return this.#closing;
   }
 
-  onEnded(attempt: Attempt<V, R>): void {
+  onEnded(attempt: DeliveryReporter<V, R>): void {
     const nowMs = this.time.clock.monotonicMs();
     this.#running.delete(attempt);
     this.#prefetch.observe(nowMs - attempt.startedAtMs);
@@ -376,7 +377,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
       this.#rejectUndecodable(delivery, asError(error), tracked);
       return;
     }
-    const attempt = new Attempt(this, delivery, value, nowMs, tracked);
+    const attempt = new DeliveryReporter(this, delivery, value, nowMs, tracked);
     this.#running.add(attempt);
     attempt.run(this.#spec.handler, this.#spec.options.timeoutMs);
   }
@@ -405,7 +406,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R>, Cl
   }
 
   #rejectUndecodable(delivery: Delivery, error: Error, tracked?: TrackedRun<R>): void {
-    const span = this.tracer && startJobSpan(this.tracer, delivery);
+    const span = this.tracer && startJobSpan(this.tracer, new AcquiredJob(delivery, undefined));
     span?.fail(error);
     span?.end();
     const reject = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, errorWithCauses(error));

@@ -9,7 +9,6 @@ import { TRACKING_HEADER, type Tracking, trackingOf, trackingText } from '../../
 import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import {
   JOB_COMMAND,
-  JOB_PROGRESS_BYTES_MAX,
   JOB_VERDICT,
   type JobCommandInput,
   type JobResult,
@@ -18,7 +17,6 @@ import { utf8Bytes } from '../../protocol/utf8.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import type { Time } from '../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../errors.ts';
-import { type OnLoss, stringifyExact } from '../exact-json.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
 import { JobConflictError } from './claims/call-lane.ts';
 import type { QueueContext } from './context.ts';
@@ -63,9 +61,6 @@ export class TrackedRun<R> {
   readonly #lease: string;
   #timer: Timer | undefined;
   #isEnded = false;
-  /** The progress that waits for the previous one to be stored. A newer value replaces it. */
-  #progress: string | undefined;
-  #progressSent: Promise<void> | undefined;
   /** The last line of the log. A caller that sees the job's outcome must find it. */
   #logged: Promise<void> | undefined;
 
@@ -134,12 +129,11 @@ export class TrackedRun<R> {
     if (this.#timer) this.#host.time.timers.clear(this.#timer);
   }
 
-  /** Resolves once this value or a later one is stored, or that has failed. */
-  progress(text: string): Promise<void> {
-    if (this.#isEnded) return Promise.resolve();
-    this.#progress = text;
-    this.#progressSent ??= this.#sendProgress();
-    return this.#progressSent;
+  /** Resolves once the value is stored, or that has failed. */
+  async progress(text: string): Promise<void> {
+    await this.#topic
+      .send(this.#command(JOB_COMMAND.progress, { text }))
+      .catch((error) => this.#host.report(asError(error)));
   }
 
   /** Resolves once the line is stored, or that has failed. */
@@ -160,7 +154,6 @@ export class TrackedRun<R> {
 
   /** Gives up the lease if the job has to wait for its children. The verdict is then `spent`. */
   async suspend(): Promise<Verdict> {
-    if (this.#progressSent) await this.#progressSent;
     // Only the ticket has the content of a job that an earlier release has queued.
     return await this.#sendNew(JOB_COMMAND.suspend, this.#tracking.turn === 0 ? [this.#content()] : []);
   }
@@ -242,20 +235,8 @@ export class TrackedRun<R> {
       : Promise.reject(unsupported(FEATURE_LEVEL.jobRecords, 'this use of jobs requires'));
   }
 
-  async #sendProgress(): Promise<void> {
-    do {
-      const text = this.#progress ?? null;
-      this.#progress = undefined;
-      await this.#topic
-        .send(this.#command(JOB_COMMAND.progress, { text }))
-        .catch((error) => this.#host.report(asError(error)));
-    } while (this.#progress !== undefined && this.#delivery.error === undefined);
-    this.#progressSent = undefined;
-  }
-
   /** Retries for as long as the ticket is locked. */
   async #report(type: number, fields: Partial<JobCommandInput> | undefined): Promise<Verdict> {
-    if (this.#progressSent) await this.#progressSent;
     if (this.#logged) await this.#logged;
     for (;;) {
       try {
@@ -288,19 +269,4 @@ export class TrackedRun<R> {
       ...fields,
     };
   }
-}
-
-/** Returns a progress value as JSON. @throws ClientError if it has no JSON form or is too large */
-export function progressText(value: unknown, onLoss: OnLoss): string {
-  let text: string | undefined;
-  let cause: unknown;
-  try {
-    // Progress has always accepted a Set or Map, so no loss counts as total.
-    text = stringifyExact(value, (problem) => onLoss(problem));
-  } catch (error) {
-    cause = error;
-  }
-  if (text !== undefined && utf8Bytes(text) <= JOB_PROGRESS_BYTES_MAX) return text;
-  const message = `progress requires a value with a JSON form of at most ${JOB_PROGRESS_BYTES_MAX} bytes`;
-  throw new ClientError('SERIALIZATION_FAILED', message, { cause });
 }

@@ -10,7 +10,7 @@ import { closedError, isRetriable } from '../../errors.ts';
 import { Alarm, ChangeSignal } from '../../waiting.ts';
 import type { JobHandler, WorkerOptions } from '../types.ts';
 import { ClaimClient, type ClaimSession } from './claim-client.ts';
-import { ClaimedAttempt, type ClaimedAttemptHost } from './claimed-attempt.ts';
+import { ClaimReporter, type ClaimReporterHost } from './claim-reporter.ts';
 
 const LOCK_MS = 30_000;
 /** As for any tracked job, a running job learns of its cancellation within this time. */
@@ -21,7 +21,7 @@ const RETRY_MS = 1_000;
 const STALLS_MAX = 1;
 const CLAIMS_MAX = 1_000;
 
-export interface ClaimerHost<V, R> extends ClaimedAttemptHost<V, R> {
+export interface ClaimerHost<V, R> extends ClaimReporterHost<V, R> {
   /** False while the worker is paused or closing. */
   readonly isActive: boolean;
   readonly hasFreeSlot: boolean;
@@ -36,7 +36,7 @@ export class Claimer<V, R> {
   /** The number of claims in flight. Each occupies a slot. */
   claiming = 0;
   /** The attempts whose handler has not returned. */
-  readonly running = new Set<ClaimedAttempt<V, R>>();
+  readonly running = new Set<ClaimReporter<V, R>>();
   readonly #host: ClaimerHost<V, R>;
   readonly #handler: JobHandler<V, R>;
   readonly #timeoutMs: number | undefined;
@@ -141,7 +141,7 @@ export class Claimer<V, R> {
       );
       return;
     }
-    const attempt = new ClaimedAttempt(this.#host, this.#session, job, lock, () => {
+    const attempt = new ClaimReporter(this.#host, this.#session, job, lock, () => {
       this.running.delete(attempt);
       this.#host.wake();
     });
