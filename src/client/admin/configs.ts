@@ -28,7 +28,7 @@ export function configText<T>(value: T): Exclude<T, number | boolean> | string {
 
 type ConfigResource = TopicConfigResource | BrokerConfigResource | BrokerLoggerResource | GroupConfigResource;
 
-function resourceOf(of: ConfigResource): { resourceType: number; resourceName: string } {
+export function resourceOf(of: ConfigResource): { resourceType: number; resourceName: string } {
   if ('topic' in of) return { resourceType: TOPIC_RESOURCE, resourceName: of.topic };
   if ('group' in of) return { resourceType: GROUP_RESOURCE, resourceName: of.group };
   if ('brokerLogger' in of)

@@ -26,7 +26,7 @@ type TopicResult = MetadataResponse['topics'][number];
 const LAG_MS = 100;
 
 /** Requests metadata for the named topics, or for all. An unknown topic has an error code in the response. */
-function requestTopics(
+export function requestTopics(
   cluster: Cluster,
   names: readonly string[] | null,
   { includeAuthorizedOperations = false, isForUse = false, isLinearizable = false },
@@ -42,7 +42,7 @@ function requestTopics(
 }
 
 /** Returns a function that finds a topic in a response. It throws a KafkaError if the topic has an error. */
-function finderOf({ topics }: MetadataResponse, purpose?: Purpose): (name: string) => TopicResult {
+export function finderOf({ topics }: MetadataResponse, purpose?: Purpose): (name: string) => TopicResult {
   const byName = new Map(topics.map((topic) => [topic.name, topic]));
   return (name) => {
     const topic: (TopicResult & Explained) | undefined = byName.get(name);

@@ -5,8 +5,8 @@ import { topics } from '../feeds.ts';
 import { admin } from '../session.ts';
 import type { Problem } from './problems.ts';
 
-/** A topic of a queue costs about three requests, and finding the queues reads one config of every topic. */
-const COST = { queueTopic: 500, other: 10 };
+/** The leader of a queue's topic counts its jobs, and finding the queues reads one config of every topic. */
+const COST = { queueTopic: 50, other: 10 };
 
 export const queueCheck = new Feed(
   async (): Promise<Problem[]> => {

@@ -10,8 +10,8 @@ import { SearchBox } from '../ui/search-box.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { type Figure, figureOf, figureText } from './figures.ts';
 
-/** The cost of describing a queue, in the unit of `pollIntervalFor`. It requires about a dozen requests. */
-const QUEUE_COST = 1_000;
+/** The cost of describing a queue, in the unit of `pollIntervalFor`. The queues share their requests. */
+const QUEUE_COST = 50;
 
 const queues = new Feed(
   () => admin().describeQueues(),

@@ -3,16 +3,15 @@
 import { asError } from '../../../platform/as-error.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
-import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
-import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
+import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
 import {
   checkQueueName,
   type QueueTopicNames,
   queueTopicNames,
   REPLY_RETENTION_MS,
 } from '../../queue/names.ts';
-import { foreignTopics } from '../../queue/ownership.ts';
-import { hasStatusTopic, StatusTopic } from '../../queue/status-topic.ts';
+import { ForeignTopicError, isForeign } from '../../queue/ownership.ts';
+import { StatusTopic } from '../../queue/status-topic.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../calls.ts';
 import { alterConfigs, describeConfigs, TOPIC_RESOURCE } from '../configs.ts';
 import { deleteGroup } from '../groups.ts';
@@ -20,9 +19,9 @@ import { isUnknownTopic } from '../retry.ts';
 import { findShareGroup } from '../share-groups.ts';
 import { deleteTopic } from '../topic-changes.ts';
 import { listTopics, lookUpTopicIds } from '../topics.ts';
-import { countDeadLetters } from './dead-letters.ts';
-import { atLeader, findTopic, type PartitionRef, partitionsOf } from './partition-reads.ts';
+import { findTopic, type PartitionRef } from './partition-reads.ts';
 import { removalTopicOf } from './removal-log.ts';
+import { QueueSurvey } from './survey.ts';
 import type { QueueDescription, QueuePartition } from './types.ts';
 
 export { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
@@ -32,8 +31,8 @@ export { listJobs } from './jobs.ts';
 const QUEUE_GROUP = 'queue.group';
 const TARGETS = 'delay.targets';
 const DEAD_LETTERS = 'errors.deadletterqueue.group.enable';
-const QUEUES_AT_ONCE = 10;
-const TOPICS_PER_REQUEST = 500;
+const QUEUES_AT_ONCE = 500;
+const TOPICS_PER_REQUEST = 1_000;
 const PARTITIONS_NAMED_MAX = 3;
 const JOB_COUNTS = ['waiting', 'running', 'retrying', 'oldestAgeMs'] as const;
 
@@ -68,23 +67,25 @@ export async function listQueues(calls: AdminCalls): Promise<string[]> {
 
 export async function describeQueues(calls: AdminCalls): Promise<QueueDescription[]> {
   const names = await listQueues(calls);
-  const describe = (name: string) =>
-    describeQueue(calls, name).catch((error) => (isUnknownTopic(error) ? [] : Promise.reject(error)));
   const queues: QueueDescription[] = [];
-  for (let at = 0; at < names.length; at += QUEUES_AT_ONCE)
-    queues.push(...(await Promise.all(names.slice(at, at + QUEUES_AT_ONCE).map(describe))).flat());
+  for (let at = 0; at < names.length; at += QUEUES_AT_ONCE) {
+    const page = names.slice(at, at + QUEUES_AT_ONCE);
+    const survey = await QueueSurvey.open(calls, page);
+    const describe = (name: string) =>
+      descriptionOf(survey, name).catch((error) => (isUnknownTopic(error) ? [] : Promise.reject(error)));
+    queues.push(...(await Promise.all(page.map(describe))).flat());
+  }
   return queues;
 }
 
 export async function describeQueue(calls: AdminCalls, name: string): Promise<QueueDescription> {
+  return await descriptionOf(await QueueSurvey.open(calls, [name]), name);
+}
+
+async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDescription> {
   const topics = queueTopicNames(name);
-  const main = await findTopic(calls, name);
-  if (main === undefined) throw unknownQueue(name);
-  // An unavailable part must not hide the rest, because that is when an operator needs the counts most.
-  const quick = new AdminCalls(calls.cluster, {
-    timeoutMs: Math.min(calls.timeoutMs, BEST_EFFORT_TIMEOUT_MS),
-    signal: calls.signal,
-  });
+  const main = survey.partitionsOf(name);
+  if (main.length === 0) throw unknownQueue(name);
   const problems: string[] = [];
   const uncounted = new Set<keyof QueueDescription>();
   const noting =
@@ -94,23 +95,28 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
       problems.push(`${part} could not be counted: ${asError(error).message}`);
       return ignoreFailure(error);
     };
-  const foreign = await foreignTopics(calls, name);
-  problems.push(...foreign.map(({ message }) => `T${message.slice(1)}`));
-  const isOwn = (role: keyof QueueTopicNames) => !foreign.some((each) => each.role === role);
-  const optional = (role: 'high' | 'low') =>
-    isOwn(role)
-      ? findTopic(calls, topics[role]).catch(noting(`The jobs in ${topics[role]}`, ...JOB_COUNTS))
-      : undefined;
-  const all = (await Promise.all([optional('high'), main, optional('low')])).flatMap(partitionsOf);
-  const [paused = false, group, delays, dead = 0, described, tracked] = await Promise.all([
-    isPaused(quick, name).catch(ignoreFailure),
-    findShareGroup(quick, name).catch(noting('The workers', 'workers')),
+  const isOwn = (role: keyof QueueTopicNames) => !isForeign(name, survey.ownerOf(topics[role]));
+  // Only a queue that tracks jobs needs the name of the status topic.
+  for (const role of Object.keys(topics) as (keyof QueueTopicNames)[])
+    if (role !== 'status' && !isOwn(role))
+      problems.push(`T${new ForeignTopicError(name, role).message.slice(1)}`);
+  const optional = (role: 'high' | 'low') => {
+    try {
+      return isOwn(role) ? survey.partitionsOf(topics[role]) : [];
+    } catch (error) {
+      return noting(`The jobs in ${topics[role]}`, ...JOB_COUNTS)(error) ?? [];
+    }
+  };
+  const all = [...optional('high'), ...main, ...optional('low')];
+  const [paused, group, delays, dead = 0, described, tracked] = await Promise.all([
+    survey.isPaused(name, 'share.paused'),
+    survey.groupOf(name).catch(noting('The workers', 'workers')),
     isOwn('delayed')
-      ? describeDelays(quick, topics.delayed).catch(noting('The delayed jobs', 'delayed', 'schedules'))
+      ? describeDelays(survey, topics.delayed).catch(noting('The delayed jobs', 'delayed', 'schedules'))
       : undefined,
-    isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters', 'dead')) : 0,
-    Promise.allSettled(all.map((of) => describePartition(quick, name, of))),
-    countTracked(quick, name).catch(noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed')),
+    isOwn('dead') ? survey.countDeadLetters(name).catch(noting('The dead letters', 'dead')) : 0,
+    Promise.allSettled(all.map((of) => describePartition(survey, name, of))),
+    countTracked(survey, name).catch(noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed')),
   ]);
   const failure = described.find((each) => each.status === 'rejected');
   const failed = all.filter((_, at) => described[at]?.status === 'rejected');
@@ -120,7 +126,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     problems.push(
       `Due jobs cannot enter the queue (${delays.blocked} blocked); see the log of the leader of ${topics.delayed}`,
     );
-  if (delays?.schedules && (await pausesSchedules(quick, topics.delayed).catch(ignoreFailure)))
+  if (delays?.schedules && (await survey.isPaused(name, 'delay.schedules.paused')))
     problems.push(
       `The schedules are paused; set delay.schedules.paused=false on the topic ${topics.delayed}`,
     );
@@ -163,34 +169,35 @@ function partitionsText(partitions: readonly PartitionRef[]): string {
   return names.join(', ') + (others > 0 ? ` and ${others} more` : '');
 }
 
-async function countTracked(calls: AdminCalls, queue: string) {
-  return (await hasStatusTopic(calls, queue))
-    ? await new StatusTopic(calls, queue).countIfSupported()
-    : undefined;
+/** Returns undefined without a status topic that the caller may use, and below the feature level of job records. */
+async function countTracked(survey: QueueSurvey, queue: string) {
+  const topic = queueTopicNames(queue).status;
+  const [of] = survey.ownerOf(topic) === queue ? survey.partitionsOf(topic) : [];
+  if (of === undefined) return undefined;
+  const byState = (numbers: readonly number[] = []) =>
+    Object.fromEntries(JOB_STATES.map((state, at) => [state, numbers[at]]));
+  try {
+    const response = await survey.count(of, 'jobs', { topic });
+    return { ...response, counts: byState(response.counts), claimable: byState(response.claimable) };
+  } catch (error) {
+    if (isUnknownTopic(error) || (error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION'))
+      return undefined;
+    throw error;
+  }
 }
 
-async function isPaused(calls: AdminCalls, group: string): Promise<boolean> {
-  const configs = await calls.retry(() => describeConfigs(calls.cluster, { group }));
-  return configs.some(({ name, value }) => name === 'share.paused' && value === 'true');
+async function describeDelays(survey: QueueSurvey, topic: string) {
+  const [of] = survey.partitionsOf(topic);
+  return of && (await survey.count(of, 'delays', { topic }));
 }
 
-async function pausesSchedules(calls: AdminCalls, topic: string): Promise<boolean> {
-  const configs = await calls.retry(() => describeConfigs(calls.cluster, { topic }));
-  return configs.some(({ name, value }) => name === 'delay.schedules.paused' && value === 'true');
-}
-
-async function describeDelays(calls: AdminCalls, topic: string) {
-  const [of] = partitionsOf(await findTopic(calls, topic));
-  return of && atLeader(calls, of, (leaderId) => calls.cluster.send(leaderId, DescribeDelayTopic, { topic }));
-}
-
-async function describePartition(calls: AdminCalls, groupId: string, of: PartitionRef) {
+async function describePartition(survey: QueueSurvey, groupId: string, of: PartitionRef) {
   const { topic, partition } = of;
-  const { oldestAgeMs, completedPerMinute, failedPerMinute, ...jobs } = await atLeader(
-    calls,
-    of,
-    (leaderId) => calls.cluster.send(leaderId, DescribeSharePartition, { groupId, topic, partition }),
-  );
+  const { oldestAgeMs, completedPerMinute, failedPerMinute, ...jobs } = await survey.count(of, 'partitions', {
+    groupId,
+    topic,
+    partition,
+  });
   const counts: QueuePartition = {
     topic,
     partition,
@@ -213,7 +220,7 @@ export async function deleteQueue(calls: AdminCalls, name: string): Promise<stri
   const quick = new AdminCalls(cluster, { timeoutMs: BEST_EFFORT_TIMEOUT_MS, signal: calls.signal });
   if (
     topics.includes(queueTopicNames(name).status) &&
-    (await countTracked(quick, name).catch(ignoreFailure))?.workers
+    (await new StatusTopic(quick, name).countIfSupported().catch(ignoreFailure))?.workers
   )
     throw new KafkaError('NON_EMPTY_GROUP', `queue "${name}" has BullMQ workers; stop them first`);
   const configs = await calls.retry(() => describeConfigs(cluster, { group: name }));

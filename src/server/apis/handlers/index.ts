@@ -32,6 +32,7 @@ export { describeConfigs } from './describe-configs.ts';
 export { describeGroups } from './describe-groups.ts';
 export { describeLogDirs } from './describe-log-dirs.ts';
 export { describeProducers } from './describe-producers.ts';
+export { describeQueueParts } from './describe-queue-parts.ts';
 export { describeQuorum } from './describe-quorum.ts';
 export { describeTopicPartitions } from './describe-topic-partitions.ts';
 export { describeTransactions } from './describe-transactions.ts';

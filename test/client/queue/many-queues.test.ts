@@ -1,0 +1,82 @@
+/** A queue per tenant: what describing and adding queues costs, and what a worker learns of a limit. */
+
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { NodeLinks } from '../../../src/client/cluster/node-links.ts';
+import { UnrecoverableError } from '../../../src/client/index.ts';
+import { KafkaError } from '../../../src/protocol/errors.ts';
+import { ShareService } from '../../../src/queues/share/service.ts';
+import { startCluster } from '../../../src/testing/index.ts';
+import { never, range, simulatedQueue } from './simulated-queue.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** Queue `n` has `n + 1` waiting jobs, of which one is tracked, and a delayed one. */
+async function withQueues(count: number, ...options: Parameters<typeof simulatedQueue>) {
+  const sim = await simulatedQueue(...options);
+  const queues = range(count).map((n) => sim.client.queue(`q${10 + n}`));
+  const fill = queues.map(async (queue, n) => {
+    await queue.configure({ attempts: 1 });
+    await queue.add('tracked', { jobId: 'a' });
+    await queue.add('later', { delayMs: 3_600_000 });
+    await queue.addMany(range(n).map((value) => ({ value })));
+  });
+  await sim.run(Promise.all(fill));
+  await sim.wait(500);
+  const expected = queues.map(({ name }, n) => ({ name, waiting: n + 1, delayed: 1, problems: [] }));
+  return { ...sim, expected, admin: sim.program('console').client.admin() };
+}
+
+describe('describeQueues', () => {
+  test('shares its requests among all queues', async () => {
+    const { admin, run, expected } = await withQueues(12, 3);
+    const sent = vi.spyOn(NodeLinks.prototype, 'send');
+    expect(await run(admin.describeQueues())).toMatchObject(expected);
+    expect(sent.mock.calls.length).toBeLessThanOrEqual(12);
+  });
+
+  test.each([22, 23])('keeps the queues apart with protocol version %i', async (catalogueVersion) => {
+    const { admin, client, run, wait, expected } = await withQueues(6, 1, {}, { catalogueVersion });
+    const failing = client.queue('q12');
+    failing.work(() => Promise.reject(new UnrecoverableError('no'))).on('failed', () => {});
+    await run(client.queue('q11').pause());
+    await wait(2_000);
+    await run(failing.deadLetters.purge({ positions: ['0:1'] }));
+    const { letters } = await run(failing.deadLetters.list());
+    const changes = [{}, { paused: true }, { waiting: 0, dead: letters.length, workers: 1 }];
+    expect(letters).not.toEqual([]);
+    expect(await run(admin.describeQueues())).toMatchObject(
+      expected.map((queue, n) => ({ ...queue, paused: false, dead: 0, workers: 0, ...changes[n] })),
+    );
+  });
+
+  test('counts the other queues if one fails and one hangs', async () => {
+    const { admin, run, expected } = await withQueues(6);
+    const { stats } = ShareService.prototype;
+    vi.spyOn(ShareService.prototype, 'stats').mockImplementation(function (this: ShareService, ...args) {
+      if (args[0] === 'q10') throw new KafkaError('KAFKA_STORAGE_ERROR');
+      return args[0] === 'q11' ? never() : stats.apply(this, args);
+    });
+    const queues = await run(admin.describeQueues());
+    for (const { uncounted } of queues.splice(0, 2)) expect(uncounted).toContain('waiting');
+    expect(queues).toMatchObject(expected.slice(2));
+  });
+
+  test('authorizes each part', async () => {
+    const cluster = await startCluster({
+      config: { security: { acls: true, allowEveryoneIfNoAclFound: true } },
+    });
+    onTestFinished(() => cluster.stop());
+    const client = cluster.client();
+    await Promise.all(range(12).map((n) => client.queue(`q${n}`).add(n)));
+    await client
+      .admin()
+      .createAcls([
+        { permission: 'deny', principal: 'User:*', resource: 'group', name: 'q0', operation: 'all' },
+      ]);
+    const sent = vi.spyOn(NodeLinks.prototype, 'send');
+    const [denied, ...others] = await client.admin().describeQueues();
+    expect(sent.mock.calls.map(([, { name }]) => name)).toContain('DescribeQueueParts');
+    expect(denied).toMatchObject({ waiting: 0, uncounted: expect.arrayContaining(['waiting', 'workers']) });
+    expect(others).toMatchObject(range(11).map(() => ({ waiting: 1, problems: [] })));
+  });
+});
