@@ -142,7 +142,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fanout figures floor groups idempotency idle keys \
+BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fairness fanout figures floor groups idempotency idle keys \
 	limits logins members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
@@ -159,6 +159,7 @@ backlog.args = --parts '$(PARTS)' --apis '$(APIS)' --scale '$(SCALE)'
 bulk.args = --parts '$(PARTS)' --nodes '$(NODES)' --partitions '$(PARTITIONS)' --before '$(BEFORE)'
 end-users.args = --minutes '$(MINUTES)' --baseline '$(BASELINE)' --users '$(USERS)'
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'
+fairness.args = --parts '$(PARTS)' --scale '$(SCALE)'
 fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)' --nodes '$(NODES)' --readers '$(READERS)' --before '$(BEFORE)'
 floor.args = --parts '$(PARTS)' --before '$(BEFORE)' --scale '$(SCALE)' --quota '$(QUOTA)'
 groups.args = $(GROUPS)

@@ -88,6 +88,10 @@ export const QUEUES = {
   queueFailovers: busy('queue'),
   /** Like `queueFailovers`, with key order. */
   queueOrder: busy('orderedQueue'),
+  /** Like `queueFailovers`, with keys that take turns and have their own limits. */
+  queueFairness: busy('fairQueue'),
+  /** Like `queueOrder`, with keys that take turns. */
+  queueFairOrder: busy('fairOrderedQueue'),
   /** Like `queueFailovers`, with backoffs that move jobs to the delay topic. */
   queueBackoffs: busy('longBackoffQueue'),
   /** Like `queueFailovers`, with long handlers that must run once unless their worker exits. */

@@ -18,7 +18,7 @@ import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { standbys } from './mirrors/standbys.ts';
 import { noEviction, progress } from './progress.ts';
-import { QUEUE_WORKLOADS } from './queues/index.ts';
+import { FAIR_QUEUE_WORKLOADS, QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
 import { staleMembers } from './stale-member.ts';
 import { commitTimes } from './streams/commit-times.ts';
@@ -47,6 +47,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   commitTimes,
   transfers,
   ...QUEUE_WORKLOADS,
+  ...FAIR_QUEUE_WORKLOADS,
   ...SUBSCRIPTION_WORKLOADS,
   lookups,
   trackedJobs,

@@ -118,6 +118,8 @@ export const FEATURE_LEVEL = {
   jobShortages: 23,
   /** Leaders find delayed jobs and dead letters by their id. */
   jobLookups: 23,
+  /** A share group can serve its keys in turn, with limits per key. */
+  keyFairness: 23,
 };
 
 /** The start of a message, such as "backups require". */

@@ -414,6 +414,16 @@ export const limits = z.strictObject({
     .describe(
       'The maximum number of records that a share group has read from one partition and not finished, including those that wait for a retry or for their key. With key order, consecutive records with the same key count as one. At the limit, the group reads no new records.',
     ),
+  shareKeyIndexBytesMax: bytes(1024 * 1024)
+    .default(128 * 1024 * 1024)
+    .describe(
+      'The maximum memory for the waiting keys and records of share groups with `share.fairness`, at up to 400 bytes per key and about 3 per record. One partition gets at most half. At the limit, newer records get no turn until older ones are delivered.',
+    ),
+  shareLimitedKeysMax: count(1, 10_000_000)
+    .default(200_000)
+    .describe(
+      'The maximum number of keys of one share group that are postponed or within an interval of their rate limit. Every node keeps them in memory. Further keys cannot be postponed, and under a rate limit they wait.',
+    ),
   shareRangesMax: count(1, 100_000_000)
     .default(GROUP_LIMITS.shareRangesMax)
     .describe(

@@ -57,6 +57,7 @@ const HEAP_SHARES: readonly Share[] = [
     min: 16 * MIB,
     contains: { httpBodyBytesMax: 8 },
   },
+  { key: 'limits.shareKeyIndexBytesMax', percent: 4, min: 8 * MIB },
   { key: 'limits.idempotencyKeysMax', percent: 1, unitBytes: 200, min: 5000 },
   { key: 'limits.fetchSessionPartitionsMax', percent: 1, unitBytes: 300, min: 2000 },
   { key: 'limits.shareSessionsMax', percent: 0.5, unitBytes: 4000, min: 200 },

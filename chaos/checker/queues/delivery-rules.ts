@@ -65,16 +65,24 @@ class Locks {
   }
 }
 
-/** Finds deliveries of a job that is locked, or in an ordered queue, of a job whose key is locked. */
-export function* conflictingLocks({ events, lockMs, isOrdered }: QueueHistory): Iterable<QueueAnomaly> {
+/** Finds deliveries of a job that is locked, or whose key has as many locks as its order or its limit allows. */
+export function* conflictingLocks(history: QueueHistory): Iterable<QueueAnomaly> {
+  const { events, lockMs } = history;
   const locks = new Locks(lockMs);
   for (const event of events) {
-    if (event.type === 'deliver') yield* conflicts(event, locks.validAt(event), isOrdered);
+    if (event.type === 'deliver') yield* conflicts(event, locks.validAt(event), history);
     locks.apply(event);
   }
 }
 
-function* conflicts(delivery: Deliver, locks: Deliver[], isOrdered: boolean): Iterable<QueueAnomaly> {
+function* conflicts(
+  delivery: Deliver,
+  locks: Deliver[],
+  { isOrdered, keyConcurrency }: QueueHistory,
+): Iterable<QueueAnomaly> {
+  const ofKey = locks.filter(({ key }) => key !== null && key === delivery.key).length;
+  if (keyConcurrency && ofKey >= keyConcurrency)
+    yield { rule: 'key concurrency', message: `${deliveryText(delivery)} during ${ofKey} locks on its key` };
   for (const lock of locks) {
     const message = `${deliveryText(delivery)} during the lock on ${deliveryText(lock)}`;
     if (lock.job === delivery.job) yield { rule: 'two locks', message };

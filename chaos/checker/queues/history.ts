@@ -109,6 +109,7 @@ export interface QueueHistory {
   /** The shortest backoff that the queue's settings allow, including jitter. */
   readonly backoffMsMin: number;
   readonly isOrdered: boolean;
+  readonly keyConcurrency?: number;
   /** True if no fault keeps a living worker from the cluster for as long as a lock. */
   readonly isAlwaysReachable?: boolean;
   /** The due times of the ticks that can have fired while they were a minute or more in the future for some node. */
@@ -126,6 +127,7 @@ export interface QueueAnomaly {
     | 'ran twice'
     | 'delivered early'
     | 'key order'
+    | 'key concurrency'
     | 'enqueued twice'
     | 'finished twice'
     | 'withdrawn job delivered'

@@ -71,6 +71,12 @@ export const QUEUE_WORKLOADS: readonly WorkloadKind[] = [
   queueWorkload(LEASED_QUEUE, { lockDurationMs: 20_000, rateLimit: null }, true),
 ];
 
+/** The workloads whose keys take turns. */
+export const FAIR_QUEUE_WORKLOADS: readonly WorkloadKind[] = [
+  queueWorkload('fairQueue', { keyConcurrency: 2, keyRateLimit: { jobs: 3, intervalMs: 1000 } }),
+  queueWorkload('fairOrderedQueue', { fairness: 'key', orderBy: 'key' }),
+];
+
 class QueueWorkload implements Workload {
   readonly killable: readonly WorkerMachine[];
   readonly #run: QueueRun;
@@ -142,6 +148,7 @@ class QueueWorkload implements Workload {
       attempts: settings.attempts,
       backoffMsMin: settings.backoff.delayMs,
       isOrdered: settings.orderBy === 'key',
+      keyConcurrency: settings.keyConcurrency ?? Number.POSITIVE_INFINITY,
       isAlwaysReachable: this.#run.checksLeases,
       earlyTicks: this.#run.clocks.earlyTicks,
       tickMs: TICK_SECONDS * 1000,

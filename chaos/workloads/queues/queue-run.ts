@@ -12,9 +12,8 @@ import type { WorkloadContext } from '../workload.ts';
 import { Calm } from './calm.ts';
 import { NodeClocks } from './node-clocks.ts';
 
-export type RunSettings = Required<
-  Omit<QueueSettings, 'globalConcurrency' | 'statusRetentionMs' | 'deadLetterRetentionMs'>
->;
+export type RunSettings = QueueSettings &
+  Required<Pick<QueueSettings, 'attempts' | 'backoff' | 'orderBy' | 'rateLimit' | 'lockDurationMs'>>;
 export type TextQueue = Queue<string, string>;
 
 /** The id of the cron schedule and the value of its jobs. */

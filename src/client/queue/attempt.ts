@@ -16,7 +16,15 @@ import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
 import { logLineOf } from './claims/job-feeds.ts';
 import { checkValue } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
-import type { Job, JobContext, JobHandler, WorkerEvents, WorkerJobContext } from './types.ts';
+import { checkOptions } from './options.ts';
+import type {
+  Job,
+  JobContext,
+  JobHandler,
+  PostponeOptions,
+  WorkerEvents,
+  WorkerJobContext,
+} from './types.ts';
 
 export interface AttemptHost<V, R> {
   readonly time: Time;
@@ -33,7 +41,7 @@ export interface AttemptHost<V, R> {
 }
 
 /** What a handler has asked for with `context.postpone`. */
-export interface Postponement {
+export interface Postponement extends PostponeOptions {
   readonly delayMs: number;
 }
 
@@ -94,7 +102,7 @@ class LazyContext<V, R> implements WorkerJobContext {
   }
 
   get postpone(): JobContext['postpone'] {
-    return (delayMs) => this.#attempt.postpone(delayMs);
+    return (delayMs, options) => this.#attempt.postpone(delayMs, options);
   }
 
   get update(): WorkerJobContext['update'] {
@@ -164,9 +172,10 @@ export class Attempt<V, R> {
     return this.progressSent;
   }
 
-  postpone(delayMs: number): never {
+  postpone(delayMs: number, options?: PostponeOptions): never {
     checkDelay(delayMs);
-    const postponement = { delayMs: Math.ceil(delayMs) };
+    checkOptions('postpone', options ?? {});
+    const postponement = { ...options, delayMs: Math.ceil(delayMs) };
     this.reporter.checkPostponement(postponement);
     this.#postponement = postponement;
     throw new ClientError('ABORTED', `the job is postponed by ${delayMs} ms`);

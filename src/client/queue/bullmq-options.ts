@@ -17,7 +17,7 @@ const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   ['defaultJobOptions', 'pass attempts and backoff to work(), and other options to each add()'],
   ['removeOnComplete', 'completed jobs are always deleted, tracked ones after statusRetentionMs'],
   ['removeOnFail', 'use deadLetterRetentionMs'],
-  ['group', "use key, and orderBy: 'key' in work()"],
+  ['group', "use key, and fairness: 'key' or orderBy: 'key' in work()"],
   ['sizeLimit', 'set the topic config max.message.bytes'],
   ['lifo timestamp keepLogs stackTraceLimit', NONE],
   // Flows

@@ -3,6 +3,7 @@
 import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { JOB_NAME_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
+import { keyHashOf } from '../../protocol/key-hash.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
@@ -34,6 +35,8 @@ export interface DeliveryHost<V, R> extends AttemptHost<V, R> {
   readonly attemptsMax: number;
   /** Sends the reply to a request. Calls `onSent` even if that fails. */
   reply(id: string, reply: Reply<R>, onSent: () => void, span: ProcessSpan | undefined): void;
+  /** Starts no prefetched job of a postponed key. */
+  holdBack(key: number, delayMs: number): void;
   /** Frees the attempt's slot. */
   onEnded(reporter: DeliveryReporter<V, R>): void;
 }
@@ -163,7 +166,14 @@ export class DeliveryReporter<V, R> implements Reporter<V, R> {
     return logged ?? Promise.resolve();
   }
 
-  checkPostponement(): void {
+  checkPostponement({ scope }: Postponement): void {
+    if (scope === 'key' && this.job.key === null)
+      throw new ClientError('INVALID_STATE', 'postpone: the job has no key; add it with the option key');
+    if (scope === 'key' && !this.#delivery.source.isFair)
+      throw new ClientError(
+        'INVALID_STATE',
+        "postpone: a key can be postponed only in a queue with fairness: 'key'",
+      );
     if (!this.#delivery.canPostpone) throw unsupported(FEATURE_LEVEL.jobLeases, 'postponing a job requires');
     this.#delivery.checkUndecided();
   }
@@ -217,6 +227,10 @@ export class DeliveryReporter<V, R> implements Reporter<V, R> {
     this.#error = error;
     this.#postponement = postponement;
     const delivery = this.#delivery;
+    if (postponement?.scope === 'key' && delivery.record.key) {
+      delivery.postponedKey = keyHashOf(delivery.record.key);
+      this.#host.holdBack(delivery.postponedKey, postponement.delayMs);
+    }
     const isCommitted = this.#isCommitted;
     const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);
     const isDone = error === undefined && postponement === undefined;

@@ -175,6 +175,10 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
     else this.#progress.notify();
   }
 
+  holdBack(key: number, delayMs: number): void {
+    this.#member.buffer.holdBack(key, delayMs, this.time.clock.monotonicMs());
+  }
+
   reply(id: string, reply: Reply<R>, onSent: () => void, span: ProcessSpan | undefined): void {
     const send = () => sendReply(this.queue, id, reply);
     this.hold((span ? span.run(send) : send()).catch((error) => this.report(asError(error))).then(onSent));

@@ -45,6 +45,9 @@ const SETTINGS: Rules<QueueSettings> = {
   attempts,
   backoff,
   orderBy: oneOf('key', 'none'),
+  fairness: oneOf('key', 'none'),
+  keyConcurrency: orNull(integer(1, INT_MAX)),
+  keyRateLimit: orNull(rateLimit),
   rateLimit: orNull(rateLimit),
   lockDurationMs: integer(1_000, 3_600_000),
   globalConcurrency: orNull(integer(1, INT_MAX)),
@@ -79,6 +82,7 @@ const CALLS = {
   configure: SETTINGS,
   request: REQUEST,
   waitForJob: { timeoutMs: integer(1, INT_MAX), signal: checkedLater },
+  postpone: { scope: oneOf('job', 'key') },
   watchJob: { signal: checkedLater },
   close: { timeoutMs: between(0, Number.POSITIVE_INFINITY, '0 or more') },
 };

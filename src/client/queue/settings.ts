@@ -10,6 +10,7 @@ import type { QueueSettings } from './types.ts';
 import { unsupported } from './unsupported.ts';
 
 const CONCURRENCY = 'share.concurrency.limit';
+const FAIRNESS = 'share.fairness';
 const ATTEMPTS = 'share.delivery.count.limit';
 /** The largest allowed number of unfinished jobs per partition, which all workers share. */
 const RECORD_LOCKS = 10_000;
@@ -62,6 +63,9 @@ export async function configureQueue(
   const wanted = configsOf(settings);
   if (settings.globalConcurrency && !stored.some(({ name }) => name === CONCURRENCY))
     throw unsupported(FEATURE_LEVEL.jobLeases, 'globalConcurrency requires');
+  const isFair = settings.fairness === 'key' || settings.keyConcurrency || settings.keyRateLimit;
+  if (isFair && !stored.some(({ name }) => name === FAIRNESS))
+    throw unsupported(FEATURE_LEVEL.keyFairness, 'fairness and limits per key require');
   const changes: Record<string, string | number | null> = {};
   for (const { name, value, source } of stored) {
     const isSet = source === 'group';
@@ -106,11 +110,15 @@ const attemptsIn = (configs: readonly ConfigDescription[]): number =>
 
 /** Null resets a config, and undefined keeps it. */
 function configsOf(settings: QueueSettings): Record<string, string | number | null | undefined> {
-  const { backoff, rateLimit } = settings;
+  const { backoff, rateLimit, keyRateLimit } = settings;
   return {
     [ATTEMPTS]: settings.attempts,
     [CONCURRENCY]: settings.globalConcurrency,
     'share.order.by': settings.orderBy,
+    [FAIRNESS]: settings.fairness,
+    'share.key.concurrency.limit': settings.keyConcurrency,
+    'share.key.rate.limit.records': keyRateLimit === null ? null : keyRateLimit?.jobs,
+    'share.key.rate.limit.interval.ms': keyRateLimit === null ? null : keyRateLimit?.intervalMs,
     'share.record.lock.duration.ms': settings.lockDurationMs,
     'share.retry.backoff.type': backoff?.type,
     'share.retry.backoff.ms': backoff?.delayMs,

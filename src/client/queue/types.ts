@@ -59,6 +59,15 @@ export interface QueueSettings {
   readonly backoff?: Backoff;
   /** With `key`, jobs of the same key and priority run one at a time and in order. Default `none`. */
   readonly orderBy?: 'key' | 'none';
+  /**
+   * With `key`, the keys of the waiting jobs take turns, so one tenant's backlog does not delay the others. A limit
+   * per key implies `key`. Default `none`.
+   */
+  readonly fairness?: 'key' | 'none';
+  /** The number of jobs with one key that all workers together run at the same time. Null removes the limit. */
+  readonly keyConcurrency?: number | null;
+  /** The rate limit of each key. Null removes it. */
+  readonly keyRateLimit?: RateLimit | null;
   /** The rate limit of the whole queue. Null removes it. */
   readonly rateLimit?: RateLimit | null;
   /**
@@ -113,6 +122,12 @@ export interface Job<V = unknown> {
   readonly offset: number;
 }
 
+/** The options of `context.postpone()`. */
+export interface PostponeOptions {
+  /** With `key`, no job with this job's key starts during the delay. That requires `fairness: 'key'`. Default `job`. */
+  readonly scope?: 'job' | 'key';
+}
+
 /** The second argument of a job handler, as a worker passes it. */
 export interface WorkerJobContext {
   /**
@@ -140,8 +155,9 @@ export interface WorkerJobContext {
    * Ends the attempt by throwing, and runs the job again after `delayMs`. The attempt is not counted.
    *
    * @throws KafkaError `UNSUPPORTED_VERSION` below feature level 15, which fails the attempt
+   * @throws ClientError `INVALID_STATE` with the scope `key`, if the job has no key or the queue has no fairness
    */
-  readonly postpone: (delayMs: number) => never;
+  readonly postpone: (delayMs: number, options?: PostponeOptions) => never;
   /** Replaces the value of a tracked job for its later attempts, for example with a cursor. Requires feature level 18. */
   readonly update: (value: unknown) => Promise<void>;
   /**

@@ -35,6 +35,7 @@ export function acquire(
 ): Delivery[] {
   const batches = fetched.records.flatMap(splitBatches).map(decode);
   for (const { error } of batches) if (error !== undefined) onError(error);
+  if (batches.length > 0) source.isFair = fetched.isFair === true;
   const deliveries: Delivery[] = [];
   let batchIndex = 0;
   let recordIndex = 0;

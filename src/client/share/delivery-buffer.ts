@@ -1,9 +1,13 @@
 /** The acquired records that the application has not taken yet, ordered by priority and then by arrival. */
 
 import { assert } from '../../platform/assert.ts';
+import { keyHashOf } from '../../protocol/key-hash.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { addTo } from '../grouping.ts';
 import type { Delivery } from './delivery.ts';
+
+/** After this long, a postponed key is left to its leader, and no earlier delivery is still buffered. */
+const HOLD_BACK_MS_MAX = 1_000;
 
 /** The records of one priority from one fetch. */
 interface PriorityGroup {
@@ -17,6 +21,8 @@ export class DeliveryBuffer {
   size = 0;
   bytes = 0;
   #groups: PriorityGroup[] = [];
+  /** The times until which the records of postponed keys are returned instead of taken. */
+  readonly #heldBack = new Map<number, number>();
 
   /** The time at which a record has waited too long, or infinity if the buffer is empty. */
   get releaseAtMs(): number {
@@ -44,6 +50,7 @@ export class DeliveryBuffer {
       if (group.deliveries.length === 0) this.#groups.shift();
       this.#count(delivery, -1);
       delivery.expire(nowMs);
+      if (this.#isHeldBack(delivery, nowMs)) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
       if (delivery.state === 'held') return delivery;
     }
     return undefined;
@@ -56,6 +63,21 @@ export class DeliveryBuffer {
     this.#groups = [];
     this.size = 0;
     this.bytes = 0;
+  }
+
+  /** Covers the records of a postponed key that are delivered before their leader learns of the postponement. */
+  holdBack(key: number, delayMs: number, nowMs: number): void {
+    this.#heldBack.delete(key);
+    this.#heldBack.set(key, nowMs + Math.min(delayMs, HOLD_BACK_MS_MAX));
+  }
+
+  #isHeldBack({ record }: Delivery, nowMs: number): boolean {
+    if (this.#heldBack.size === 0) return false;
+    for (const [key, untilMs] of this.#heldBack) {
+      if (untilMs > nowMs) break;
+      this.#heldBack.delete(key);
+    }
+    return record.key !== null && (this.#heldBack.get(keyHashOf(record.key)) ?? 0) > nowMs;
   }
 
   #count({ record }: Delivery, sign: 1 | -1): void {

@@ -24,6 +24,8 @@ export interface HeldPartition extends SharePartition {
   topicId: string;
   /** True from a reset of the cluster until the topic has been looked up by its name. */
   isUnbound?: boolean;
+  /** True if the leader served the keys in turn at the latest delivery. */
+  isFair?: boolean;
   readonly deliveries: Map<number, Delivery>;
   /** With leases, this changes when the partition gets a new leader. */
   locks: {
@@ -51,6 +53,8 @@ export class Delivery {
   reason: string | null = null;
   /** The time for which the record is postponed. */
   delayMs = 0;
+  /** The hash of the record's key if a postponement applies to all its records, and otherwise -1. */
+  postponedKey = -1;
   /** The request whose response decides the acknowledgement. */
   request: object | undefined;
   /** True if an earlier request may have applied the acknowledgement. */

@@ -53,14 +53,15 @@ export function batchesOf(
     const error = isRenewal ? null : (delivery.reason?.slice(0, ACKNOWLEDGEMENT_ERROR_CHARS_MAX) ?? null);
     const deliveryCount = hasLeases ? delivery.deliveryCount : 0;
     const leaderEpoch = hasLeases ? delivery.leaderEpoch : 0;
-    const { delayMs } = delivery;
+    const { delayMs, postponedKey } = delivery;
     if (
       last?.lastOffset === offset - 1 &&
       last.acknowledgeTypes[0] === type &&
       last.error === error &&
       last.deliveryCount === deliveryCount &&
       last.leaderEpoch === leaderEpoch &&
-      last.delayMs === delayMs
+      last.delayMs === delayMs &&
+      last.postponedKey === postponedKey
     ) {
       last.lastOffset = offset;
     } else {
@@ -73,6 +74,7 @@ export function batchesOf(
         deliveryCount,
         leaderEpoch,
         delayMs,
+        postponedKey,
       };
       batches.push(last);
     }

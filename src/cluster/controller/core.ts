@@ -60,6 +60,7 @@ import { alterPartition } from './in-sync-replicas.ts';
 import { electLeaders, rebalanceLeaders } from './leaders.ts';
 import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
 import { checkNotMoved } from './moved-changes.ts';
+import { PriorityPlacement } from './priority-placement.ts';
 import { allocateProducerIds, withOwnership } from './producer-ids.ts';
 import { alterReassignments, listReassignments } from './reassignments.ts';
 import { alterRemoteLog } from './remote-logs.ts';
@@ -101,6 +102,7 @@ export class ControllerCore {
   readonly #sessions: BrokerSessions;
   readonly #brokers: Brokers;
   readonly #deciders: ReadonlyMap<number, Decide>;
+  readonly #priorities = new PriorityPlacement();
   #sinceRebalanceMs = 0;
 
   constructor({ config, clusterId, voterIds, image, nowMs, before }: ControllerStart) {
@@ -203,6 +205,8 @@ export class ControllerCore {
     if (reviewed.records.length > 0) return reviewed;
     const elected = this.#brokers.electMissing(image);
     if (elected.records.length > 0) return elected;
+    const followed = this.#priorities.review(image);
+    if (followed.records.length > 0) return followed;
     if (!this.#config.autoLeaderRebalance) return fenced;
     if (this.#sinceRebalanceMs < this.#config.leaderRebalanceIntervalMs) return fenced;
     const { leaderRebalanceIntervalMs, leaderRebalancePartitionsMax } = this.#config;

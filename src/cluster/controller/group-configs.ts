@@ -10,6 +10,7 @@ import {
   GROUP_DEFAULTS,
   groupConfigProblem,
   groupConfigsConflict,
+  isFairnessConfig,
   needsClusterDefaults,
   QUEUE_CONTROL_CONFIGS,
 } from '../metadata/group-config.ts';
@@ -55,6 +56,8 @@ export function alterGroup(
   if (recent) requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, `${recent.name} requires`);
   const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
   if (control) requireLevel(draft.image, FEATURE_LEVEL.jobLeases, `${control.name} requires`);
+  const fairness = records.find(({ name }) => isFairnessConfig(name));
+  if (fairness) requireLevel(draft.image, FEATURE_LEVEL.keyFairness, `${fairness.name} requires`);
   if (overrides.size === 0) checkNewGroup(draft, groupId, config);
   for (const { name, value } of records) {
     if (value === null) overrides.delete(name);

@@ -3,6 +3,7 @@
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ElectLeadersRequest, ElectLeadersResponse } from '../../protocol/messages/elect-leaders.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from '../metadata/image.ts';
+import { isFollower } from '../metadata/priority-leaders.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { type Decision, Draft } from './draft.ts';
 import { changePartition, moveLeader } from './partition-change.ts';
@@ -60,9 +61,10 @@ function electAll(
 }
 
 function electPreferred(image: MetadataImage, topicName: string, index: number): RecordOf<'Partition'> {
-  const { partition } = find(image, topicName, index);
+  const { topic, partition } = find(image, topicName, index);
   const [preferred] = partition.replicas;
-  if (preferred === undefined || partition.leader === preferred) throw new KafkaError('ELECTION_NOT_NEEDED');
+  if (preferred === undefined || partition.leader === preferred || isFollower(image, topic))
+    throw new KafkaError('ELECTION_NOT_NEEDED');
   if (!canMoveTo(image, partition, preferred))
     throw new KafkaError(
       'PREFERRED_LEADER_NOT_AVAILABLE',
@@ -91,7 +93,8 @@ function find(
   throw unknownPartition(topicName, index);
 }
 
-function canMoveTo(image: MetadataImage, partition: PartitionImage, brokerId: number): boolean {
+/** True if a broker can lead a partition now. */
+export function canMoveTo(image: MetadataImage, partition: PartitionImage, brokerId: number): boolean {
   const isHealthy = image.isActive(brokerId) && !image.isDegraded(brokerId);
   return isHealthy && partition.isr.includes(brokerId) && image.serves(brokerId, partition);
 }
@@ -101,9 +104,10 @@ export function rebalanceLeaders(image: MetadataImage, partitionsMax: number): D
   const draft = new Draft(image);
   changeAll(
     draft,
-    (_, partition) => {
+    (topic, partition) => {
       const [preferred] = partition.replicas;
-      if (preferred === undefined || partition.leader === preferred) return undefined;
+      if (preferred === undefined || partition.leader === preferred || isFollower(image, topic))
+        return undefined;
       return canMoveTo(image, partition, preferred) ? moveLeader(partition, preferred) : undefined;
     },
     partitionsMax,

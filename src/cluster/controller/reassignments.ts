@@ -91,7 +91,7 @@ function checkTarget(
 }
 
 /** Starts a reassignment to `target`, or cancels the current one if `target` is null. */
-function reassign(
+export function reassign(
   image: MetadataImage,
   topic: TopicImage,
   partition: PartitionImage,

@@ -13,6 +13,7 @@ import type {
   StagedTopics,
 } from '../../protocol/messages/restore.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
+import { hasValidBits } from '../metadata/packed-ranges.ts';
 import { credentialKey } from '../metadata/sections/scram-credentials.ts';
 import { publishedNameOf } from '../metadata/sections/topics.ts';
 import { areAscending, RANGE_STATE } from '../metadata/share-ranges.ts';
@@ -135,11 +136,13 @@ export function restoreState(
       partition <= (draft.image.shareStates.get(groupId)?.get(topicId)?.size ?? 0) &&
       startOffset >= -1 &&
       areAscending(ranges) &&
+      ranges.every(hasValidBits) &&
       ranges.every(
         (range) => range.firstOffset >= startOffset && STATES.has(range.state) && range.deliveryCount >= 0,
       );
     if (!isValid)
       throw invalid(`the state of the share group ${groupId} in partition ${partition} is invalid`);
+    if (ranges.some(({ finishedBits }) => finishedBits)) checkLevel(image, FEATURE_LEVEL.keyFairness);
     admitGroup(draft, groupId, owner, true, config);
     draft.push({
       type: 'SharePartition',

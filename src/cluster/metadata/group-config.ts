@@ -21,6 +21,10 @@ export const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name';
 /** The configs that nodes below the feature level `jobLeases` would ignore. */
 export const QUEUE_CONTROL_CONFIGS: readonly string[] = ['share.paused', 'share.concurrency.limit'];
 
+/** True if nodes below the feature level `keyFairness` would ignore this config. */
+export const isFairnessConfig = (name: string): boolean =>
+  name === 'share.fairness' || name.startsWith('share.key.');
+
 const TIMING_CONFIGS: readonly string[] = [
   'consumer.assignment.interval.ms',
   'streams.assignment.interval.ms',
@@ -170,6 +174,33 @@ const TABLE = {
     min: 0,
     max: INT_MAX,
     doc: 'The maximum number of records that all members together hold at a time, or 0 for no limit. Odradek only.',
+  },
+  'share.fairness': {
+    type: 'enum',
+    default: 'none',
+    values: ['none', 'key'],
+    doc: 'With `key`, the keys of a partition take turns, so the backlog of one does not delay the others. A limit per key implies `key`. Odradek only.',
+  },
+  'share.key.concurrency.limit': {
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: INT_MAX,
+    doc: 'The maximum number of records with one key that all members together hold at a time, or 0 for no limit. Odradek only.',
+  },
+  'share.key.rate.limit.records': {
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: INT_MAX,
+    doc: 'The maximum number of deliveries per key and interval, or 0 for no limit. Odradek only.',
+  },
+  'share.key.rate.limit.interval.ms': {
+    type: 'int',
+    default: '1000',
+    min: 100,
+    max: 7 * DAY_MS,
+    doc: 'The interval of `share.key.rate.limit.records`. Odradek only.',
   },
   'share.paused': {
     type: 'boolean',
@@ -378,6 +409,13 @@ export function parseStreamsConfig(
   };
 }
 
+/** The limits of each key in a group whose keys take turns. */
+export interface Fairness {
+  /** 0 if there is no limit. */
+  readonly concurrencyLimit: number;
+  readonly rateLimit: ShareGroupConfig['rateLimit'];
+}
+
 /** The effective configs of a share group as parsed values. The definitions above describe each of them. */
 export interface ShareGroupConfig {
   readonly offsetReset: 'earliest' | 'latest' | { readonly durationMs: number };
@@ -396,6 +434,7 @@ export interface ShareGroupConfig {
     readonly jitter: number;
   };
   readonly orderBy: 'none' | 'key';
+  readonly fairness: Fairness | undefined;
   readonly rateLimit: { readonly records: number; readonly intervalMs: number } | undefined;
   /** 0 if there is no limit. */
   readonly concurrencyLimit: number;
@@ -409,6 +448,15 @@ export function parseShareConfig(overrides: Overrides): ShareGroupConfig {
   const number = (name: keyof typeof TABLE) => Number(text(name));
   const delayMs = number('share.retry.backoff.ms');
   const records = number('share.rate.limit.records');
+  const keyRecords = number('share.key.rate.limit.records');
+  const fairness: Fairness = {
+    concurrencyLimit: number('share.key.concurrency.limit'),
+    rateLimit:
+      keyRecords > 0
+        ? { records: keyRecords, intervalMs: number('share.key.rate.limit.interval.ms') }
+        : undefined,
+  };
+  const isFair = text('share.fairness') === 'key' || fairness.concurrencyLimit + keyRecords > 0;
   const topic = text(DEAD_LETTER_TOPIC_CONFIG);
   const copiesRecord = text('errors.deadletterqueue.copy.record.enable') === 'true';
   return {
@@ -430,6 +478,7 @@ export function parseShareConfig(overrides: Overrides): ShareGroupConfig {
       jitter: number('share.retry.backoff.jitter'),
     },
     orderBy: text('share.order.by') === 'key' ? 'key' : 'none',
+    fairness: isFair ? fairness : undefined,
     rateLimit: records > 0 ? { records, intervalMs: number('share.rate.limit.interval.ms') } : undefined,
     concurrencyLimit: number('share.concurrency.limit'),
     isPaused: text('share.paused') === 'true',

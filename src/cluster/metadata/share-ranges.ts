@@ -7,6 +7,10 @@
 import type { shareRange } from '../../protocol/messages/write-share-state.ts';
 import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import type { Infer } from '../../protocol/schema.ts';
+import { bitsOf, bitsWithin, blockOf, forEachRun, hasBit } from './packed-ranges.ts';
+
+/** This many finished ranges in one block are packed. */
+const PACKED_RANGES_MIN = 4;
 
 /** The durable states of a record, numbered as in Kafka. A leased record is stored as available. */
 export const RANGE_STATE = {
@@ -44,6 +48,7 @@ export function finishedRange({ firstOffset, lastOffset }: OffsetRange): ShareRa
     error: null,
     holder: null,
     isPostponed: false,
+    finishedBits: null,
   };
 }
 
@@ -73,7 +78,8 @@ export function overlapping<Range extends OffsetRange>(
 /** True if the record at `offset` will never be delivered again. */
 export function isFinished({ startOffset, ranges }: ShareProgress, offset: number): boolean {
   if (offset < startOffset) return true;
-  return overlapping(ranges, { firstOffset: offset, lastOffset: offset })[0]?.state === RANGE_STATE.finished;
+  const [range] = overlapping(ranges, { firstOffset: offset, lastOffset: offset });
+  return range !== undefined && (range.state === RANGE_STATE.finished || hasBit(range, offset));
 }
 
 /** Counts the unfinished offsets of a log that spans `logStartOffset` up to, but excluding, `endOffset`. */
@@ -85,8 +91,12 @@ export function lagOf(
 ): number {
   const from = Math.max(startOffset, logStartOffset);
   let lag = countOffsets(gaps, from, endOffset);
-  for (const { state, firstOffset, lastOffset } of within(ranges, from, endOffset))
-    if (state === RANGE_STATE.finished) lag -= countOffsets(gaps, firstOffset, lastOffset + 1);
+  const subtract = (firstOffset: number, lastOffset: number, isRunFinished: boolean) => {
+    if (isRunFinished) lag -= countOffsets(gaps, firstOffset, lastOffset + 1);
+  };
+  for (const range of within(ranges, from, endOffset))
+    if (range.finishedBits) forEachRun(range, subtract);
+    else subtract(range.firstOffset, range.lastOffset, range.state === RANGE_STATE.finished);
   return lag;
 }
 
@@ -104,9 +114,9 @@ export function within<Range extends OffsetRange>(
 
 /**
  * Overlays changes on the stored progress. Finished records stay finished, so repeating a change is harmless.
- * The start offset then advances to the oldest unfinished record.
+ * The start offset then advances to the oldest unfinished record. `packs` requires the feature level `keyFairness`.
  */
-export function advance(stored: ShareProgress, changes: ShareProgress): ShareProgress {
+export function advance(stored: ShareProgress, changes: ShareProgress, packs = false): ShareProgress {
   const startOffset = Math.max(stored.startOffset, changes.startOffset);
   const ranges: ShareRange[] = [];
   const storedRanges = new RangeCursor(stored.ranges);
@@ -116,13 +126,51 @@ export function advance(stored: ShareProgress, changes: ShareProgress): SharePro
     const change = changedRanges.seek(offset);
     const end = Math.min(storedRanges.boundary, changedRanges.boundary);
     const range = before?.state === RANGE_STATE.finished ? before : (change ?? before);
-    if (range) append(ranges, resized(range, offset, end - 1));
+    if (before?.finishedBits && change && change.state !== RANGE_STATE.finished)
+      forEachRun(resized(before, offset, end - 1), (firstOffset, lastOffset, isRunFinished) =>
+        append(
+          ranges,
+          isRunFinished
+            ? finishedRange({ firstOffset, lastOffset })
+            : resized(change, firstOffset, lastOffset),
+        ),
+      );
+    else if (range) append(ranges, resized(range, offset, end - 1));
     offset = end;
   }
-  const [first] = ranges;
-  if (first?.state !== RANGE_STATE.finished || first.firstOffset > startOffset)
-    return { startOffset, ranges };
-  return { startOffset: first.lastOffset + 1, ranges: ranges.slice(1) };
+  const isPacked = packs || stored.ranges.some(({ finishedBits }) => finishedBits);
+  return withoutFinishedStart(startOffset, isPacked ? packed(ranges) : ranges);
+}
+
+function withoutFinishedStart(fromOffset: number, ranges: ShareRange[]): ShareProgress {
+  let startOffset = fromOffset;
+  for (const range of ranges) {
+    if (range.firstOffset > startOffset) break;
+    if (range.state === RANGE_STATE.finished) startOffset = range.lastOffset + 1;
+    else while (startOffset <= range.lastOffset && hasBit(range, startOffset)) startOffset++;
+  }
+  return { startOffset, ranges: startOffset === fromOffset ? ranges : within(ranges, startOffset) };
+}
+
+/** Joins the finished and packed ranges that follow each other in a block. */
+function packed(ranges: readonly ShareRange[]): ShareRange[] {
+  const result: ShareRange[] = [];
+  const fits = (range: ShareRange | undefined, block: number) =>
+    (range?.finishedBits || range?.state === RANGE_STATE.finished) && blockOf(range.lastOffset) === block;
+  for (let from = 0, to = 0; from < ranges.length; from = to) {
+    const { firstOffset } = ranges[from] as ShareRange;
+    let hasBits = false;
+    for (; fits(ranges[to], blockOf(firstOffset)); to++) hasBits ||= Boolean(ranges[to]?.finishedBits);
+    to = Math.max(to, from + 1);
+    if (to - from < (hasBits ? 2 : PACKED_RANGES_MIN)) {
+      for (let at = from; at < to; at++) append(result, ranges[at] as ShareRange);
+      continue;
+    }
+    const span = finishedRange({ firstOffset, lastOffset: (ranges[to - 1] as ShareRange).lastOffset });
+    const finishedBits = bitsOf(ranges.slice(from, to), span);
+    append(result, finishedBits ? { ...span, state: RANGE_STATE.available, finishedBits } : span);
+  }
+  return result;
 }
 
 /** Looks up ascending offsets in sorted ranges. */
@@ -151,7 +199,7 @@ class RangeCursor {
 
 function append(ranges: ShareRange[], range: ShareRange): void {
   const isUntouched = range.deliveryCount === 0 && range.retryAtMs === 0 && !range.holder;
-  if (range.state === RANGE_STATE.available && isUntouched) return;
+  if (range.state === RANGE_STATE.available && isUntouched && !range.finishedBits) return;
   const last = ranges.at(-1);
   if (last?.lastOffset === range.firstOffset - 1 && haveSameState(last, range))
     ranges[ranges.length - 1] = resized(last, last.firstOffset, range.lastOffset);
@@ -159,13 +207,19 @@ function append(ranges: ShareRange[], range: ShareRange): void {
 }
 
 function haveSameState(a: ShareRange, b: ShareRange): boolean {
-  if (a.state !== b.state) return false;
+  if (a.state !== b.state || a.finishedBits || b.finishedBits) return false;
   if (a.state === RANGE_STATE.finished) return true;
   if (a.holder !== b.holder || a.isPostponed !== b.isPostponed) return false;
   return a.deliveryCount === b.deliveryCount && a.retryAtMs === b.retryAtMs && a.error === b.error;
 }
 
-function resized<Range extends OffsetRange>(range: Range, firstOffset: number, lastOffset: number): Range {
+function resized<Range extends OffsetRange & Pick<ShareRange, 'finishedBits'>>(
+  range: Range,
+  firstOffset: number,
+  lastOffset: number,
+): Range {
   const isSame = range.firstOffset === firstOffset && range.lastOffset === lastOffset;
-  return isSame ? range : { ...range, firstOffset, lastOffset };
+  if (isSame) return range;
+  if (!range.finishedBits) return { ...range, firstOffset, lastOffset };
+  return { ...range, firstOffset, lastOffset, finishedBits: bitsWithin(range, firstOffset, lastOffset) };
 }

@@ -96,6 +96,8 @@ export const ShareFetch = api({
                   .sinceProtocol(...IGNORABLE),
               }),
             ),
+            /** True if the partition serves its keys in turn, so that a member can postpone a key. */
+            isFair: bool().notInKafka().optional().sinceProtocol(FEATURE_LEVEL.keyFairness, IGNORABLE[1]),
           }),
         ),
       }),

@@ -26,7 +26,25 @@ export const shareRange = struct({
   holder: string().nullable().optional().sinceProtocol(LEASES),
   /** True if a member chose `retryAtMs`, so the group's longest backoff does not limit it. */
   isPostponed: bool().optional().sinceProtocol(LEASES),
+  /** Marks some records of an available range as finished. `cluster/metadata/packed-ranges.ts` has the format. */
+  finishedBits: string().nullable().optional().sinceProtocol(FEATURE_LEVEL.keyFairness),
 });
+
+/** Changes to the postponements and rate limits of a group's keys. All times are wall-clock times. */
+export const keyUsageChanges = {
+  keys: array(
+    struct({
+      /** The result of `keyHashOf`. */
+      key: int64(),
+      postponedUntilMs: int64(),
+      /** The latest interval of the key's rate limit, and the deliveries in it. */
+      startedMs: int64(),
+      deliveries: int32(),
+    }),
+  ),
+  /** Deletes the keys whose postponement and interval are over. */
+  expiry: struct({ nowMs: int64(), intervalMs: int32() }).nullable(),
+};
 
 /**
  * A node stores the changes of all share partitions that it leads in the metadata log. This API replaces
@@ -67,6 +85,7 @@ export const WriteShareState = api({
         /** Under a concurrency limit, the slots that the partition keeps, and those that it requests in addition. */
         slotsUsed: int32().optional().sinceProtocol(LEASES),
         slotsWanted: int32().optional().sinceProtocol(LEASES),
+        keyUsage: struct(keyUsageChanges).nullable().optional().sinceProtocol(FEATURE_LEVEL.keyFairness),
       }),
     ),
     /** Requests to deliver `count` records of a group that has a rate limit. */

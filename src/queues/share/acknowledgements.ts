@@ -20,6 +20,8 @@ export interface Acknowledgement {
   /** The leader epoch in which the records were written, if `deliveryCount` is given. */
   readonly leaderEpoch?: number;
   readonly delayMs?: number;
+  /** The hash of the key that a postponement also applies to, or -1. */
+  readonly postponedKey?: number;
 }
 
 /** The properties of a request that determine which acknowledgement types it may contain. */
@@ -37,7 +39,7 @@ export function parseAcknowledgements(
   const parsed: Acknowledgement[] = [];
   for (const batch of batches) {
     const { firstOffset, lastOffset, acknowledgeTypes: types } = batch;
-    const { deliveryCount = 0, leaderEpoch = 0, delayMs = 0 } = batch;
+    const { deliveryCount = 0, leaderEpoch = 0, delayMs = 0, postponedKey = -1 } = batch;
     if (firstOffset > lastOffset || firstOffset <= (parsed.at(-1)?.lastOffset ?? -1))
       throw invalid('acknowledgement batches must be ascending and must not overlap');
     if (delayMs < 0 || delayMs > POSTPONE_MS_MAX)
@@ -51,7 +53,16 @@ export function parseAcknowledgements(
         return;
       }
       checkType(type, rules, deliveryCount > 0);
-      parsed.push({ firstOffset: from, lastOffset: to, type, error, deliveryCount, leaderEpoch, delayMs });
+      parsed.push({
+        firstOffset: from,
+        lastOffset: to,
+        type,
+        error,
+        deliveryCount,
+        leaderEpoch,
+        delayMs,
+        postponedKey,
+      });
     };
     if (types.length === 1) add(firstOffset, lastOffset, types[0] as number);
     else if (types.length !== lastOffset - firstOffset + 1)

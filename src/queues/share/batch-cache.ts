@@ -13,7 +13,7 @@ import { compressionOf, readBatchHeader } from '../../protocol/record-batch.ts';
 import type { AbortedTransaction } from '../../storage/log/transactions.ts';
 import type { FetchedRecords, ReplicaLog } from '../../storage/replication/types.ts';
 import { CachedBatch, type ReadRules } from './cached-batch.ts';
-import { indexAt, NO_KEY } from './range-list.ts';
+import { byOffset, indexAt, NO_KEY } from './range-list.ts';
 import type { RecordSource, Run } from './selection.ts';
 
 const SEQUENTIAL_READ_BYTES = 512 * 2 ** 10;
@@ -151,7 +151,8 @@ export class BatchCache {
   #add(batches: readonly CachedBatch[]): void {
     const [first, last] = [batches[0], batches.at(-1)];
     if (!first || !last) return;
-    if (this.#bytes > PARTITION_BYTES_MAX) this.clear();
+    // Keys that take turns are read at many places, so only the node's budget limits their cache.
+    if (this.#bytes > (this.rules.isFair ? this.#budget.bytesMax : PARTITION_BYTES_MAX)) this.clear();
     const from = indexAt(this.#batches, first.firstOffset);
     let to = from;
     while ((this.#batches[to]?.firstOffset ?? Number.POSITIVE_INFINITY) <= last.lastOffset) to++;
@@ -185,7 +186,8 @@ export class ResponseBatches implements RecordSource {
   readonly #bytesMax: number;
   readonly #isFirst: boolean;
   readonly #addedBytesMax: number;
-  readonly #taken: { readonly batch: CachedBatch; readonly ranges: OffsetRange[] }[] = [];
+  readonly #batches: CachedBatch[] = [];
+  readonly #taken = new Map<CachedBatch, OffsetRange[]>();
   #current: CachedBatch | undefined;
 
   /** The first batch of a response may exceed `bytesMax`, so that a consumer always makes progress (KIP-74). */
@@ -206,29 +208,32 @@ export class ResponseBatches implements RecordSource {
     const batch = this.#batchAt(firstOffset);
     if (!batch) return undefined;
     const range = { firstOffset, lastOffset: Math.min(lastOffset, batch.lastOffset) };
-    const previous = this.#taken.at(-1);
-    if (previous?.batch === batch) {
-      previous.ranges.push(range);
+    const taken = this.#taken.get(batch);
+    if (taken) {
+      taken.push(range);
       return range.lastOffset;
     }
-    // Compaction merges batches, so one that was read later can overlap the previous one.
-    const overlaps = previous && previous.batch.lastOffset >= batch.firstOffset;
-    if (overlaps || (this.bytes + batch.sizeBytes > this.#bytesMax && (previous || !this.#isFirst))) {
+    const index = indexAt(this.#batches, batch.firstOffset);
+    // Compaction merges batches, so one that was read later can overlap an earlier one.
+    const overlaps = (this.#batches[index]?.firstOffset ?? Number.POSITIVE_INFINITY) <= batch.lastOffset;
+    if (overlaps || (this.bytes + batch.sizeBytes > this.#bytesMax && (this.bytes > 0 || !this.#isFirst))) {
       this.stoppedBy = 'size';
       return undefined;
     }
-    this.#taken.push({ batch, ranges: [range] });
+    this.#batches.splice(index, 0, batch);
+    this.#taken.set(batch, [range]);
     this.bytes += batch.sizeBytes;
     return range.lastOffset;
   }
 
   /** Returns the batches to send. */
   records(): Uint8Array[] {
-    return this.#taken.map(({ batch, ranges }) => batch.containing(ranges));
+    return this.#batches.map((batch) => batch.containing((this.#taken.get(batch) ?? []).sort(byOffset)));
   }
 
   #batchAt(offset: number): CachedBatch | undefined {
-    if (this.#current && offset <= this.#current.lastOffset) return this.#current;
+    if (this.#current && this.#current.firstOffset <= offset && offset <= this.#current.lastOffset)
+      return this.#current;
     if (this.#cache.addedBytes > this.#addedBytesMax) {
       this.stoppedBy = 'work';
       return undefined;

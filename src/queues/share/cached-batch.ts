@@ -5,6 +5,7 @@ import { writeInt16, writeInt32 } from '../../protocol/bytes.ts';
 import { crc32c } from '../../protocol/crc32c.ts';
 import { decompress, decompressIfCheap } from '../../protocol/decompression.ts';
 import { ATTEMPTS_HEADER } from '../../protocol/delay-headers.ts';
+import { keyHashOf } from '../../protocol/key-hash.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -22,6 +23,8 @@ import type { Run } from './selection.ts';
 export interface ReadRules {
   readonly isReadCommitted: boolean;
   readonly isOrdered: boolean;
+  /** True if the keys take turns. */
+  readonly isFair: boolean;
   /** True on a queue's own topic, where records come back from the delay topic with their attempts. */
   readonly isQueue: boolean;
 }
@@ -32,11 +35,11 @@ interface RecordIndex {
   readonly offsetDeltas: Int32Array;
   /** The position of each record in `bytes`, and finally the end of the last one. */
   readonly positions: Int32Array;
-  readonly keys: Int32Array | undefined;
+  readonly keys: Float64Array | undefined;
   readonly attempts: Int16Array | undefined;
 }
 
-const INDEX_BYTES_PER_RECORD = 14;
+const INDEX_BYTES_PER_RECORD = 18;
 /** A batch up to this size is always sent whole. */
 const SMALL_BATCH_BYTES = 512;
 
@@ -83,7 +86,7 @@ export class CachedBatch implements OffsetRange {
   /** Returns the run that starts at `offset`. */
   runAt(offset: number): Run {
     const hasHoles = this.#header.recordCount < sizeOf(this);
-    if (this.isSkipped || !(hasHoles || this.#rules.isOrdered || this.#mayHaveAttempts()))
+    if (this.isSkipped || !(hasHoles || this.#needsKeys() || this.#mayHaveAttempts()))
       return { lastOffset: this.lastOffset, hasRecords: !this.isSkipped, key: NO_KEY, attempts: 0 };
     const { offsetDeltas, keys, attempts } = this.#indexed(decompress);
     const delta = offset - this.firstOffset;
@@ -143,6 +146,10 @@ export class CachedBatch implements OffsetRange {
     return batch;
   }
 
+  #needsKeys(): boolean {
+    return this.#rules.isOrdered || this.#rules.isFair;
+  }
+
   /** The scheduler moves records in transactions, so other batches need not be searched for the header. */
   #mayHaveAttempts(): boolean {
     return this.#rules.isQueue && (this.#header.attributes & ATTRIBUTE.transactional) !== 0;
@@ -155,14 +162,13 @@ export class CachedBatch implements OffsetRange {
     const { recordCount } = this.#header;
     const offsetDeltas = new Int32Array(recordCount);
     const positions = new Int32Array(recordCount + 1);
-    const keys = this.#rules.isOrdered ? new Int32Array(recordCount) : undefined;
+    const keys = this.#needsKeys() ? new Float64Array(recordCount) : undefined;
     const attempts = this.#mayHaveAttempts() ? new Int16Array(recordCount) : undefined;
     positions[0] = cursor.end;
     for (let i = 0; cursor.next(); i++) {
       offsetDeltas[i] = cursor.offsetDelta;
       positions[i + 1] = cursor.end;
-      // Two keys with the same hash are merely ordered as if they were one.
-      if (keys) keys[i] = cursor.hasKey ? crc32c(bytes, cursor.keyStart, cursor.keyEnd) >>> 1 : NO_KEY;
+      if (keys) keys[i] = cursor.hasKey ? keyHashOf(bytes, cursor.keyStart, cursor.keyEnd) : NO_KEY;
       if (attempts) attempts[i] = attemptsOf(cursor);
     }
     this.#index = { bytes, offsetDeltas, positions, keys, attempts };

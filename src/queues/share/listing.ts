@@ -30,10 +30,20 @@ export function listRanges(
   const isWanted = (state: number) => request.state < 0 || request.state === state;
   const items = ranges?.items ?? [];
   const listed: ListedShareRange[] = [];
+  let parkedOffset = fromOffset;
+  const listParked = (beforeOffset: number) => {
+    while (isWanted(WAITING) && listed.length < rangesMax) {
+      const run = ranges?.parked.runWithin(parkedOffset, beforeOffset);
+      if (!run) return;
+      listed.push(untouched(run.firstOffset, run.lastOffset));
+      parkedOffset = run.lastOffset + 1;
+    }
+  };
   for (let index = indexAt(items, fromOffset); index < items.length && listed.length < rangesMax; index++) {
     const range = items[index] as Range;
     const state = stateOf(range, now);
-    if (range.state === 'finished' || !isWanted(state)) continue;
+    listParked(range.firstOffset);
+    if (range.state === 'finished' || !isWanted(state) || listed.length === rangesMax) continue;
     listed.push({
       firstOffset: Math.max(range.firstOffset, fromOffset),
       lastOffset: range.lastOffset,
@@ -44,17 +54,20 @@ export function listRanges(
       retryAtMs: state === RETRYING && range.retryAtMs > 0 ? range.retryAtMs : -1,
     });
   }
+  listParked(ranges?.endOffset ?? 0);
   const firstOffset = Math.max(ranges?.endOffset ?? 0, fromOffset);
   const lastOffset = readableEndOf(log, rules) - 1;
   if (listed.length < rangesMax && firstOffset <= lastOffset && isWanted(WAITING))
-    listed.push({
-      firstOffset,
-      lastOffset,
-      state: WAITING,
-      deliveryCount: 0,
-      memberId: null,
-      runningMs: -1,
-      retryAtMs: -1,
-    });
+    listed.push(untouched(firstOffset, lastOffset));
   return listed;
 }
+
+const untouched = (firstOffset: number, lastOffset: number): ListedShareRange => ({
+  firstOffset,
+  lastOffset,
+  state: WAITING,
+  deliveryCount: 0,
+  memberId: null,
+  runningMs: -1,
+  retryAtMs: -1,
+});

@@ -1,8 +1,13 @@
 /** The unfinished records of a share partition, kept as sorted ranges of records that have the same state. */
 
+import { forEachRun } from '../../cluster/metadata/packed-ranges.ts';
 import type { SharePartitionImage } from '../../cluster/metadata/sections/share-state.ts';
 import { type OffsetRange, RANGE_STATE } from '../../cluster/metadata/share-ranges.ts';
 import { assert } from '../../platform/assert.ts';
+import { OffsetSet } from './offset-set.ts';
+
+/** Bounds the ranges that one request adds to the list. No member holds more records of a partition. */
+const UNPARKED_RANGES_MAX = 10_000;
 
 /** The key of records that need no ordering. Key hashes are not negative. */
 export const NO_KEY = -1;
@@ -77,6 +82,9 @@ export interface Range {
 /** Returns the number of offsets in a range. */
 export const sizeOf = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
 
+/** Orders disjoint ranges. */
+export const byOffset = (a: OffsetRange, b: OffsetRange): number => a.firstOffset - b.firstOffset;
+
 /** Returns the index of the first of the sorted ranges that ends at or after `offset`. */
 export function indexAt(ranges: readonly OffsetRange[], offset: number): number {
   let low = 0;
@@ -89,10 +97,18 @@ export function indexAt(ranges: readonly OffsetRange[], offset: number): number 
   return low;
 }
 
-/** An offset below `endOffset` that is in no range is durably finished. */
+/** True if nothing has happened to the records of a range. */
+export const isUntouched = (range: Range): boolean =>
+  range.state === 'available' &&
+  range.deliveryCount + range.retryAtMs + range.change + range.leaseChange === 0 &&
+  !range.transaction;
+
+/** An offset below `endOffset` that is neither in a range nor parked is durably finished. */
 export class RangeList {
   /** Invariant: the ranges are sorted, disjoint and not empty, and end below `endOffset`. */
   items: Range[] = [];
+  /** Untouched records that wait for their key's turn. Invariant: they are below `endOffset`, and in no range. */
+  readonly parked = new OffsetSet();
   /** The first offset that has not been read for this group. */
   endOffset: number;
   /** The number of the latest change. Changes are stored in order. */
@@ -110,9 +126,14 @@ export class RangeList {
       retryAtMs,
       error,
       isPostponed,
+      finishedBits,
     } of stored.ranges) {
       if (firstOffset > this.endOffset) this.extendTo(firstOffset - 1);
-      if (state === RANGE_STATE.finished) {
+      if (finishedBits)
+        forEachRun({ firstOffset, lastOffset, finishedBits }, (first, last, isFinished) => {
+          if (!isFinished) this.parked.add(first, last);
+        });
+      if (finishedBits || state === RANGE_STATE.finished) {
         this.endOffset = lastOffset + 1;
         continue;
       }
@@ -124,42 +145,42 @@ export class RangeList {
       range.error = error ?? null;
     }
     for (const pending of stored.pending) {
-      if (pending.lastOffset >= this.endOffset) this.extendTo(pending.lastOffset);
+      this.include(pending);
       for (const range of this.isolate(pending)) range.transaction = { index: 0 };
     }
   }
 
   /** The oldest offset that is not durably finished. */
   get startOffset(): number {
-    return this.items[0]?.firstOffset ?? this.endOffset;
+    return Math.min(this.items[0]?.firstOffset ?? this.endOffset, this.parked.next(0));
   }
 
   /** Appends the unread offsets up to `lastOffset` as one available range. */
   extendTo(lastOffset: number): Range {
     assert(lastOffset >= this.endOffset, 'an offset enters the share window once', { lastOffset });
-    const range: Range = {
-      firstOffset: this.endOffset,
-      lastOffset,
-      state: 'available',
-      deliveryCount: 0,
-      deliverySize: 0,
-      retryAtMs: 0,
-      isPostponed: false,
-      error: null,
-      key: UNSCANNED,
-      backlog: undefined,
-      holder: undefined,
-      lockedUntilMs: 0,
-      lockedAtMs: 0,
-      isLeaseStored: false,
-      leaseChange: 0,
-      wasLost: false,
-      suspicion: 0,
-      change: 0,
-      transaction: undefined,
-    };
+    const range = untouchedRange(this.endOffset, lastOffset);
     this.items.push(range);
     this.endOffset = lastOffset + 1;
+    return range;
+  }
+
+  /** Puts those of the offsets into ranges that are unread or parked. */
+  include({ firstOffset, lastOffset }: OffsetRange): void {
+    if (lastOffset >= this.endOffset) this.extendTo(lastOffset);
+    for (let count = 0; count < UNPARKED_RANGES_MAX; count++) {
+      const run = this.parked.runWithin(firstOffset, lastOffset);
+      if (!run) return;
+      this.unpark(run);
+    }
+  }
+
+  /** Makes a range of parked offsets. It may also span finished ones, if the caller finishes it. */
+  unpark({ firstOffset, lastOffset }: OffsetRange): Range {
+    const index = indexAt(this.items, firstOffset);
+    assert(lastOffset < (this.items[index]?.firstOffset ?? this.endOffset), 'a parked offset is in no range');
+    const range = untouchedRange(firstOffset, lastOffset);
+    this.parked.delete(firstOffset, lastOffset);
+    this.items.splice(index, 0, range);
     return range;
   }
 
@@ -193,4 +214,28 @@ export class RangeList {
   isSettled(range: Range): boolean {
     return range.change <= this.durableChange && range.transaction === undefined;
   }
+}
+
+function untouchedRange(firstOffset: number, lastOffset: number): Range {
+  return {
+    firstOffset,
+    lastOffset,
+    state: 'available',
+    deliveryCount: 0,
+    deliverySize: 0,
+    retryAtMs: 0,
+    isPostponed: false,
+    error: null,
+    key: UNSCANNED,
+    backlog: undefined,
+    holder: undefined,
+    lockedUntilMs: 0,
+    lockedAtMs: 0,
+    isLeaseStored: false,
+    leaseChange: 0,
+    wasLost: false,
+    suspicion: 0,
+    change: 0,
+    transaction: undefined,
+  };
 }

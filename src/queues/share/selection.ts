@@ -1,6 +1,15 @@
-/** Chooses the records that a fetch can acquire. This is the only place where the window grows. */
+/** Chooses the records that a fetch can acquire. */
 
-import { type Backlog, NO_KEY, type Range, type RangeList, sizeOf, UNSCANNED } from './range-list.ts';
+import {
+  type Backlog,
+  indexAt,
+  isUntouched,
+  NO_KEY,
+  type Range,
+  type RangeList,
+  sizeOf,
+  UNSCANNED,
+} from './range-list.ts';
 
 /** Consecutive offsets of one batch that the window can treat alike. */
 export interface Run {
@@ -82,9 +91,9 @@ function deliverySizeMax(range: Range, limits: SelectionLimits): number {
   return Math.ceil((deliverySize || recordsWanted) / 2);
 }
 
-/** Selects the oldest deliverable records without locking them. */
-export function select(list: RangeList, source: RecordSource, limits: SelectionLimits): Selection {
-  const selection: Selection = {
+/** Builds a selection from candidates, and keeps suspects and shrunk redeliveries apart from other records. */
+export class Picker {
+  readonly selection: Selection = {
     ranges: [],
     count: 0,
     isSuspect: false,
@@ -93,19 +102,87 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     hasSkippedShrunk: false,
     isWindowFull: false,
   };
-  let { recordsMax } = limits;
-  const isDue = (range: Range) =>
-    range.state === 'available' && range.retryAtMs <= limits.jobTimeMs && list.isSettled(range);
-  let awaitsTurn: boolean | undefined;
-  const isHeldBack = (range: Range) => {
-    if (!isLastRetry(range, limits)) return false;
-    awaitsTurn ??= limits.awaitsTurn?.() ?? false;
-    selection.hasSkippedShrunk ||= awaitsTurn;
-    return awaitsTurn;
-  };
+  readonly #list: RangeList;
+  readonly #source: RecordSource;
+  readonly #limits: SelectionLimits;
+  #recordsMax: number;
+  #awaitsTurn: boolean | undefined;
+
+  constructor(list: RangeList, source: RecordSource, limits: SelectionLimits) {
+    this.#list = list;
+    this.#source = source;
+    this.#limits = limits;
+    this.#recordsMax = limits.recordsMax;
+  }
+
+  /** The number of records that the selection still wants. */
+  get room(): number {
+    return Math.min(this.#limits.recordsWanted, this.#recordsMax) - this.selection.count;
+  }
+
+  /** True if only its key can keep a range from being delivered. */
+  isDue(range: Range): boolean {
+    return (
+      range.state === 'available' && range.retryAtMs <= this.#limits.jobTimeMs && this.#list.isSettled(range)
+    );
+  }
+
+  /** Selects the first records of a due range, and splits off the others. After `stop`, nothing more can be added. */
+  pick(range: Range, countMax: number): 'picked' | 'skipped' | 'stop' {
+    const { selection } = this;
+    const limits = this.#limits;
+    if (this.#isHeldBack(range)) return 'skipped';
+    if (selection.isShrunk && range.deliveryCount !== selection.ranges[0]?.deliveryCount) return 'stop';
+    const isSuspect = range.suspicion > 0;
+    const sizeMax = isSuspect ? 1 : deliverySizeMax(range, limits);
+    const isShrunk = !isSuspect && sizeMax < Number.POSITIVE_INFINITY;
+    const mayShrink = selection.isShrunk
+      ? selection.count < sizeMax
+      : limits.isEmpty && selection.count === 0;
+    if (isSuspect && (!limits.acceptsSuspect || selection.count > 0)) {
+      selection.hasSkippedSuspect = true;
+      return 'skipped';
+    }
+    if (isShrunk && !mayShrink) {
+      selection.hasSkippedShrunk = true;
+      return 'skipped';
+    }
+    this.#recordsMax = Math.min(this.#recordsMax, sizeMax);
+    const count = Math.min(countMax, sizeOf(range), this.#recordsMax - selection.count);
+    const lastOffset = this.#source.take(range.firstOffset, range.firstOffset + count - 1);
+    if (lastOffset === undefined) return 'stop';
+    if (lastOffset < range.lastOffset)
+      this.#list.splitAfter(indexAt(this.#list.items, lastOffset), lastOffset);
+    selection.ranges.push(range);
+    selection.count += sizeOf(range);
+    selection.isSuspect = isSuspect;
+    selection.isShrunk = isShrunk;
+    return 'picked';
+  }
+
+  #isHeldBack(range: Range): boolean {
+    if (!isLastRetry(range, this.#limits)) return false;
+    this.#awaitsTurn ??= this.#limits.awaitsTurn?.() ?? false;
+    this.selection.hasSkippedShrunk ||= this.#awaitsTurn;
+    return this.#awaitsTurn;
+  }
+}
+
+/** Selects the oldest deliverable records without locking them. */
+export function select(list: RangeList, source: RecordSource, limits: SelectionLimits): Selection {
+  const picker = new Picker(list, source, limits);
+  const { selection } = picker;
   const busyKeys = new Set<number>();
   let weight = 0;
-  for (let index = 0; selection.count < Math.min(limits.recordsWanted, recordsMax); index++) {
+  for (let index = 0; picker.room > 0; index++) {
+    // Parked records remain from a time when the group's keys took turns.
+    const parked =
+      list.parked.size > 0 && list.parked.runWithin(0, list.items[index]?.firstOffset ?? list.endOffset);
+    if (parked) {
+      selection.isWindowFull = weight >= limits.windowRecordsMax;
+      if (selection.isWindowFull) break;
+      list.unpark(parked);
+    }
     if (busyKeys.size > 0 && weight < limits.windowRecordsMax && isBacklog(list, index, source, busyKeys)) {
       const previous = list.items[index - 1] as Range;
       const previousWeight = weightOf(previous);
@@ -115,7 +192,7 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     }
     let range: Range | undefined = list.items[index];
     const isScanned: boolean =
-      range !== undefined && (range.key !== UNSCANNED || !(limits.isOrdered || isDue(range)));
+      range !== undefined && (range.key !== UNSCANNED || !(limits.isOrdered || picker.isDue(range)));
     if (!isScanned) {
       const room = range?.deliveryCount ? sizeOf(range) : limits.windowRecordsMax - weight;
       selection.isWindowFull = room <= 0;
@@ -125,35 +202,20 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     const isKeyed = range.key >= 0;
     const isBlocked = isKeyed && busyKeys.has(range.key);
     if (isKeyed && !isBlocked) busyKeys.add(range.key);
-    if (!isBlocked && isDue(range) && !isHeldBack(range)) {
-      if (selection.isShrunk && range.deliveryCount !== selection.ranges[0]?.deliveryCount) break;
-      const isSuspect = range.suspicion > 0;
-      const sizeMax = isSuspect ? 1 : deliverySizeMax(range, limits);
-      const isShrunk = !isSuspect && sizeMax < Number.POSITIVE_INFINITY;
-      const mayShrink = selection.isShrunk
-        ? selection.count < sizeMax
-        : limits.isEmpty && selection.count === 0;
-      if (isSuspect && (!limits.acceptsSuspect || selection.count > 0)) selection.hasSkippedSuspect = true;
-      else if (isShrunk && !mayShrink) selection.hasSkippedShrunk = true;
-      else {
-        recordsMax = Math.min(recordsMax, sizeMax);
-        const count = isKeyed ? 1 : Math.min(sizeOf(range), recordsMax - selection.count);
-        const lastOffset = source.take(range.firstOffset, range.firstOffset + count - 1);
-        if (lastOffset === undefined) break;
-        list.splitAfter(index, lastOffset);
-        selection.ranges.push(range);
-        selection.count += sizeOf(range);
-        selection.isSuspect = isSuspect;
-        selection.isShrunk = isShrunk;
-      }
-    }
+    if (!isBlocked && picker.isDue(range) && picker.pick(range, isKeyed ? 1 : sizeOf(range)) === 'stop')
+      break;
     weight += weightOf(range);
   }
   return selection;
 }
 
 /** Looks up the start of the range at `index` in the log, or the first unread offsets if there is no such range. */
-function scan(list: RangeList, index: number, source: RecordSource, room: number): Range | undefined {
+export function scan(
+  list: RangeList,
+  index: number,
+  source: Pick<RecordSource, 'runAt'>,
+  room: number,
+): Range | undefined {
   const known = list.items[index];
   const firstOffset = known?.firstOffset ?? list.endOffset;
   const run = source.runAt(firstOffset);
@@ -179,11 +241,6 @@ function carve(list: RangeList, index: number, lastOffset: number, gaps: number)
     (list.items[index + 1] as Range).backlog = { keys: backlog.keys, gaps: Math.max(0, backlog.gaps - gaps) };
   return range;
 }
-
-const isUntouched = (range: Range): boolean =>
-  range.state === 'available' &&
-  range.deliveryCount + range.retryAtMs + range.change + range.leaseChange === 0 &&
-  !range.transaction;
 
 /**
  * True if all records of the range at `index` wait for busy keys. If only the first ones do, they become that range.

@@ -26,6 +26,7 @@ import type { ReplicaLog } from '../../storage/replication/types.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 import { BatchCache, type CacheBudget, ResponseBatches, readableEndOf } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
+import { type FairNode, FairPartition } from './fairness/fair-partition.ts';
 import { TurnWait } from './last-attempts.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { MovableRecord, MoveKind, MoveSource, RecordMover, TransactionProducer } from './move-source.ts';
@@ -33,13 +34,14 @@ import { readOriginals } from './moved-records.ts';
 import { OutcomeRates } from './outcome-rates.ts';
 import { PendingWrites, type TransactionalRecords } from './pending-writes.ts';
 import { type Holder, type Range, sizeOf } from './range-list.ts';
-import { type Selection, select } from './selection.ts';
+import { type Selection, type SelectionLimits, select } from './selection.ts';
 import type { ShareSession } from './sessions.ts';
 import { Slots } from './slots.ts';
 import type { Permits, StateWrite, StateWriter } from './state-writer.ts';
 import { Takeover } from './takeover.ts';
 import {
   type AcquiredRecords,
+  type EventRecords,
   type NotHeld,
   type Now,
   type RecordEvent,
@@ -65,7 +67,13 @@ export interface ShareHost {
   readonly writer: StateWriter;
   readonly mover: RecordMover;
   readonly cacheBudget: CacheBudget;
-  readonly limits: { readonly shareRangesMax: number; readonly shareWindowRecordsMax: number };
+  readonly fairness: FairNode;
+  readonly limits: {
+    readonly shareRangesMax: number;
+    readonly shareWindowRecordsMax: number;
+    readonly shareKeyIndexBytesMax: number;
+    readonly shareLimitedKeysMax: number;
+  };
   image(): MetadataImage;
   /** A monotonic time that stands still while this node is stalled, and members cannot report to it. */
   awakeMs(): number;
@@ -80,6 +88,8 @@ export interface Room {
   readonly bytesMax: number;
   readonly isEmpty: boolean;
   readonly acceptsSuspect: boolean;
+  /** What other partitions have selected for the response. */
+  readonly offered: readonly Selection[];
   /** True if the member may fail all records of a response because of one. */
   readonly mayFailTogether: boolean;
   /** True if the member could poll a last attempt of `nodeId` together with a retry of another leader. */
@@ -102,9 +112,14 @@ export interface AcknowledgeMode {
 
 /** Returns how a group reads a topic. A queue skips aborted records, since delayed jobs arrive in transactions. */
 export function readRulesOf(image: MetadataImage, groupId: string, topicId: string): ReadRules {
-  const { isReadCommitted, orderBy } = shareConfigOf(image, groupId);
+  const { isReadCommitted, orderBy, fairness } = shareConfigOf(image, groupId);
   const isQueue = image.topics.get(topicId)?.config.queueGroup === groupId;
-  return { isReadCommitted: isReadCommitted || isQueue, isOrdered: orderBy === 'key', isQueue };
+  return {
+    isReadCommitted: isReadCommitted || isQueue,
+    isOrdered: orderBy === 'key',
+    isFair: fairness !== undefined,
+    isQueue,
+  };
 }
 
 export class SharePartition implements MoveSource {
@@ -117,6 +132,8 @@ export class SharePartition implements MoveSource {
   /** The callbacks of the waiting fetches, the longest waiting first. */
   readonly waiters = new Set<() => void>();
   isClosed = false;
+  /** Set while the group's keys take turns. */
+  fair: FairPartition | undefined;
   /** A partition that is discarded after a failed assertion is opened again from the metadata. */
   readonly isolation: Isolation;
   readonly #host: ShareHost;
@@ -198,6 +215,7 @@ export class SharePartition implements MoveSource {
       stored.startOffset >= 0 && truncateAt < 0,
     );
     this.#cache = this.#createCache();
+    if (this.#cache.rules.isFair) this.fair = new FairPartition(host, this, this.#cache);
     if (truncateAt >= 0 && this.#mayWarn('truncated'))
       host.logger.warn(
         { ...this.#names(), offset: truncateAt },
@@ -224,8 +242,14 @@ export class SharePartition implements MoveSource {
 
   /** True if time alone changes nothing, because all records are finished. */
   get isIdle(): boolean {
-    const { items, endOffset } = this.window.ranges;
-    return items.length === 0 && endOffset >= this.log.logEndOffset && this.isReady && !this.#needsWrite;
+    if (this.fair && this.#host.image().keyUsages.has(this.groupId)) return false;
+    const { items, parked, endOffset } = this.window.ranges;
+    return (
+      items.length + parked.size === 0 &&
+      endOffset >= this.log.logEndOffset &&
+      this.isReady &&
+      !this.#needsWrite
+    );
   }
 
   /** Under a concurrency limit, the number of records that may be delivered now. */
@@ -256,6 +280,7 @@ export class SharePartition implements MoveSource {
   /** Lets the waiting fetches try again. The replica calls it when the high watermark advances. */
   wake(): void {
     this.#isDrained = false;
+    this.fair?.indexer.resume();
     for (const wake of this.waiters) wake();
   }
 
@@ -266,7 +291,7 @@ export class SharePartition implements MoveSource {
   offer(room: Room): Offer | undefined {
     const { window } = this;
     if (this.#isDrained || !this.isReady || window.config.isPaused) return undefined;
-    const { limits, meter, jobClock, timers, logger } = this.#host;
+    const { limits, meter, jobClock, timers, clock } = this.#host;
     const image = this.#host.image();
     // A planned switch lets the running jobs finish, and starts no others.
     if (freezeOf(image, this.topicId)) return undefined;
@@ -274,7 +299,7 @@ export class SharePartition implements MoveSource {
     const isClusterFull = image.shareRangeCount > limits.shareRangesMax;
     this.#dropDeleted();
     const batches = new ResponseBatches(this.#cache, room.bytesMax, room.isEmpty);
-    const selection = select(window.ranges, batches, {
+    const selectionLimits: SelectionLimits = {
       recordsWanted: room.recordsWanted,
       recordsMax: Math.min(room.recordsMax, locksMax - window.lockedRecords),
       windowRecordsMax: isClusterFull ? locksMax : limits.shareWindowRecordsMax,
@@ -284,22 +309,31 @@ export class SharePartition implements MoveSource {
       isEmpty: room.isEmpty,
       jobTimeMs: jobClock.nowMs(),
       awaitsTurn: () => this.#awaitsTurn(room),
-    });
+    };
+    const { fair } = this;
+    const selection =
+      fair?.select(batches, selectionLimits, room.offered) ?? select(window.ranges, batches, selectionLimits);
+    if (fair) this.#arm(fair.waitMs, clock.monotonicMs());
     const hasSkipped = selection.hasSkippedSuspect || selection.hasSkippedShrunk;
-    this.#isDrained = selection.count === 0 && !hasSkipped && !batches.stoppedBy;
+    // Another partition of the group can free a key.
+    const isShared = fair !== undefined && fair.group.partitions.size > 1;
+    this.#isDrained = selection.count === 0 && !hasSkipped && !batches.stoppedBy && !isShared;
     if (batches.stoppedBy === 'work') timers.soon(() => this.wake());
     if (window.lockedRecords >= locksMax) meter.counter(SHARE_METRICS.limited, 'locks').add();
     if (this.#writes.hasChanges) this.#host.writer.enqueue(this);
-    else if (selection.isWindowFull) {
-      meter.counter(SHARE_METRICS.limited, 'window').add();
-      const configKey = isClusterFull ? 'limits.shareRangesMax' : 'limits.shareWindowRecordsMax';
-      if (this.#mayWarn('full'))
-        logger.warn(
-          { ...this.#names(), configKey },
-          'A share group reads no new records, because too many wait for a retry, their key or the dead-letter topic',
-        );
-    }
+    else if (selection.isWindowFull)
+      this.warnOfLimit(
+        'window',
+        isClusterFull ? 'limits.shareRangesMax' : 'limits.shareWindowRecordsMax',
+        'A share group reads no new records, because too many wait for a retry, their key or the dead-letter topic',
+      );
     return { selection, batches };
+  }
+
+  /** Counts that a limit of the node holds records back, and logs it now and then. */
+  warnOfLimit(limit: string, configKey: string, message: string): void {
+    this.#host.meter.counter(SHARE_METRICS.limited, limit).add();
+    if (this.#mayWarn(limit)) this.#host.logger.warn({ ...this.#names(), configKey }, message);
   }
 
   /** Locks the offered records. */
@@ -308,6 +342,7 @@ export class SharePartition implements MoveSource {
     if (this.window.config.concurrencyLimit > 0) this.#slots.spare -= selection.count;
     if (holder.leaseId) this.#arm(STORE_LEASE_AFTER_MS, now.monotonicMs);
     if (selection.isShrunk) this.#host.meter.counter(SHARE_METRICS.limited, 'attempts').add();
+    this.fair?.onAcquired(selection, now.jobTimeMs);
     return this.window.acquire(selection.ranges, holder, now);
   }
 
@@ -347,6 +382,11 @@ export class SharePartition implements MoveSource {
       await this.#store({ producer, ranges: acknowledgements, transaction });
       return [];
     }
+    for (const each of acknowledgements) {
+      const { type, postponedKey = -1, delayMs = 0 } = each;
+      if (type === ACKNOWLEDGE_TYPE.postpone && postponedKey >= 0 && overlapping(notHeld, each).length === 0)
+        this.fair?.postpone(postponedKey, now.jobTimeMs + delayMs);
+    }
     for (const each of acknowledgements)
       if (window.config.isRenewEnabled || !isRenewal(each)) window.acknowledge(holder, each, now);
     if (isReport) {
@@ -355,7 +395,11 @@ export class SharePartition implements MoveSource {
     }
     const hasOutcomes = window.ranges.lastChange > lastChange;
     if (hasOutcomes && this.#mayLinger(holder, acknowledgements))
-      this.#linger.extend(this.#writes.hasWaiters || this.log.logEndOffset > window.ranges.endOffset);
+      this.#linger.extend(
+        this.#writes.hasWaiters ||
+          this.log.logEndOffset > window.ranges.endOffset ||
+          window.ranges.parked.size > 0,
+      );
     else if (hasOutcomes) this.#linger.stop();
     if (this.#needsWrite) this.#host.writer.enqueue(this);
     // The outcome of a repeated acknowledgement may still be on its way to the controller.
@@ -378,6 +422,8 @@ export class SharePartition implements MoveSource {
       window.ranges.startOffset,
       readableEndOf(this.log, this.#cache.rules),
     ).flatMap((offsets) => (this.#maySplitAt(offsets.firstOffset) ? window.discard(offsets) : []));
+    // The lines of limited keys would otherwise keep their memory after a drain.
+    if (window.ranges.parked.size === 0) this.fair?.wakeKeys();
     if (discarded.length > 0) await this.#store();
     return discarded;
   }
@@ -450,6 +496,7 @@ export class SharePartition implements MoveSource {
       return undefined;
     }
     const write = this.#writes.prepare(rangesMax);
+    const keys = this.fair?.prepareWrite();
     const slots = this.#slots.prepare(this.#heldSlots);
     const onResponse: StateWrite['onResponse'] = (response, index) => {
       this.#unconfirmed = undefined;
@@ -464,12 +511,13 @@ export class SharePartition implements MoveSource {
       }
       if (this.isClosed) return;
       write.onResponse(response, index);
+      keys?.onDurable();
       this.#slots.onResponse(slots, response.slotsGranted ?? 0, this.#host.clock.monotonicMs());
       this.#resolveTransactions();
       this.update();
     };
     this.#unconfirmed = {
-      request: { ...write.request, ...slots },
+      request: { ...write.request, ...slots, keyUsage: keys?.changes ?? null },
       onResponse: (response, index) => isolateQuietly(this.isolation, () => onResponse(response, index)),
     };
     return this.#unconfirmed;
@@ -497,8 +545,7 @@ export class SharePartition implements MoveSource {
     if (isReconfigured) {
       if (config.concurrencyLimit !== this.window.config.concurrencyLimit) this.#slots.reset();
       this.window.configure(config);
-      this.#cache.clear();
-      this.#cache = this.#createCache();
+      this.#applyReadRules();
     }
     // Another partition may have returned slots, and a member with restored leases may have left.
     const groupState = config.concurrencyLimit > 0 ? image.shareStates.get(this.groupId) : undefined;
@@ -522,7 +569,9 @@ export class SharePartition implements MoveSource {
       this.#takeover.update(this.#host.image().groups.get(this.groupId)?.members, this.#host.awakeMs()),
       this.#slots.expire(now.monotonicMs),
       this.window.expire(now),
+      this.fair?.waitMs ?? Number.POSITIVE_INFINITY,
     );
+    this.fair?.update(now.jobTimeMs);
     this.#dropDeleted();
     this.#writes.expire(now.monotonicMs);
     this.#cache.clearIfBefore(this.window.ranges.startOffset);
@@ -539,6 +588,7 @@ export class SharePartition implements MoveSource {
     this.isClosed = true;
     if (this.#timer) this.#host.timers.clear(this.#timer);
     this.#replica.waiters.consumerFetches.delete(this);
+    this.fair?.close();
     try {
       this.window.close();
     } catch (error) {
@@ -563,7 +613,7 @@ export class SharePartition implements MoveSource {
   }
 
   get #needsWrite(): boolean {
-    return this.#writes.hasChanges || this.#slots.needsWrite(this.#heldSlots);
+    return this.#writes.hasChanges || this.fair?.needsWrite || this.#slots.needsWrite(this.#heldSlots);
   }
 
   /** The slots that members use. Until they have reported, those of the former leader may all be in use. */
@@ -642,6 +692,7 @@ export class SharePartition implements MoveSource {
     return (
       leaseId !== undefined &&
       orderBy === 'none' &&
+      !this.window.config.fairness?.concurrencyLimit &&
       concurrencyLimit === 0 &&
       acknowledgements.every(({ type }) => type === ACKNOWLEDGE_TYPE.accept) &&
       acknowledgements.reduce((count, each) => count + sizeOf(each), 0) <= LINGER_RECORDS_MAX
@@ -676,10 +727,11 @@ export class SharePartition implements MoveSource {
     });
   }
 
-  #onEvent(event: RecordEvent, records: OffsetRange & { readonly lockedAtMs?: number }): void {
+  #onEvent(event: RecordEvent, records: EventRecords): void {
     const { logger } = this.#host;
     this.#host.countEvent(event, sizeOf(records));
     this.rates.count(event, sizeOf(records));
+    if (event === 'unprocessed') this.fair?.onReturned(records);
     if (event === 'unprocessed')
       this.#host.permitsOf(this.groupId)?.refund(sizeOf(records), records.lockedAtMs ?? 0);
     if (event === 'disconnected' && this.#mayWarn(event))
@@ -718,6 +770,18 @@ export class SharePartition implements MoveSource {
 
   #names() {
     return { groupId: this.groupId, topic: this.#replica.assignment.topicName, partition: this.partition };
+  }
+
+  #applyReadRules(): void {
+    const cache = this.#createCache();
+    this.fair?.wakeKeys();
+    if (JSON.stringify(cache.rules) === JSON.stringify(this.#cache.rules)) return;
+    this.window.forgetKeys();
+    this.#cache.clear();
+    this.#cache = cache;
+    const { fair } = this;
+    this.fair = cache.rules.isFair ? new FairPartition(this.#host, this, cache) : undefined;
+    fair?.close();
   }
 
   #createCache(): BatchCache {

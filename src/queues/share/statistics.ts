@@ -45,7 +45,7 @@ export async function statisticsOf(
   countUnread: (from: number, to: number) => Promise<number> | number,
   findOldest: typeof timestampFrom = timestampFrom,
 ): Promise<ShareStatistics> {
-  let [waiting, running, retrying] = [0, 0, 0];
+  let [waiting, running, retrying] = [ranges?.parked.size ?? 0, 0, 0];
   const unfinished = ranges?.items.filter(({ state }) => state !== 'finished') ?? [];
   for (const range of unfinished) {
     if (range.holder || range.transaction) running += sizeOf(range);
@@ -53,7 +53,10 @@ export async function statisticsOf(
     else waiting += sizeOf(range) - (range.backlog?.gaps ?? 0);
   }
   const unreadOffset = Math.max(ranges?.endOffset ?? 0, log.logStartOffset);
-  const startOffset = unfinished[0]?.firstOffset ?? unreadOffset;
+  const startOffset = Math.min(
+    unfinished[0]?.firstOffset ?? unreadOffset,
+    ranges?.parked.next(0) ?? unreadOffset,
+  );
   const endOffset = readableEndOf(log, rules);
   const oldestTimestamp = await findOldest(log, rules, startOffset);
   if (oldestTimestamp !== undefined && endOffset > unreadOffset)

@@ -178,6 +178,7 @@ export class WaitingFetch {
         recordsMax: Math.min((isStrict ? recordsWanted : permitted) - taken, Math.max(1, slots)),
         bytesMax: bytesMax - pass.bytes,
         isEmpty: pass.count === 0,
+        offered: pass.offers.map(([, , { selection }]) => selection),
         acceptsSuspect: pass.count === 0 && !request.excludesSuspects && session.suspicion === 0,
         // Only queue workers have leases, and they decide on each job separately.
         mayFailTogether: session.leaseId === undefined,
@@ -292,6 +293,7 @@ export class WaitingFetch {
       if (!acquired) continue;
       response.records = records;
       response.acquiredRecords = acquired;
+      if (partition.fair) response.isFair = true;
     }
   }
 }

@@ -56,11 +56,14 @@ export type RecordEvent =
   | 'deleted'
   | 'exhausted';
 
+/** The records of an event. */
+export type EventRecords = OffsetRange & Partial<Pick<Range, 'lockedAtMs' | 'key'>>;
+
 /** The inputs that a window needs besides the time. */
 export interface WindowOptions {
   /** Returns a number in [0, 1) for the jitter of a backoff. */
   random(): number;
-  onEvent(event: RecordEvent, records: OffsetRange & { readonly lockedAtMs?: number }): void;
+  onEvent(event: RecordEvent, records: EventRecords): void;
 }
 
 /** Acquired records, as a ShareFetch response lists them. */
@@ -150,9 +153,13 @@ export class ShareWindow {
     return this.#lockedRecords;
   }
 
-  /** Applies new configs. Ordering and isolation may have changed, so the records are looked up again. */
+  /** Applies new configs. */
   configure(config: ShareGroupConfig): void {
     this.#config = config;
+  }
+
+  /** Has the records looked up again, after a change of their ordering or isolation. */
+  forgetKeys(): void {
     for (const range of this.ranges.items) {
       range.key = UNSCANNED;
       range.backlog = undefined;
@@ -212,7 +219,7 @@ export class ShareWindow {
       ranges.isSettled(range) &&
       (range.deliveryCount < deliveryCount ||
         (range.deliveryCount === deliveryCount && range.retryAtMs === 0));
-    if (attempt.lastOffset >= ranges.endOffset) ranges.extendTo(attempt.lastOffset);
+    ranges.include(attempt);
     for (const free of overlapping(ranges.items, attempt).filter(isFree)) {
       const firstOffset = Math.max(free.firstOffset, attempt.firstOffset);
       const lastOffset = Math.min(free.lastOffset, attempt.lastOffset);
@@ -333,6 +340,14 @@ export class ShareWindow {
     const { ranges } = this;
     ranges.splitAfter(indexAt(ranges.items, offset), offset - 1);
     if (offset > ranges.endOffset) ranges.extendTo(offset - 1);
+    const { items, parked } = ranges;
+    for (let firstOffset = parked.next(0); firstOffset < offset; firstOffset = parked.next(0)) {
+      const { size } = parked;
+      const lastOffset = Math.min(offset, items[indexAt(items, firstOffset)]?.firstOffset ?? offset) - 1;
+      ranges.transition(ranges.unpark({ firstOffset, lastOffset }), 'finished');
+      // The event counts only the records that were unfinished.
+      this.#options.onEvent('deleted', { firstOffset, lastOffset: firstOffset + size - parked.size - 1 });
+    }
     for (const range of ranges.items) {
       if (range.firstOffset >= offset) break;
       if (range.holder || !ranges.isSettled(range)) continue;
@@ -344,7 +359,7 @@ export class ShareWindow {
   /** Finishes those of the offsets that wait for a member or a backoff, and returns them. */
   discard(offsets: OffsetRange): OffsetRange[] {
     const { ranges } = this;
-    if (offsets.lastOffset >= ranges.endOffset) ranges.extendTo(offsets.lastOffset);
+    ranges.include(offsets);
     const discarded: { firstOffset: number; lastOffset: number }[] = [];
     for (const range of ranges.isolate(offsets)) {
       if (range.state !== 'available' || !ranges.isSettled(range)) continue;
@@ -361,7 +376,7 @@ export class ShareWindow {
   reject(offset: number, error: string, attempts: number): OffsetRange[] {
     const { ranges } = this;
     const offsets = { firstOffset: offset, lastOffset: offset };
-    if (offset >= ranges.endOffset) ranges.extendTo(offset);
+    ranges.include(offsets);
     const [range] = ranges.isolate(offsets);
     if (range?.state !== 'available' || !ranges.isSettled(range)) return [];
     // The loss of a lock or of a leader may have changed the count.
@@ -458,6 +473,7 @@ export class ShareWindow {
   #isDecided(offsets: OffsetRange, type: number): boolean {
     const { accept, gap, reject, renew } = ACKNOWLEDGE_TYPE;
     if (type === renew || offsets.lastOffset >= this.ranges.endOffset) return false;
+    if (this.ranges.parked.next(offsets.firstOffset) <= offsets.lastOffset) return false;
     return overlapping(this.ranges.items, offsets).every(({ state, deliveryCount, isPostponed }) => {
       if (state === 'finished') return true;
       if (type === accept || type === gap) return false;

@@ -93,7 +93,7 @@ type Cases = Record<string, (QueueEvent | QueueEvent[])[]>;
 const rulesOf = (events: Cases[string], settings?: Partial<QueueHistory>) =>
   checkQueueHistory({ ...SETTINGS, ...settings, events: events.flat() }).map(({ rule }) => rule);
 
-const VIOLATIONS: Record<QueueAnomaly['rule'], Cases> = {
+const VIOLATIONS: Record<Exclude<QueueAnomaly['rule'], 'key concurrency'>, Cases> = {
   'ran twice': {
     'while its worker lives': rerun(),
     'after another worker exited': rerun(absence('exit', 'w2')),
@@ -227,6 +227,12 @@ test.each(Object.entries(ALLOWED))('allows %s', (_, events) => expect(rulesOf(ev
 test('ignores keys in a queue without key order', () => {
   for (const events of Object.values(VIOLATIONS['key order']))
     expect(rulesOf(events, { isOrdered: false })).toEqual([]);
+});
+
+test('reports more locks on a key than its concurrency limit allows', () => {
+  const events = VIOLATIONS['key order']['two jobs in flight'] ?? [];
+  expect(rulesOf(events, { isOrdered: false, keyConcurrency: 1 })).toEqual(['key concurrency']);
+  expect(rulesOf(events, { isOrdered: false, keyConcurrency: 2 })).toEqual([]);
 });
 
 describe('after a clock jump', () => {

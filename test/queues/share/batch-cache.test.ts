@@ -14,6 +14,11 @@ test('a new leader loads the codec of the batches that it reads', async () => {
   const records = [withRecords(plain, COMPRESSION.gzip, gzipSync(plain.subarray(RECORD_BATCH_HEADER_BYTES)))];
   const log = { highWatermark: 2, read: () => ({ records, nextOffset: 2 }) } as unknown as ReplicaLog;
   expect(hasCodec(COMPRESSION.gzip)).toBe(false);
-  const [read] = await readBatches(log, 0, 1000, { isReadCommitted: false, isOrdered: true, isQueue: true });
+  const [read] = await readBatches(log, 0, 1000, {
+    isReadCommitted: false,
+    isFair: false,
+    isOrdered: true,
+    isQueue: true,
+  });
   expect(read?.runAt(0)).toMatchObject({ lastOffset: 1, hasRecords: true });
 });

@@ -18,7 +18,7 @@ function batchOf(offsets: readonly number[], attempts?: readonly string[]) {
   }
   const bytes = builder.build();
   const parsed: number[] = [];
-  const rules = { isReadCommitted: true, isOrdered: false, isQueue: true };
+  const rules = { isFair: false, isReadCommitted: true, isOrdered: false, isQueue: true };
   const batch = new CachedBatch(bytes, readBatchHeader(bytes), false, rules, (size) => parsed.push(size));
   return { bytes, parsed, batch };
 }

@@ -12,6 +12,7 @@ import {
   errorOf,
   isUnrecoverable,
   type Outcome,
+  type Postponement,
   type Reporter,
 } from '../attempt.ts';
 import type { QueueContext } from '../context.ts';
@@ -140,7 +141,12 @@ export class ClaimReporter<V, R> implements Reporter<V, R> {
     );
   }
 
-  checkPostponement(): void {
+  checkPostponement({ scope }: Postponement): void {
+    if (scope === 'key')
+      throw new ClientError(
+        'INVALID_STATE',
+        'postpone: a job that BullMQ has added has no key; omit the option scope',
+      );
     this.#checkRunning();
   }
 

@@ -1,7 +1,9 @@
 /** Makes a standby follow the groups of its source, and their progress in the copied topics. */
 
 import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
+import { hasValidBits } from '../../metadata/packed-ranges.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { areAscending, RANGE_STATE } from '../../metadata/share-ranges.ts';
 import type { ControllerConfig } from '../config.ts';
@@ -99,11 +101,13 @@ export function followShares(
       ({ firstOffset, state, deliveryCount }) =>
         firstOffset >= startOffset && STATES.includes(state) && deliveryCount >= 0,
     );
-    if (!isValid || startOffset < -1 || !areAscending(ranges))
+    if (!isValid || startOffset < -1 || !areAscending(ranges) || !ranges.every(hasValidBits))
       throw new KafkaError(
         'INVALID_REQUEST',
         `group ${groupId}: its state in ${name}-${partition} is invalid`,
       );
+    if (ranges.some(({ finishedBits }) => finishedBits))
+      requireLevel(draft.image, FEATURE_LEVEL.keyFairness, `the state of the group ${groupId} requires`);
     const own = stored?.get(partition);
     if (
       own?.startOffset === startOffset &&

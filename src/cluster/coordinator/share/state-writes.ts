@@ -21,8 +21,8 @@ import {
   advance,
   areAscending,
   finishedRange,
+  lagOf,
   type OffsetRange,
-  overlapping,
   RANGE_STATE,
   type ShareRange,
   within,
@@ -63,8 +63,8 @@ export function inEntries(writes: readonly Write[]): Write[][] {
 }
 
 /** Estimates the encoded size of a write. A UTF-16 code unit needs at most three bytes in UTF-8. */
-function bytesOf({ groupId, ranges, transactions = [] }: Write): number {
-  let bytes = ITEM_BYTES + 3 * groupId.length;
+function bytesOf({ groupId, ranges, transactions = [], keyUsage }: Write): number {
+  let bytes = ITEM_BYTES * (1 + (keyUsage?.keys.length ?? 0)) + 3 * groupId.length;
   for (const { error, holder } of ranges) bytes += ITEM_BYTES + 3 * (error ?? holder ?? '').length;
   for (const each of transactions) bytes += 3 * each.transactionalId.length + ITEM_BYTES * each.ranges.length;
   return bytes;
@@ -122,7 +122,9 @@ export class StateWrites {
       transactions,
       truncateAt: isRepeated ? -1 : truncateAt,
       slots,
+      packs: shareConfigOf(this.#image, groupId).fairness !== undefined,
     });
+    if (write.keyUsage) this.records.push({ type: 'ShareKeyUsage', groupId, ...write.keyUsage });
     return {
       errorCode: ERROR_CODE.NONE,
       transactionErrorCodes,
@@ -182,7 +184,7 @@ function notYetPending(
   const pending = within(stored.pending, firstOffset, lastOffset + 1);
   if (
     firstOffset < stored.startOffset ||
-    overlapping(stored.ranges, range).some(({ state }) => state === RANGE_STATE.finished) ||
+    lagOf(stored, firstOffset, lastOffset + 1) <= lastOffset - firstOffset ||
     pending.some((each) => each.transactionalId !== transactionalId)
   )
     throw new KafkaError('INVALID_RECORD_STATE');
@@ -238,7 +240,17 @@ function asStored(ranges: readonly ShareRange[]): ShareRange[] {
     const text = state === RANGE_STATE.archiving ? range.error : null;
     // Truncating can split a surrogate pair, whose remaining half UTF-8 cannot encode.
     const error = text?.slice(0, lengthMax).replace(/[\uD800-\uDBFF]$/, '') ?? null;
-    return { firstOffset, lastOffset, state, deliveryCount, retryAtMs, error, holder, isPostponed };
+    return {
+      firstOffset,
+      lastOffset,
+      state,
+      deliveryCount,
+      retryAtMs,
+      error,
+      holder,
+      isPostponed,
+      finishedBits: null,
+    };
   });
 }
 

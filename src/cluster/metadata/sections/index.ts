@@ -8,6 +8,7 @@ import { featureLevel } from './feature-level.ts';
 import { freezes } from './freezes.ts';
 import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
+import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
 import { producerIds } from './producer-ids.ts';
 import { remoteLogs } from './remote-logs.ts';
@@ -39,6 +40,7 @@ export const SECTIONS = [
   backups,
   groupConfigs,
   shareState,
+  keyUsage,
   freezes,
   mirrors,
   standbys,

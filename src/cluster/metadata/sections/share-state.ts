@@ -5,7 +5,7 @@
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { offsetRange, shareRange } from '../../../protocol/messages/write-share-state.ts';
-import { array, int32, int64, string, struct, uuid } from '../../../protocol/schema.ts';
+import { array, bool, int32, int64, string, struct, uuid } from '../../../protocol/schema.ts';
 import { RECORD_LOCKS_MIN, type ShareGroupConfig } from '../group-config.ts';
 import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
@@ -52,7 +52,14 @@ const records = {
   SharePartitionChange: {
     id: 63,
     since,
-    fields: struct({ ...key, ...progress, truncateAt: int64(), slots }),
+    fields: struct({
+      ...key,
+      ...progress,
+      truncateAt: int64(),
+      slots,
+      /** True if scattered finished records are to be stored as bitmaps. */
+      packs: bool().optional().sinceProtocol(FEATURE_LEVEL.keyFairness),
+    }),
   },
   RemoveSharePartitions: { id: 64, since, fields: struct({ groupId: string(), topicId: uuid() }) },
   /** The number of deliveries that were granted in the current interval of a group's rate limit. */
@@ -122,7 +129,7 @@ export const shareState = section({
       const stored = sharePartitionOf(state, change.groupId, change.topicId, change.partition);
       if (!stored) throw recordConflict(change, undefined);
       const before = truncated(stored, change.truncateAt);
-      const { startOffset, ranges } = advance(before, change);
+      const { startOffset, ranges } = advance(before, change, change.packs);
       const pending = withPending(before.pending, change.transactions);
       return withPartition(state, change, {
         stateEpoch: before.stateEpoch,
@@ -263,8 +270,8 @@ function withoutTransaction(
 function rangeCountOf(stored: SharePartitionImage | undefined): number {
   if (!stored) return 0;
   let count = stored.ranges.length + stored.pending.length;
-  for (const { error, holder } of stored.ranges)
-    count += Math.floor((error ?? holder ?? '').length / CHARACTERS_PER_RANGE);
+  for (const { error, holder, finishedBits } of stored.ranges)
+    count += Math.floor((error ?? holder ?? finishedBits ?? '').length / CHARACTERS_PER_RANGE);
   return count;
 }
 

@@ -187,6 +187,8 @@ export function resetWorld(): void {
       limits: {
         shareSessionsMax: 10,
         shareCacheBytesMax: 2 ** 23,
+        shareKeyIndexBytesMax: 2 ** 20,
+        shareLimitedKeysMax: 1000,
         shareRangesMax: 100,
         shareWindowRecordsMax: 100,
       },

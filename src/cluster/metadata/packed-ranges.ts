@@ -1,0 +1,86 @@
+/**
+ * Stores scattered finished records as bitmaps. A group that serves its keys in turn can finish every other record of
+ * a large backlog, which would otherwise cost a range each.
+ *
+ * A packed range lies within one block. Its `finishedBits` has a hexadecimal digit for each four offsets, from the
+ * multiple of four at or below its first offset, with the lowest bit first. Bits outside of the range have no meaning.
+ */
+
+import type { OffsetRange } from './share-ranges.ts';
+
+const BLOCK_OFFSETS = 4_096;
+const DIGITS = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
+const ascii = new TextDecoder();
+
+/** Without `finishedBits`, all records of the range are finished. */
+interface Finished extends OffsetRange {
+  readonly finishedBits?: string | null | undefined;
+}
+
+/** Returns the number of the block that contains an offset. */
+export const blockOf = (offset: number): number => Math.floor(offset / BLOCK_OFFSETS);
+
+const digitOf = (offset: number): number => Math.floor(offset / 4);
+
+function valueAt(bits: string, index: number): number {
+  const code = bits.charCodeAt(index);
+  return (code & 15) + (code >> 6) * 9;
+}
+
+/** True if a packed range marks this one of its offsets as finished. */
+export function hasBit({ firstOffset, finishedBits }: Finished, offset: number): boolean {
+  if (!finishedBits) return false;
+  return ((valueAt(finishedBits, digitOf(offset) - digitOf(firstOffset)) >> (offset % 4)) & 1) === 1;
+}
+
+/** Calls `visit` for each run of finished or unfinished offsets of a packed range. */
+export function forEachRun(
+  range: Finished,
+  visit: (firstOffset: number, lastOffset: number, isFinished: boolean) => void,
+): void {
+  for (let offset = range.firstOffset; offset <= range.lastOffset; offset++) {
+    const firstOffset = offset;
+    const isFinished = hasBit(range, offset);
+    while (offset < range.lastOffset && hasBit(range, offset + 1) === isFinished) offset++;
+    visit(firstOffset, offset, isFinished);
+  }
+}
+
+/** Returns the `finishedBits` of a part of a packed range. */
+export function bitsWithin(range: Finished, firstOffset: number, lastOffset: number): string {
+  const base = digitOf(range.firstOffset);
+  return (range.finishedBits as string).slice(digitOf(firstOffset) - base, digitOf(lastOffset) - base + 1);
+}
+
+/** Returns the `finishedBits` of the span that covers these ranges, or null if all of it is finished. */
+export function bitsOf(ranges: readonly Finished[], span: OffsetRange): string | null {
+  const base = digitOf(span.firstOffset);
+  const values = new Uint8Array(digitOf(span.lastOffset) - base + 1);
+  let isFull = true;
+  let nextOffset = span.firstOffset;
+  for (const { firstOffset, lastOffset, finishedBits } of ranges) {
+    const [first, last] = [digitOf(firstOffset) - base, digitOf(lastOffset) - base];
+    isFull &&= firstOffset === nextOffset;
+    nextOffset = lastOffset + 1;
+    for (let at = first; at <= last; at++) {
+      const mask =
+        (at === first ? 15 << (firstOffset % 4) : 15) & (at === last ? 15 >> (3 - (lastOffset % 4)) : 15);
+      const value = finishedBits ? valueAt(finishedBits, at - first) & mask : mask;
+      isFull &&= value === mask;
+      values[at] = (values[at] as number) | value;
+    }
+  }
+  if (isFull) return null;
+  for (let at = 0; at < values.length; at++) values[at] = DIGITS[values[at] as number] as number;
+  return ascii.decode(values);
+}
+
+/** True unless the range has bits that do not fit it. */
+export function hasValidBits({ firstOffset, lastOffset, finishedBits }: Finished): boolean {
+  return (
+    !finishedBits ||
+    (blockOf(firstOffset) === blockOf(lastOffset) &&
+      finishedBits.length === digitOf(lastOffset) - digitOf(firstOffset) + 1 &&
+      /^[0-9a-f]+$/.test(finishedBits))
+  );
+}

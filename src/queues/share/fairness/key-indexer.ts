@@ -1,0 +1,86 @@
+/** Reads the keys of a partition's unfinished records ahead of the fetches, so that a new key is found at once. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { RecordBatchError } from '../../../protocol/record-batch.ts';
+import type { ReplicaLog } from '../../../storage/replication/types.ts';
+import { readableEndOf, readBatches } from '../batch-cache.ts';
+import type { CachedBatch, ReadRules } from '../cached-batch.ts';
+import { NO_KEY } from '../range-list.ts';
+import type { KeyTurns } from './key-turns.ts';
+
+const READ_BYTES = 512 * 2 ** 10;
+/** A step yields to the event loop after it has parsed or decompressed this much. */
+const STEP_BYTES_MAX = 4 * 2 ** 20;
+
+export interface IndexerHost {
+  readonly log: ReplicaLog;
+  readonly rules: ReadRules;
+  /** False while the index or the window must not grow. */
+  hasRoom(): boolean;
+  /** Runs a step in a later turn of the event loop, unless the partition is closed by then. */
+  schedule(step: () => void): void;
+  onIndexed(): void;
+}
+
+export class KeyIndexer {
+  /** True while more keys are expected in a moment. */
+  isBusy = false;
+  /** Why the log cannot be read. The indexer tries again once this is cleared. */
+  failure: unknown;
+  readonly #turns: KeyTurns;
+  readonly #host: IndexerHost;
+  #parsedBytes = 0;
+
+  constructor(turns: KeyTurns, host: IndexerHost) {
+    this.#turns = turns;
+    this.#host = host;
+  }
+
+  /** True if the log has readable records whose keys are not indexed. */
+  get isBehind(): boolean {
+    return this.#turns.nextOffset() < readableEndOf(this.#host.log, this.#host.rules);
+  }
+
+  /** Continues in the background, if there is anything to read. */
+  resume(): void {
+    if (this.isBusy || this.failure || !this.isBehind || !this.#host.hasRoom()) return;
+    this.isBusy = true;
+    const offset = Math.max(this.#turns.nextOffset(), this.#host.log.logStartOffset);
+    void this.#read(offset).then((batches) => this.#host.schedule(() => this.#index(offset, batches)));
+  }
+
+  async #read(offset: number): Promise<CachedBatch[]> {
+    const { log, rules } = this.#host;
+    try {
+      const batches = await readBatches(log, offset, READ_BYTES, rules, (bytes) => {
+        this.#parsedBytes += bytes;
+      });
+      if (batches.length === 0) this.failure = new KafkaError('OFFSET_NOT_AVAILABLE');
+      return batches;
+    } catch (error) {
+      this.failure = error;
+      return [];
+    }
+  }
+
+  #index(readOffset: number, batches: readonly CachedBatch[]): void {
+    const turns = this.#turns;
+    const skipTo = (offset: number) =>
+      turns.index({ lastOffset: offset - 1, hasRecords: false, key: NO_KEY, attempts: 0 });
+    this.#parsedBytes = 0;
+    skipTo(readOffset);
+    try {
+      for (const batch of batches) {
+        if (this.#parsedBytes > STEP_BYTES_MAX || !this.#host.hasRoom()) break;
+        skipTo(batch.firstOffset);
+        for (let offset = turns.nextOffset(); offset <= batch.lastOffset; offset = turns.nextOffset())
+          turns.index(batch.runAt(offset));
+      }
+    } catch (error) {
+      if (!(error instanceof RecordBatchError)) throw error;
+      this.failure = error;
+    }
+    this.isBusy = false;
+    this.#host.onIndexed();
+  }
+}

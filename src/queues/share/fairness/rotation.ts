@@ -1,0 +1,132 @@
+/**
+ * The order in which the keys of a partition are served: start-time fair queuing (Goyal et al., 1996), where each
+ * record costs one. As in FQ-CoDel (RFC 8290), a key that had no backlog need not wait for all the others.
+ */
+
+import { KeyLine } from './key-line.ts';
+import { RankHeap } from './rank-heap.ts';
+
+/** Older newcomers wait for their ordinary turn. */
+const NEWCOMERS_MAX = 1_024;
+
+/** Invariant: each line is in exactly one of `waiting`, `called` and `sleeping`. */
+export class Rotation {
+  readonly lines = new Map<number, KeyLine>();
+  /** The memory of the lines. */
+  bytes = 0;
+  /** No sleeping line wakes before this job time. */
+  wakeAtMs = Number.POSITIVE_INFINITY;
+  readonly #waiting = new RankHeap<KeyLine>();
+  /** The lines that the latest selection has looked at. It may be dropped, so they are charged only by `charge`. */
+  #called: KeyLine[] = [];
+  readonly #sleeping = new Set<KeyLine>();
+  /** The lines that have had no turn, the newest last. */
+  #newcomers: KeyLine[] = [];
+  readonly #unserved = new Set<KeyLine>();
+  #wasNewcomerLast = false;
+  #virtualTime = 0;
+
+  /** Returns the line of a key, and adds it if necessary. */
+  lineOf(key: number): KeyLine {
+    const known = this.lines.get(key);
+    if (known) return known;
+    // At the present virtual time, a stream of new keys would starve the others.
+    const line = new KeyLine(key, this.#virtualTime + 1);
+    this.lines.set(key, line);
+    this.bytes += line.bytes;
+    this.#waiting.push(line, line.turn);
+    this.#unserved.add(line);
+    if (this.#newcomers.push(line) > 2 * NEWCOMERS_MAX)
+      for (const old of this.#newcomers.splice(0, NEWCOMERS_MAX)) this.#unserved.delete(old);
+    return line;
+  }
+
+  /** Appends offsets to the line of their key. */
+  append(key: number, firstOffset: number, lastOffset: number): void {
+    const line = this.lineOf(key);
+    this.bytes -= line.bytes;
+    for (let offset = firstOffset; offset <= lastOffset; offset++) line.push(offset);
+    this.bytes += line.bytes;
+  }
+
+  /** Removes the oldest offset of a line. */
+  shift(line: KeyLine): void {
+    this.bytes -= line.bytes;
+    line.shift();
+    this.bytes += line.bytes;
+  }
+
+  /** Returns the lines of the previous selection to their places, and deletes those that are `isEmpty`. */
+  settle(nowMs: number, isEmpty: (line: KeyLine) => boolean): void {
+    if (nowMs >= this.wakeAtMs) {
+      this.wakeAtMs = Number.POSITIVE_INFINITY;
+      for (const line of this.#sleeping)
+        if (line.wakeAtMs <= nowMs) this.wake(line.key);
+        else this.wakeAtMs = Math.min(this.wakeAtMs, line.wakeAtMs);
+    }
+    for (const line of this.#called) {
+      // A key that its limits have held back gets no credit for that time.
+      line.turn = Math.max(line.turn, this.#virtualTime);
+      if (isEmpty(line)) {
+        this.lines.delete(line.key);
+        this.#unserved.delete(line);
+        this.bytes -= line.bytes;
+      } else if (line.wakeAtMs > nowMs) this.#sleeping.add(line);
+      else this.#waiting.push(line, line.turn);
+      if (line.wakeAtMs > nowMs) this.wakeAtMs = Math.min(this.wakeAtMs, line.wakeAtMs);
+    }
+    this.#called = [];
+  }
+
+  /**
+   * Calls `serve` for one line after the other, until it returns -1 or no line is left. Otherwise it returns the number
+   * of records that the line has got in this selection, or 0 if it can get no more.
+   */
+  call(serve: (line: KeyLine) => number): void {
+    if (this.#unserved.size < this.#newcomers.length)
+      this.#newcomers = this.#newcomers.filter((line) => this.#unserved.has(line));
+    const again = new RankHeap<KeyLine>();
+    let newcomers = this.#newcomers.length;
+    for (let wasNewcomer = this.#wasNewcomerLast, count = 0; count >= 0; ) {
+      if (!wasNewcomer && newcomers > 0) {
+        const line = this.#newcomers[--newcomers] as KeyLine;
+        count = serve(line);
+        if (count === 0) this.#unserved.delete(line);
+        wasNewcomer = count > 0;
+        continue;
+      }
+      const isFirstCall = this.#waiting.firstRank <= again.firstRank;
+      const line = isFirstCall ? this.#waiting.pop() : again.pop();
+      if (!line) return;
+      if (isFirstCall) this.#called.push(line);
+      count = serve(line);
+      if (count <= 0) continue;
+      again.push(line, line.turn + count);
+      wasNewcomer = false;
+    }
+  }
+
+  /** Counts delivered records, in the order of their selection. */
+  charge(key: number, count: number): void {
+    const line = this.lineOf(key);
+    this.#wasNewcomerLast = !this.#wasNewcomerLast && this.#unserved.has(line);
+    this.#unserved.delete(line);
+    if (!this.#wasNewcomerLast)
+      this.#virtualTime = Math.max(this.#virtualTime, Math.min(line.turn, this.#waiting.firstRank));
+    line.turn += count;
+  }
+
+  /** Spares the selections a line that cannot be served before a job time. */
+  sleep(line: KeyLine, untilMs: number): void {
+    line.wakeAtMs = untilMs;
+    this.wakeAtMs = Math.min(this.wakeAtMs, untilMs);
+  }
+
+  /** Has the next selection look at a key again. */
+  wake(key: number): void {
+    const line = this.lines.get(key);
+    if (!line) return;
+    line.wakeAtMs = 0;
+    if (this.#sleeping.delete(line)) this.#called.push(line);
+  }
+}
