@@ -120,6 +120,8 @@ export const FEATURE_LEVEL = {
   jobLookups: 23,
   /** A share group can serve its keys in turn, with limits per key. */
   keyFairness: 23,
+  /** A transaction, such as that of an outbox, adds claimable jobs and gets receipts for tracked ones. */
+  committedJobs: 23, // An older leader would discard such a job.
 };
 
 /** The start of a message, such as "backups require". */

@@ -36,8 +36,8 @@ import {
   checkHeaders,
   checkOptions,
   checkOptionsAfterText,
+  checkTracked,
   checkValue,
-  deduplicationOf,
   delayedContent,
   delayKey,
   type Instructions,
@@ -85,6 +85,7 @@ interface Write<V> {
     readonly priority: number;
     readonly options: string | null;
     readonly rerun: boolean;
+    readonly receipt: string;
   };
 }
 
@@ -190,15 +191,9 @@ export class JobAdder<V> {
     }
   }
 
-  /** Adds a tracked job, and returns the job that has its id afterwards. */
-  addTracked(value: V, job: JobOptions, options: QueueAddOptions): Promise<Holder> {
-    if (deduplicationOf(job))
-      throw invalidJob(
-        'deduplication and id cannot be combined with jobId, attempts, backoff, a numeric priority or the queue option track',
-      );
-    if (job.replace && job.jobId === undefined) throw invalidJob('replace requires a jobId');
-    if (job.rerun && (job.replace || job.jobId === undefined))
-      throw invalidJob('rerun requires a jobId, and excludes replace');
+  /** Adds a tracked job, and returns the job that has its id afterwards. In a transaction, only a receipt can name it. */
+  addTracked(value: V, job: JobOptions, options: QueueAddOptions, receipt = ''): Promise<Holder> {
+    checkTracked(job);
     const token = this.#tracked.newToken();
     const id = job.jobId === undefined ? token : trackedId(job.jobId);
     const { delayMs, dueAt } = timingOf(job);
@@ -211,6 +206,7 @@ export class JobAdder<V> {
       priority,
       options: storedOptionsOf(job),
       rerun: job.rerun === true,
+      receipt,
     };
     return this.#write({ value, job, options, delay: undefined, tracked }) as Promise<Holder>;
   }
@@ -446,6 +442,7 @@ export class JobAdder<V> {
       token,
       replace: Boolean(job.replace),
       rerun,
+      request: tracked.receipt,
       jobs: [content],
     };
     return tracedAdd(this.#context.cluster.runtime, command, (traced) => this.#tracked.add(traced, options));

@@ -208,6 +208,17 @@ export const needsTracking = (job: JobOptions): boolean =>
   job.rerun === true ||
   typeof job.priority === 'number';
 
+/** Rejects the combinations of options that a tracked job cannot have. */
+export function checkTracked(job: JobOptions): void {
+  if (deduplicationOf(job))
+    throw invalidJob(
+      'deduplication and id cannot be combined with jobId, attempts, backoff, a numeric priority or the queue option track',
+    );
+  if (job.replace && job.jobId === undefined) throw invalidJob('replace requires a jobId');
+  if (job.rerun && (job.replace || job.jobId === undefined))
+    throw invalidJob('rerun requires a jobId, and excludes replace');
+}
+
 /** Returns the topic of a job, and its numeric priority or -1. */
 export function placeOf({ priority = 'normal', key }: JobOptions<JobPriority | number>): {
   role: JobPriority;

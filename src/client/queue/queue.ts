@@ -213,7 +213,8 @@ export class Queue<V = unknown, R = unknown> {
 
   /**
    * Waits until a tracked job has finished, and returns its result. It waits up to 10 s for an unknown job, which may
-   * be on its way from an outbox. Give such a job a new id, or the call can return the result of an earlier job with that id.
+   * be on its way from an outbox. Until it arrives, a reused id names the earlier job, so pass the receipt from the
+   * outbox's `addWithReceipt` in place of the id.
    *
    * @throws ClientError `JOB_FAILED`, `JOB_CANCELLED`, `JOB_NOT_FOUND` or `TIMED_OUT`
    */
@@ -251,6 +252,11 @@ export class Queue<V = unknown, R = unknown> {
   /** Yields the schedules. */
   async *schedules(): AsyncIterable<JobSchedule<V>> {
     yield* (await this.#load()).adder.schedules();
+  }
+
+  /** @internal */
+  internalEngine(): Promise<QueueEngine<V, R>> {
+    return this.#load();
   }
 
   /** @internal */

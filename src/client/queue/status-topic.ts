@@ -4,6 +4,7 @@ import { warnOfDefault } from '../../platform/editions.ts';
 import type { Api, RequestOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { type Receipt, receiptIn } from '../../protocol/job-receipts.ts';
 import {
   ASIDE_KEY_PREFIX,
   CONTENT_KEY_PREFIX,
@@ -14,7 +15,7 @@ import {
   statusTopicOf,
   textBytes,
 } from '../../protocol/job-tracking.ts';
-import { type FoundRecord, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
 import { CLAIMABLE_TOKEN_PREFIX, FAILURE_MARK, RunJobCalls } from '../../protocol/messages/job-calls.ts';
 import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
@@ -43,6 +44,8 @@ import { unsupported } from './unsupported.ts';
 
 const REQUEST_BYTES = 2 ** 20;
 const REQUEST_JOBS_MAX = 2_000;
+/** A status can have 1 MiB, so a search of a key's history starts with few. */
+const HISTORY_LENGTHS = [16, 256];
 
 /** The outcome of a command. The job's later changes have at least `statusOffset` in the status topic. */
 export interface CommandResult extends JobResult {
@@ -215,6 +218,30 @@ export class StatusTopic {
     return { counts: byState(counts), held, claimable: byState(claimable), workers, shortage };
   }
 
+  /** Returns the field of `DescribeJobs`, or undefined if the topic does not exist. */
+  async committedBytesMax(): Promise<number | undefined> {
+    const response = await this.#query(DescribeJobs, { topic: this.name });
+    return response && (response.committedBytesMax ?? 0);
+  }
+
+  async receipt(key: string): Promise<Receipt | undefined> {
+    const [record] = await this.#lookUp([key]);
+    return record && receiptIn(record.headers);
+  }
+
+  /** Searches the recent history of some keys for the final status of a job. Compaction may have removed it. */
+  async earlierFinal(keys: readonly string[], token: string): Promise<StoredStatus | undefined> {
+    for (const count of HISTORY_LENGTHS)
+      for (const key of keys) {
+        const records = await this.#search((lookup) => findLast(lookup, textBytes(key), count));
+        const final = records
+          .map(({ value }) => parseStatus(value, this.#calls.cluster.runtime))
+          .findLast((status) => status?.tracking.token === token && isFinal(status));
+        if (final) return final;
+      }
+    return undefined;
+  }
+
   /** Like `count`, but returns undefined below the feature level of job records. */
   countIfSupported(): Promise<TopicCounts | undefined> {
     return this.count().catch((error) => (isUnsupported(error) ? undefined : Promise.reject(error)));
@@ -314,8 +341,7 @@ export class StatusTopic {
     }
   }
 
-  async #lookUp(ids: readonly string[]): Promise<(FoundRecord | undefined)[]> {
-    const found: (FoundRecord | undefined)[] = [];
+  #search<Found>(find: (lookup: KeyLookup) => Promise<Found[]>): Promise<Found[]> {
     const lookup: KeyLookup = {
       topic: this.name,
       // A status is never written in a transaction.
@@ -323,12 +349,16 @@ export class StatusTopic {
       send: (request) => this.#calls.cluster.sendHedged(LookupKeys, request),
       onFailure: (error) => Promise.reject(error),
     };
-    const find = (keys: Uint8Array[]) =>
-      this.#calls.retry(() =>
-        this.#calls.cluster
-          .acrossSwitch(() => findNewest(lookup, keys))
-          .catch((error) => (isUnknownTopic(error) ? [] : Promise.reject(error))),
-      );
+    return this.#calls.retry(() =>
+      this.#calls.cluster
+        .acrossSwitch(() => find(lookup))
+        .catch((error) => (isUnknownTopic(error) ? [] : Promise.reject(error))),
+    );
+  }
+
+  async #lookUp(ids: readonly string[]): Promise<(FoundRecord | undefined)[]> {
+    const found: (FoundRecord | undefined)[] = [];
+    const find = (keys: Uint8Array[]) => this.#search((lookup) => findNewest(lookup, keys));
     for (let at = 0; at < ids.length; at += BATCH_KEYS_MAX) {
       const finding = ids
         .slice(at, at + BATCH_KEYS_MAX)

@@ -4,7 +4,9 @@ import { jsonSafe } from '../../platform/text/json-safe.ts';
 import { backoffMs, sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { commandRecord } from '../../protocol/job-tracking.ts';
+import type { NewJob } from '../../protocol/job-calls.ts';
+import { isReceiptKey } from '../../protocol/job-receipts.ts';
+import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../protocol/job-tracking.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import {
   JOB_COMMAND,
@@ -43,6 +45,7 @@ import {
   StatusTopic,
   type StoredStatus,
 } from './status-topic.ts';
+import { unsupported } from './unsupported.ts';
 
 const APPEND_CONFIG = 2;
 /** The time for which a job may be on its way, as after the commit of an outbox, and the pauses between lookups. */
@@ -174,6 +177,34 @@ export class TrackedJobs<R> {
     return signal ? abortable(added, signal) : added;
   }
 
+  /**
+   * Creates the status topic, and returns the size limit of `addClaimable`.
+   * @throws KafkaError below the feature level at which a transaction can add claimable jobs and get receipts
+   */
+  async requireCommittedJobs(): Promise<number> {
+    await this.#queue.ensure('status');
+    for (;;) {
+      const bytesMax = await this.topicOf().committedBytesMax();
+      if (bytesMax === 0)
+        throw unsupported(FEATURE_LEVEL.committedJobs, 'BullMQ jobs and receipts in an outbox require');
+      if (bytesMax !== undefined) return bytesMax;
+      // The queue was deleted after this client had cached its topics.
+      await this.#queue.create('status');
+    }
+  }
+
+  /** Adds a claimable job if the transaction commits. Call `requireCommittedJobs` first. */
+  addClaimable(job: NewJob, transaction: NonNullable<QueueWriteOptions['transaction']>): Promise<unknown> {
+    const { name: queue } = this.#queue;
+    const token = this.newToken();
+    const jobs = [{ queue, topic: queue, key: null, value: textBytes(JSON.stringify(job)), headers: [] }];
+    return this.#sendIn(
+      transaction,
+      { type: JOB_COMMAND.addClaimable, id: job.id ?? token, token, jobs },
+      undefined,
+    );
+  }
+
   /** Cancels a job in a status topic that exists. In a transaction, it returns whether the job is unfinished now. */
   async cancel(id: string, { transaction, signal }: QueueWriteOptions): Promise<boolean> {
     const command = { type: JOB_COMMAND.cancel, id, token: this.newToken() };
@@ -216,7 +247,11 @@ export class TrackedJobs<R> {
 
   /** Yields the current status of a job and each change, up to its final state. */
   async *watch(id: string, { signal }: Abortable): AsyncGenerator<JobStatus<R>> {
-    const found = await this.#arrival(id, this.#queue.cluster.runtime.edition ? undefined : 0, signal);
+    const found = await this.#arrival(
+      () => this.#statusOf(id),
+      this.#queue.cluster.runtime.edition ? undefined : 0,
+      signal,
+    );
     if (!found) return;
     const { status, offset } = found;
     yield await this.decode(status);
@@ -225,7 +260,7 @@ export class TrackedJobs<R> {
       yield await this.decode(change);
   }
 
-  /** Returns the result of the last job that was added with an id so far, or of the one that an `add` has named. */
+  /** Returns the result of the last job that was added with an id so far, or of the one that an `add` or a receipt names. */
   async resultOf(job: string | Holder, signal: AbortSignal, timeoutMs?: number): Promise<R> {
     const id = typeof job === 'string' ? job : job.id;
     const final =
@@ -233,7 +268,7 @@ export class TrackedJobs<R> {
         ? await this.#lastFinal(id, signal, timeoutMs)
         : await this.#final(job, 0, signal);
     const last = final && (await this.decode(final));
-    const name = `the job ${id} of ${this.#queue.name}`;
+    const name = `the job ${last?.id ?? id} of ${this.#queue.name}`;
     if (!last)
       throw new ClientError(
         'JOB_NOT_FOUND',
@@ -314,24 +349,32 @@ export class TrackedJobs<R> {
     return await this.topicOf().send(command, deadline);
   }
 
+  async #statusOf(key: string): Promise<FoundStatus | undefined> {
+    return (await this.topicOf().read([lookupId(key)]))[0];
+  }
+
   /** Looks a job up until it exists. It ends before `timeoutMs`, so that an unknown job is reported as such. */
-  async #arrival(
-    id: string,
+  async #arrival<Found>(
+    find: () => Promise<Found | undefined>,
     timeoutMs: number | undefined,
     signal: AbortSignal | undefined,
-  ): Promise<FoundStatus | undefined> {
-    const { clock, timers } = this.#queue.cluster.runtime.realTime;
+  ): Promise<Found | undefined> {
+    const { clock } = this.#queue.cluster.runtime.realTime;
     const endMs =
       clock.monotonicMs() + Math.min(ARRIVAL_MS.wait, 0.9 * (timeoutMs ?? Number.POSITIVE_INFINITY));
     for (let misses = 1; ; misses++) {
       const startMs = clock.monotonicMs();
-      const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
+      const found = await abortable(find(), signal);
       const nowMs = clock.monotonicMs();
       const pauseMs = backoffMs(misses, ARRIVAL_MS.pauseMin, ARRIVAL_MS.pauseMax);
       if (found || nowMs + pauseMs + 2 * (nowMs - startMs) > endMs) return found;
-      await abortable(sleep(timers, pauseMs), signal);
-      if (this.#closing.signal.aborted) throw closedError('queue');
+      await this.#pause(pauseMs, signal);
     }
+  }
+
+  async #pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    await abortable(sleep(this.#queue.cluster.runtime.realTime.timers, ms), signal);
+    if (this.#closing.signal.aborted) throw closedError('queue');
   }
 
   async #lastFinal(
@@ -339,10 +382,42 @@ export class TrackedJobs<R> {
     signal: AbortSignal,
     timeoutMs: number | undefined,
   ): Promise<StoredStatus | undefined> {
-    const found = await this.#arrival(id, timeoutMs, signal);
+    if (isReceiptKey(id)) return await this.#finalByReceipt(id, signal, timeoutMs);
+    const found = await this.#arrival(() => this.#statusOf(id), timeoutMs, signal);
     if (!found || isFinal(found.status)) return found?.status;
     const { token, followers = 0 } = found.status.tracking;
     return await this.#final({ id, token, statusOffset: found.offset + 1 }, followers, signal);
+  }
+
+  async #finalByReceipt(
+    key: string,
+    signal: AbortSignal,
+    timeoutMs: number | undefined,
+  ): Promise<StoredStatus | undefined> {
+    const topic = this.topicOf();
+    const receipt = await this.#arrival(() => topic.receipt(lookupId(key)), timeoutMs, signal);
+    if (!receipt)
+      throw new ClientError(
+        'JOB_NOT_FOUND',
+        `${this.#queue.name} has no ${key}: its transaction has not committed, the source has not delivered the job, or the receipt has expired`,
+      );
+    if ('error' in receipt)
+      throw new ClientError('JOB_FAILED', `${this.#queue.name} rejected the job: ${receipt.error}`);
+    const { id, token } = receipt;
+    const asideKey = ASIDE_KEY_PREFIX + token;
+    // A job stays under that key while it waits for its id, and subscriptions do not deliver such keys.
+    for (;;) {
+      const aside = await abortable(this.#statusOf(asideKey), signal);
+      if (!aside) break;
+      if (isFinal(aside.status)) return aside.status;
+      await this.#pause(ARRIVAL_MS.pauseMax, signal);
+    }
+    const found = await abortable(this.#statusOf(id), signal);
+    // The job has finished, and was removed or has lost its id to a later one.
+    if (found?.status.tracking.token !== token)
+      return await abortable(topic.earlierFinal([id, asideKey], token), signal);
+    if (isFinal(found.status)) return found.status;
+    return await this.#final({ id, token, statusOffset: found.offset + 1 }, 0, signal);
   }
 
   async #final(

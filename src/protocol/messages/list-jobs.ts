@@ -37,6 +37,8 @@ export const DescribeJobs = api({
     workers: int32().optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
     /** The reason why new jobs are rejected, or empty. */
     shortage: string().optional().sinceProtocol(FEATURE_LEVEL.jobShortages, { ignorable: true }),
+    /** The limit of the value of a claimable job that a transaction adds. It is 0 until the feature level allows that. */
+    committedBytesMax: int32().optional().sinceProtocol(FEATURE_LEVEL.committedJobs, { ignorable: true }),
   }),
 });
 

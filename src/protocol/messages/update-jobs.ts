@@ -64,6 +64,8 @@ export const JOB_COMMAND = {
   clean: 21,
   /** Reports the position at which the ticket that was due at `dueAt` has left the delay topic. */
   placed: 22,
+  /** Adds the claimable job whose JSON is the value in `jobs`. Requires a transaction, and the level of committed jobs. */
+  addClaimable: 23,
 } as const;
 
 /** The outcomes of a command. */
@@ -156,7 +158,7 @@ export const jobCommand = struct({
   isRenewal: bool().optional().sinceProtocol(RECORDS, { ignorable: true }),
   /** The error of `fail` with its stack, for the dead letter. */
   detail: string().nullable().optional().sinceProtocol(RECORDS, { ignorable: true }),
-  /** Identifies a request whose `token` is that of the job, so that it can be retried. */
+  /** Identifies a request whose `token` is that of the job, so that it can be retried. For `add`, it names a receipt. */
   request: string(64).optional().sinceProtocol(RECORDS),
   /** For `add`: if the id is in use, a run with this content must still start after the command. */
   rerun: bool().optional().sinceProtocol(RECORDS),

@@ -1,20 +1,29 @@
 /** Keeps an owner's store current: it reads the log's tail, and runs the commands of committed transactions. */
 
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { JOB_COMMAND, JOB_VERDICT, type JobCommand } from '../../protocol/messages/update-jobs.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { receiptRecord } from '../../protocol/job-receipts.ts';
+import {
+  JOB_COMMAND,
+  JOB_VERDICT,
+  type JobCommand,
+  type JobResult,
+} from '../../protocol/messages/update-jobs.ts';
 import { nextTurn } from '../scheduler/log-follower.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
+import type { RecordContent } from '../scheduler/routing.ts';
 import { checkCommand } from './command-checks.ts';
 import type { JobHost } from './host.ts';
 import type { Inbox } from './inbox.ts';
 import { parseOptions } from './job-format.ts';
+import { JOB_METRICS } from './metrics.ts';
 import type { StatusWriter } from './status-writer.ts';
 import type { StatusReplica } from './store/status-replica.ts';
 
 /** The longest time for which a request waits for the commands of committed transactions, and its poll interval. */
 const COMMIT_WAIT_MS = { max: 2_000, poll: 2 };
 const UNWRITTEN_STEPS_MAX = 500;
+const LOGGED_IDS_MAX = 10;
 
 export class CatchUp {
   readonly #host: JobHost;
@@ -24,7 +33,7 @@ export class CatchUp {
   readonly #beforeCommands: () => void;
   #stepping: Promise<void> | undefined;
 
-  /** `beforeCommands` is called whenever the log is read to its end. Its first call must take the jobs over. */
+  /** `beforeCommands` is called whenever the log is read to its end, and again after the commands. Its first call must take the jobs over. */
   constructor(host: JobHost, replica: StatusReplica, writer: StatusWriter, beforeCommands: () => void) {
     this.#host = host;
     this.#replica = replica;
@@ -117,7 +126,10 @@ export class CatchUp {
     // The records of a large transaction must not pile up in memory while they cannot be appended.
     if (this.#inbox.hasCommitted && replica.jobs.tracked.store.unwrittenSteps > UNWRITTEN_STEPS_MAX)
       this.#writer.checkWritable();
+    const hasCommands = this.#inbox.hasCommitted;
     this.#runCommitted();
+    // Workers may be waiting for the claimable jobs that the commands have added.
+    if (hasCommands) this.#beforeCommands();
     if (this.#inbox.hasCommitted) await nextTurn(this.#host.timers);
   }
 
@@ -128,21 +140,51 @@ export class CatchUp {
   #runCommitted(): void {
     const { jobs, log } = this.#replica;
     const full = this.#host.shortageOf(log.topicId)?.error;
+    const { store } = jobs.tracked;
+    const steps = store.takeGroups();
+    const duplicates: string[] = [];
     for (const [key, command] of this.#inbox.take()) {
-      const problem = command
-        ? (checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??
-          (full && isTick(command) ? full : undefined))
-        : new KafkaError('INVALID_RECORD', `${key} is not a command`);
-      if (problem) jobs.reject(problem);
-      else if (command && jobs.execute(command, true).verdict === JOB_VERDICT.ignored && isTick(command))
-        this.#host.meter.counter(SCHEDULER_METRICS.skippedTicks).add();
-      jobs.tracked.store.deleteKey(key);
+      const receipts: RecordContent[] = [];
+      if (command) {
+        const problem =
+          checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??
+          (full && isTick(command) ? full : undefined);
+        const result = problem ? jobs.reject(problem) : jobs.execute(command, true);
+        const isIgnored = result.errorCode === ERROR_CODE.NONE && result.verdict === JOB_VERDICT.ignored;
+        if (isIgnored && isTick(command)) this.#host.meter.counter(SCHEDULER_METRICS.skippedTicks).add();
+        else if (isIgnored && needsFreeId(command)) duplicates.push(command.id);
+        if (command.type === JOB_COMMAND.add && command.request !== '')
+          receipts.push(receiptOf(command, result));
+      } else jobs.reject(new KafkaError('INVALID_RECORD', `${key} is not a command`));
+      store.deleteKey(key);
+      // One batch holds the effects and the deletion, or the next owner could run the command again.
+      steps.push([...store.takeGroups().flat(), ...receipts]);
       this.#writer.committedOffset = Number.POSITIVE_INFINITY;
     }
+    for (const step of steps) store.writeGroup(step);
+    if (duplicates.length > 0) this.#reportDuplicates(duplicates);
     // Otherwise the records stay in the store until a tick or a command can append them.
     if (this.#writer.isWritable) void this.#writer.flush();
+  }
+
+  /** The writer of a transaction gets no result, so nothing else shows that its jobs were not added. */
+  #reportDuplicates(ids: readonly string[]): void {
+    this.#host.meter.counter(JOB_METRICS.events, 'duplicate').add(ids.length);
+    this.#host.logger.info(
+      { queue: this.#replica.jobs.queue, count: ids.length, ids: ids.slice(0, LOGGED_IDS_MAX) },
+      'Ignored jobs from an outbox or a transaction, because their jobId is in use',
+    );
   }
 }
 
 const isTick = (command: JobCommand | undefined): boolean =>
   command?.type === JOB_COMMAND.add && parseOptions(command.jobs[0]?.options ?? null)?.schedule !== undefined;
+
+const needsFreeId = ({ type, rerun }: JobCommand): boolean =>
+  type === JOB_COMMAND.addClaimable || (type === JOB_COMMAND.add && !rerun);
+
+const receiptOf = ({ id, token, request }: JobCommand, { errorCode, text }: JobResult): RecordContent =>
+  receiptRecord(
+    request,
+    errorCode === ERROR_CODE.NONE ? { id, token: text ?? token } : { error: text ?? '' },
+  );

@@ -10,6 +10,9 @@ import { delay, enqueue } from './waiting.ts';
 
 type Deduplication = NonNullable<NewJob['deduplication']>;
 
+/** Returns the limit of the values of one call, and of the headers of one job. */
+export const addedBytesMax = ({ rules }: ClaimStore): number => Math.floor(rules.maxMessageBytes() / 4);
+
 /** @throws KafkaError if a job is too large */
 export function checkJobs(store: ClaimStore, jobs: readonly NewJob[]): void {
   let chars = 0;
@@ -18,7 +21,7 @@ export function checkJobs(store: ClaimStore, jobs: readonly NewJob[]): void {
     chars += value.length + checkHeaders(store, headers);
   }
   // They may travel to another queue as one record.
-  if (jobs.length > 1 && chars > store.rules.maxMessageBytes() / 4)
+  if (jobs.length > 1 && chars > addedBytesMax(store))
     throw new KafkaError(
       'MESSAGE_TOO_LARGE',
       `the jobs of one call have ${chars} characters, which is more than 1/4 of max.message.bytes of ${store.rules.queue}.status`,

@@ -1,7 +1,7 @@
 /** Lets the commands and lists of tracked jobs reach claimable ones, which share their topic and their ids. */
 
 import { KafkaError } from '../../../protocol/errors.ts';
-import { CLAIMABLE_STATES, type ClaimableState } from '../../../protocol/job-calls.ts';
+import { CLAIMABLE_STATES, type ClaimableState, newJob } from '../../../protocol/job-calls.ts';
 import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
 import {
   HELD_JOBS,
@@ -16,6 +16,7 @@ import type { JobTable } from '../job-table.ts';
 import type { JobState } from '../tracked-job.ts';
 import type { JobPage } from '../tracked-store.ts';
 import { APPLIED, IGNORED, rejection, UNTRACKED, verdict } from '../verdicts.ts';
+import { addJobs, checkJobs } from './adding.ts';
 import type { ClaimStore } from './claim-store.ts';
 import { type ClaimableJob, textOf } from './claimable-job.ts';
 import { settle } from './flows.ts';
@@ -33,6 +34,13 @@ export function execute(
   isCommitted: boolean,
 ): JobResult {
   const { type, id, token } = command;
+  if (type === JOB_COMMAND.addClaimable) {
+    // A request could be retried, and only a session of `RunJobCalls` would recognize that.
+    if (!isCommitted) return invalid('only a transaction can add a claimable job with a command');
+    const added = addClaimable(store, command);
+    table.store.writeGroup(store.takeRecords());
+    return added;
+  }
   const request = type === JOB_COMMAND.cancel ? token : command.request;
   if (store.size === 0 || table.store.requests.has(request)) return table.execute(command, isCommitted);
   const job = store.get(id);
@@ -49,6 +57,26 @@ export function execute(
   // A tombstone of an id must precede the status that takes its place.
   table.store.writeGroup(store.takeRecords());
   return result ?? table.execute(command, isCommitted);
+}
+
+/** Nothing has checked the writer's permissions on other queues, so the job must not be part of a flow. */
+const singleJob = newJob.omit({ queue: true, parent: true, route: true, children: true }).strict();
+
+function addClaimable(store: ClaimStore, { jobs }: JobCommand): JobResult {
+  const { data: job } = singleJob.safeParse(parseJson(textOf(jobs[0]?.value ?? null)));
+  if (!job || jobs.length > 1)
+    return invalid('the command requires one claimable job that is not part of a flow');
+  try {
+    checkJobs(store, [job]);
+  } catch (error) {
+    if (error instanceof KafkaError) return rejection(error);
+    throw error;
+  }
+  const isDuplicate = job.id !== undefined && store.hasId(job.id);
+  store.callMs = store.rules.nowMs() - store.rules.advanceMs();
+  addJobs(store, [job]);
+  settle(store);
+  return isDuplicate ? IGNORED : APPLIED;
 }
 
 function cancel(store: ClaimStore, job: ClaimableJob): void {

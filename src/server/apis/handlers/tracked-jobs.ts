@@ -5,6 +5,7 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
 import { UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
+import { addedBytesMax } from '../../../queues/jobs/claims/adding.ts';
 import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
 import { countOf, pageOf } from '../../../queues/jobs/claims/tracked-commands.ts';
 import type { JobTable } from '../../../queues/jobs/job-table.ts';
@@ -42,6 +43,8 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
       claimable,
       workers: claims.workerCount,
       shortage: claims.table.store.rules.checkRoom()?.message ?? '',
+      committedBytesMax:
+        context.image().featureLevel >= FEATURE_LEVEL.committedJobs ? addedBytesMax(claims.table.store) : 0,
     };
   });
 });
