@@ -14,9 +14,15 @@ import { deduplicationOf } from '../../client/queue/job-options.ts';
 import type { JobPriority } from '../../client/queue/types.ts';
 import { string, tagOf, text } from '../../client/serde.ts';
 import type { Tracing } from '../../client/tracing.ts';
+import { clamped } from '../../integrations/bullmq/jobs.ts';
+import { prefixOf } from '../../integrations/bullmq/redis-options.ts';
 import { asError } from '../../platform/as-error.ts';
+import { browserClock, browserRandom } from '../../platform/browser.ts';
 import { type EditionOption, withEdition } from '../../platform/editions.ts';
+import { receiptKeyOf } from '../../protocol/job-receipts.ts';
+import { uuidFrom } from '../../protocol/uuid.ts';
 import { base64Of } from '../../values/base64.ts';
+import type { BullMqOutbox, BullMqQueueOptions } from './bullmq-types.ts';
 import { driverOf, type OutboxTransaction } from './drivers.ts';
 import { Emitter, type Encoded } from './emitter.ts';
 import {
@@ -28,6 +34,7 @@ import {
   TABLE_RULE,
 } from './message.ts';
 
+export type { BullMqJobOptions, BullMqKeepJobs, BullMqOutbox, BullMqQueueOptions } from './bullmq-types.ts';
 export type { OutboxTransaction } from './drivers.ts';
 
 /** The options of `outbox`. */
@@ -83,6 +90,22 @@ export interface Outbox {
   add(queue: string, value: unknown, options?: JobOptions<JobPriority | number>): Promise<void>;
 }
 
+/** The result of `outbox`. A stub that needs only `send` and `add` can implement `Outbox`. */
+export interface TransactionOutbox extends Outbox {
+  /**
+   * Like `add`, but tracks the job and returns a receipt. After the commit, `queue.waitForJob(receipt)` returns the
+   * result of this job, even if its `jobId` is reused. If an unfinished job has that id, the receipt names that job.
+   * Requires feature level 23.
+   */
+  addWithReceipt(
+    queue: string,
+    value: unknown,
+    options?: Omit<JobOptions<JobPriority | number>, 'deduplication' | 'id' | 'deduplicationMs'>,
+  ): Promise<string>;
+  /** Returns the outbox of a BullMQ queue, given the arguments of its `new Queue`. It must be in the source's `outbox.queues`. */
+  bullmq<Data = unknown>(queue: string, options?: BullMqQueueOptions): BullMqOutbox<Data>;
+}
+
 type Content = Pick<OutboxRecord, 'value' | 'headers'>;
 
 /**
@@ -95,7 +118,7 @@ type Content = Pick<OutboxRecord, 'value' | 'headers'>;
  * ```
  * @throws ClientError `INVALID_CONFIG` for an invalid option, or for a pool if a transaction is required
  */
-export function outbox(transaction: OutboxTransaction, options: OutboxOptions = {}): Outbox {
+export function outbox(transaction: OutboxTransaction, options: OutboxOptions = {}): TransactionOutbox {
   const { table, prefix = DEFAULT_PREFIX, edition, tracing } = options;
   const { requireTransaction, requireSource } = withEdition(edition, 'outbox', options);
   if (!PREFIX_PATTERN.test(prefix))
@@ -138,15 +161,47 @@ export function outbox(transaction: OutboxTransaction, options: OutboxOptions = 
     }
   }
 
+  async function add(
+    queue: string,
+    value: unknown,
+    options?: JobOptions<JobPriority | number>,
+    receipt?: string,
+  ): Promise<void> {
+    // The message keeps the flat fields, which the sources of all releases read.
+    const flat = options?.deduplication === undefined ? undefined : deduplicationOf(options);
+    const fields = flat && { deduplication: undefined, id: flat.id, deduplicationMs: flat.ms };
+    await write(queue, { ...options, ...fields, queue, value, receipt });
+  }
+
   return {
     send: (record) => write(record?.topic, { ...record }),
-    async add(queue, value, options) {
-      // The message keeps the flat fields, which the sources of all releases read.
-      const flat = options?.deduplication === undefined ? undefined : deduplicationOf(options);
-      const fields = flat && { deduplication: undefined, id: flat.id, deduplicationMs: flat.ms };
-      await write(queue, { ...options, ...fields, queue, value });
+    add: (queue, value, options) => add(queue, value, options),
+    async addWithReceipt(queue, value, options) {
+      const receipt = uuidFrom(browserRandom.bytes(16));
+      await add(queue, value, options, receipt);
+      return receiptKeyOf(receipt);
     },
+    bullmq: (queue, queueOptions = {}) => ({
+      async add(name, data, options) {
+        const prefix = prefixOf(queueOptions as Parameters<typeof prefixOf>[0]);
+        const merged = { ...queueOptions.defaultJobOptions, ...options, jobId: options?.jobId };
+        const opts = asRecord(() => JSON.parse(JSON.stringify(merged, finite)));
+        // BullMQ's workers expect the JSON of `JSON.stringify`, with its losses.
+        const value = asRecord(() => JSON.parse(JSON.stringify(data === undefined ? {} : data)));
+        await write(queue, {
+          queue,
+          bullmq: { name, prefix, timestamp: browserClock.wallMs(), opts },
+          value,
+        });
+      },
+    }),
   };
+}
+
+/** JSON would turn `attempts: Infinity` and `delay: NaN` into null, which means the default. */
+function finite(name: string, value: unknown): unknown {
+  if (Number.isNaN(value)) throw new TypeError(`the option ${name} is NaN`);
+  return typeof value === 'number' && !Number.isFinite(value) ? clamped(value) : value;
 }
 
 function encode({ value, headers: given = [], ...fields }: Content, onLoss: OnLoss): Encoded {
@@ -171,7 +226,7 @@ function encode({ value, headers: given = [], ...fields }: Content, onLoss: OnLo
     });
 }
 
-function asRecord(encoding: () => string): string {
+function asRecord<T>(encoding: () => T): T {
   try {
     return encoding();
   } catch (cause) {

@@ -1,15 +1,25 @@
 /** Parses an outbox message. Any database role can write one, so nothing in it is trusted. */
 
 import type { JobOptions } from '../../client/queue/add-types.ts';
-import { checkOptions, jobInstructions, timingOf, trackedId } from '../../client/queue/job-options.ts';
+import {
+  checkOptions,
+  checkTracked,
+  jobInstructions,
+  needsTracking,
+  placeOf,
+  timingOf,
+  trackedId,
+} from '../../client/queue/job-options.ts';
 import { string } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
+import type { NewJob } from '../../protocol/job-calls.ts';
 import { bytesOfBase64 } from '../../values/base64.ts';
 import { ValueError } from '../../values/errors.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';
 import { isNumeric } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
 import { type Fields, isFields, type Value } from '../../values/value.ts';
+import { bullMqJobOf } from './bullmq-job.ts';
 
 export const DEFAULT_PREFIX = 'odradek';
 export const DESTINATION_CHOICE = `outbox: the edition requires table, such as odradek.outbox, in the application and in its source. To use the write-ahead log instead, whose messages are lost with the replication slot, set prefix to ${DEFAULT_PREFIX}`;
@@ -21,7 +31,22 @@ export const TABLE_RULE =
 
 export const MESSAGE_BYTES_MAX = 16 * 2 ** 20;
 const CONTENT_FIELDS = ['key', 'value', 'valueBase64', 'headers'];
-const JOB_FIELDS = ['id', 'jobId', 'priority', 'delayMs', 'at', 'replace', 'deduplicationMs'];
+/** The compiler reports a job option that is missing here. `deduplication` is written as `id` and `deduplicationMs`. */
+const JOB_FIELDS = Object.keys({
+  id: true,
+  jobId: true,
+  priority: true,
+  delayMs: true,
+  at: true,
+  replace: true,
+  deduplicationMs: true,
+  name: true,
+  attempts: true,
+  backoff: true,
+  rerun: true,
+} satisfies Record<Exclude<keyof JobOptions, 'key' | 'headers' | 'deduplication'>, true>);
+/** Every release rejects a field that it does not know, so no source takes such a message for a plain job. */
+const BULLMQ_FIELDS = ['queue', 'bullmq', 'value', 'headers'];
 /** Queues and delay topics act on these headers, which could otherwise select another target. */
 const RESERVED_HEADER = /^(odradek\.|__dlq\.errors\.)/;
 
@@ -34,7 +59,16 @@ export type Message =
       readonly value: Uint8Array | null;
       readonly headers: Headers;
     }
-  | { readonly queue: string; readonly value: Uint8Array | null; readonly options: JobOptions };
+  | JobMessage;
+
+export type JobMessage =
+  | {
+      readonly queue: string;
+      readonly value: Uint8Array | null;
+      readonly options: JobOptions;
+      readonly receipt: string | undefined;
+    }
+  | { readonly queue: string; readonly job: NewJob };
 
 /** Quotes a name that matches `TABLE_PATTERN`. It always has a schema, so that `search_path` cannot redirect it. */
 export const qualifiedName = (table: string): string =>
@@ -49,7 +83,9 @@ export function parseMessage(content: Uint8Array): Message {
     throw new ValueError('', 'a message must be a JSON object with either topic or queue');
   const known = fields.has('topic')
     ? ['topic', ...CONTENT_FIELDS]
-    : ['queue', ...CONTENT_FIELDS, ...JOB_FIELDS];
+    : fields.has('bullmq')
+      ? BULLMQ_FIELDS
+      : ['queue', ...CONTENT_FIELDS, ...JOB_FIELDS, 'receipt'];
   for (const name of fields.keys())
     if (!known.includes(name))
       throw new ValueError('', `${excerpt(name)} is not one of the fields ${known.join(', ')}`);
@@ -60,8 +96,19 @@ export function parseMessage(content: Uint8Array): Message {
   const value = contentOf(fields);
   const headers = headersOf(fields.get('headers') ?? new Map());
   if (fields.has('topic')) return { topic: target, key, value, headers };
-  return { queue: target, value, options: { ...jobOptionsOf(fields), key: key ?? undefined, headers } };
+  if (fields.has('bullmq')) {
+    const data = value ? string.deserialize(value, '') : 'null';
+    return checked(() => bullMqJobOf(target, plain(fields.get('bullmq')), data, headers));
+  }
+  const receipt = textOf('receipt', fields.get('receipt')) ?? undefined;
+  if (receipt !== undefined && !/^[\w-]{1,64}$/.test(receipt))
+    throw new ValueError('receipt', 'expected 1 to 64 letters, digits, underscores and hyphens');
+  const options = { ...jobOptionsOf(fields), key: key ?? undefined, headers };
+  checked(() => checkJob(options, receipt !== undefined));
+  return { queue: target, value, options, receipt };
 }
+
+const plain = (value: Value = null): unknown => JSON.parse(printJson(value));
 
 function textOf(path: string, value: Value = null): string | null {
   if (isNumeric(value)) return String(value);
@@ -96,6 +143,7 @@ function jobOptionsOf(fields: Fields): JobOptions {
     if (value === null) continue;
     if (name === 'id' || name === 'jobId') given[name] = textOf(name, value);
     else if (name === 'at' && typeof value === 'string') given[name] = millisOf(value);
+    else if (name === 'backoff') given[name] = plain(value);
     else given[name] = isNumeric(value) ? Number(String(value)) : value;
   }
   const options: JobOptions = given;
@@ -103,12 +151,19 @@ function jobOptionsOf(fields: Fields): JobOptions {
     throw new ValueError('replace', 'expected true or false');
   if (options.jobId !== undefined && (options.id ?? options.deduplicationMs) !== undefined)
     throw new ValueError('jobId', 'it cannot be combined with id or deduplicationMs');
-  checked(() => {
-    checkOptions('add', options);
-    timingOf(options);
-    return options.jobId === undefined ? jobInstructions(options) : trackedId(options.jobId);
-  });
   return options;
+}
+
+/** Applies the rules of `queue.add`. */
+function checkJob(options: JobOptions, hasReceipt: boolean): void {
+  checkOptions('add', options);
+  timingOf(options);
+  placeOf(options);
+  if (hasReceipt && options.id !== undefined)
+    throw new TypeError('a job with a receipt is tracked, which excludes deduplication; use jobId');
+  if (hasReceipt || needsTracking(options)) checkTracked(options);
+  else jobInstructions(options);
+  if (options.jobId !== undefined) trackedId(options.jobId);
 }
 
 function millisOf(text: string): number {

@@ -39,7 +39,7 @@ export class OutboxRelay {
   async deliver(writer: Writer, id: string, content: Uint8Array): Promise<void> {
     const isSuspect = ++this.#uncommitted <= this.#suspects;
     if (isSuspect) await writer.flush();
-    const reason = this.#rejected.get(id) ?? this.#send(writer, content);
+    const reason = this.#rejected.get(id) ?? (await this.#send(writer, content));
     if (reason !== undefined) writer.deadLetter(id, content, reason);
     else if (!isSuspect) this.#batched++;
     else
@@ -51,13 +51,13 @@ export class OutboxRelay {
   }
 
   /** Returns the reason if the message is invalid. */
-  #send(writer: Writer, content: Uint8Array): string | undefined {
+  async #send(writer: Writer, content: Uint8Array): Promise<string | undefined> {
     try {
       const message = parseMessage(content);
       if ('queue' in message) {
         if (!this.#targets?.queues?.includes(message.queue))
           return `the queue ${excerpt(message.queue)} is not in outbox.queues`;
-        writer.addJob(message.queue, message.value, message.options);
+        await writer.addJob(message, content.length);
       } else {
         if (!this.#targets?.topics?.includes(message.topic))
           return `the topic ${excerpt(message.topic)} is not in outbox.topics`;

@@ -2,6 +2,7 @@
 
 import * as z from 'zod';
 import { checkQueueName } from '../../client/queue/names.ts';
+import { queueOf } from '../../integrations/bullmq/names.ts';
 import { asError } from '../../platform/as-error.ts';
 import { withEdition } from '../../platform/editions.ts';
 import {
@@ -310,10 +311,24 @@ function withTargetLists(config: unknown): unknown {
   const { outbox } = Object(config);
   if (outbox?.topics === undefined && outbox?.queues === undefined) return config;
   const listOf = (given: unknown): unknown => (typeof given === 'string' ? [given] : (given ?? undefined));
+  const queues = listOf(outbox.queues);
   return {
     ...Object(config),
-    outbox: { ...outbox, topics: listOf(outbox.topics), queues: listOf(outbox.queues) },
+    outbox: {
+      ...outbox,
+      topics: listOf(outbox.topics),
+      queues: Array.isArray(queues) ? queues.map(ownQueueName) : queues,
+    },
   };
+}
+
+/** Translates a name that only BullMQ allows, such as `{mail}` or `prefix:mail`. */
+function ownQueueName(name: unknown): unknown {
+  try {
+    return typeof name === 'string' && /[^\w.-]/.test(name) ? queueOf(name) : name;
+  } catch (error) {
+    throw invalid([`outbox: ${asError(error).message}`]);
+  }
 }
 
 export interface TableName {

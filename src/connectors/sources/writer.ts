@@ -1,11 +1,10 @@
 /** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
 
 import { lineageOf } from '../../client/cluster/lineage.ts';
-import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
+import type { Odradek, TransactionalProducer } from '../../client/node.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../client/producer/record.ts';
-import type { JobOptions } from '../../client/queue/add-types.ts';
-import { bytes, type Serializer, type TextOrBytes } from '../../client/serde.ts';
+import type { Serializer, TextOrBytes } from '../../client/serde.ts';
 import { assert } from '../../platform/assert.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
@@ -16,11 +15,13 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { PROGRESS_CONFIGS, progressTopicOf } from '../../protocol/progress.ts';
 import { type RecordHeader, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
 import { ValueError } from '../../values/errors.ts';
+import type { JobMessage } from '../outbox/message.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';
 import type { OutboxStatus } from '../runtime/status.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';
+import { OutboxQueue } from './outbox-queue.ts';
 import type { SourceProgress, TopicState } from './progress.ts';
 import type { Settings, TableSettings } from './settings.ts';
 import { endOffsets } from './topic-keys.ts';
@@ -83,7 +84,7 @@ const isAbsentTopic = (error: unknown): boolean =>
 export class Writer {
   readonly #context: SourceContext;
   readonly #producer: TransactionalProducer;
-  readonly #queues: ReadonlyMap<string, Queue<Uint8Array | null>>;
+  readonly #queues: ReadonlyMap<string, OutboxQueue>;
   readonly #limits = new Map<string, { readonly bytesMax: number; readonly isCompacted: boolean }>();
   /** The number of records in the open transaction, by topic. */
   readonly #counts = new Map<string, number>();
@@ -112,9 +113,7 @@ export class Writer {
       transactionTimeoutMs,
       value: pooledText,
     });
-    this.#queues = new Map(
-      outbox?.queues?.map((queue) => [queue, client.queue<Uint8Array | null>(queue, { value: bytes })]),
-    );
+    this.#queues = new Map(outbox?.queues?.map((queue) => [queue, new OutboxQueue(client, queue)]));
   }
 
   get isEmpty(): boolean {
@@ -321,16 +320,19 @@ export class Writer {
     return delivery;
   }
 
-  addJob(name: string, value: Uint8Array | null, options: JobOptions): void {
+  /** Resolves once the job is part of the transaction. @throws ValueError if the queue would reject it */
+  async addJob(message: JobMessage, sizeBytes: number): Promise<void> {
+    const { queue: name } = message;
     const queue = this.#queues.get(name);
     if (this.#failure) throw this.#failure;
     if (!queue) throw new Error(`the queue ${name} is not configured`);
+    const addIn = await queue.prepare(message);
+    // The session may have ended meanwhile.
+    if (this.#failure) throw this.#failure;
     this.#count(name);
-    this.#jobBytes += value?.length ?? 0;
+    this.#jobBytes += sizeBytes;
     this.#pendingJobs++;
-    const added = queue
-      .add(value, { ...options, transaction: this.#producer })
-      .finally(() => this.#pendingJobs--);
+    const added = addIn(this.#producer).finally(() => this.#pendingJobs--);
     this.#jobs.push(added.catch((error: Error) => this.#deliveryTo(name).failed(0, error)));
   }
 

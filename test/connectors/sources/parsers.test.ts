@@ -61,7 +61,9 @@ test('arrays and composite values keep every character, and other text fails wit
 
 test('a random outbox message is parsed, or fails with a ValueError', () => {
   const names = fc.constantFrom(
-    ...'topic queue key value valueBase64 headers id jobId at delayMs priority replace'.split(' '),
+    ...'topic queue key value valueBase64 headers id jobId at delayMs priority replace bullmq backoff receipt rerun'.split(
+      ' ',
+    ),
   );
   const messages = fc
     .dictionary(names, fc.jsonValue(), { maxKeys: 2 })
@@ -92,6 +94,10 @@ test.each([
   [1, { delayMs: Number.NaN }, 'NaN'],
   [1, { delay: 5 }, '"delay" is not one of'],
   [1, { priority: 'urgent' }, 'priority'],
+  [1, { priority: 1, key: 'a' }, 'numeric priority'],
+  [1, { attempts: 2, deduplication: { id: 'a' } }, 'cannot be combined'],
+  [1, { rerun: true }, 'requires a jobId'],
+  [1, { backoff: { type: 'linear', delayMs: 1 } }, 'backoff.type'],
   [1, { at: '2030-01-01' }, 'with a zone'],
   [1, { headers: { 'odradek.delay.target': 'other' } }, 'reserved'],
 ])('the outbox rejects the job %j with %j before it reaches the database', async (value, options, part) => {
@@ -123,4 +129,27 @@ test('outbox().add writes deduplication as the fields that the sources of all re
   await jobs.add('q', 1, { id: 'a', deduplicationMs: 5 });
   expect(query.mock.calls).toEqual([query.mock.calls[0], query.mock.calls[0]]);
   await expect(jobs.add('q', 1, { deduplication: { id: 'a' }, id: 'b' })).rejects.toThrow('combined');
+});
+
+test.each([
+  [{ parent: { id: 'a', queue: 'bull:b' } }, 'parent is not available'],
+  [{ repeat: { every: 5 } }, 'upsertJobScheduler'],
+  [{ debounce: { id: 'a' } }, 'use deduplication'],
+  [{ jobId: '7' }, 'jobId'],
+  [{ jobId: 'a:b' }, 'jobId'],
+  [{ jobId: 'odradek.a' }, 'reserved'],
+  [{ priority: 1.5 }, 'priority'],
+  [{ priority: -1 }, 'priority'],
+  [{ delay: Number.NaN }, 'NaN'],
+  [{ delay: 'soon' }, 'delay'],
+  [{ backoff: { type: 'fixed', jitter: 2 } }, 'jitter'],
+  [{ deduplication: {} }, 'deduplication.id'],
+  [{ removeOnFail: { age: 'old' } }, 'age'],
+  [{ sizeLimit: 3 }, 'sizeLimit'],
+])('the outbox rejects a BullMQ job with %j before it reaches the database', async (options, part) => {
+  const queue = outbox({ query: () => expect.unreachable() }).bullmq('q');
+  await expect(queue.add('n', 'data', options as never)).rejects.toMatchObject({
+    code: 'INVALID_RECORD',
+    message: expect.stringContaining(part),
+  });
 });
