@@ -8,7 +8,7 @@ import { isFinished, type ShareProgress } from '../../src/cluster/metadata/share
 import { keyHashOf } from '../../src/protocol/key-hash.ts';
 
 const STORED =
-  '92923e9aa167b64151454241514542415145424151454241514542415100010001019199050d000000c0c0c2a361393290c092ccc893a1679194cb43217f5c6273138ccd2328cd138803c0';
+  '92923e9aa167b64151454241514542415145424151454241514542415100010001019199050d000000c0c0c2a350563290c092ccc893a1679194cb43217f5c6273138ccd2328cd138803c0';
 const image = MetadataImage.EMPTY.apply(decodeRecords(Buffer.from(STORED, 'hex')), 1);
 
 test('a packed range names the finished offsets', () => {

@@ -46,11 +46,11 @@ function follow(
   if (partition.leader !== main.leader && canMoveTo(image, partition, main.leader))
     return moveLeader(partition, main.leader);
   // The leader of the main partition can be any of its replicas after a failover.
-  const missing = main.replicas.filter((id) => !partition.replicas.includes(id));
-  if (partition.reassignment || main.reassignment || !missing.some((id) => image.isActive(id)))
-    return undefined;
+  const wanted = main.replicas.filter((id) => image.isActive(id) || partition.replicas.includes(id));
+  const canCopy = wanted.some((id) => !partition.replicas.includes(id));
+  if (partition.reassignment || main.reassignment || !canCopy) return undefined;
   // The replication factor never falls.
-  const target = [...new Set([...main.replicas, ...partition.replicas])].slice(
+  const target = [...new Set([...wanted, ...partition.replicas])].slice(
     0,
     Math.max(main.replicas.length, partition.replicas.length),
   );

@@ -2,14 +2,16 @@
  * Stores scattered finished records as bitmaps. A group that serves its keys in turn can finish every other record of
  * a large backlog, which would otherwise cost a range each.
  *
- * A packed range lies within one block. Its `finishedBits` has a hexadecimal digit for each four offsets, from the
- * multiple of four at or below its first offset, with the lowest bit first. Bits outside of the range have no meaning.
+ * A packed range lies within one block. Its `finishedBits` has a digit for each six offsets, from the multiple of six at
+ * or below its first offset, with the lowest bit first. The digits are ASCII `0` to `o`. Bits outside of the range have
+ * no meaning.
  */
 
 import type { OffsetRange } from './share-ranges.ts';
 
-const BLOCK_OFFSETS = 4_096;
-const DIGITS = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
+/** The number of offsets in a block. */
+export const BLOCK_OFFSETS = 4_096;
+const ZERO = 48;
 const ascii = new TextDecoder();
 
 /** Without `finishedBits`, all records of the range are finished. */
@@ -20,17 +22,14 @@ interface Finished extends OffsetRange {
 /** Returns the number of the block that contains an offset. */
 export const blockOf = (offset: number): number => Math.floor(offset / BLOCK_OFFSETS);
 
-const digitOf = (offset: number): number => Math.floor(offset / 4);
+const digitOf = (offset: number): number => Math.floor(offset / 6);
 
-function valueAt(bits: string, index: number): number {
-  const code = bits.charCodeAt(index);
-  return (code & 15) + (code >> 6) * 9;
-}
+const valueAt = (bits: string, index: number): number => bits.charCodeAt(index) - ZERO;
 
 /** True if a packed range marks this one of its offsets as finished. */
 export function hasBit({ firstOffset, finishedBits }: Finished, offset: number): boolean {
   if (!finishedBits) return false;
-  return ((valueAt(finishedBits, digitOf(offset) - digitOf(firstOffset)) >> (offset % 4)) & 1) === 1;
+  return ((valueAt(finishedBits, digitOf(offset) - digitOf(firstOffset)) >> (offset % 6)) & 1) === 1;
 }
 
 /** Calls `visit` for each run of finished or unfinished offsets of a packed range. */
@@ -44,6 +43,19 @@ export function forEachRun(
     while (offset < range.lastOffset && hasBit(range, offset + 1) === isFinished) offset++;
     visit(firstOffset, offset, isFinished);
   }
+}
+
+/** Counts the finished offsets of a packed range. */
+export function countBits({ firstOffset, lastOffset, finishedBits }: Finished): number {
+  const bits = finishedBits as string;
+  let count = 0;
+  for (let at = 0; at < bits.length; at++) {
+    let value = valueAt(bits, at);
+    if (at === bits.length - 1) value &= 63 >> (5 - (lastOffset % 6));
+    if (at === 0) value >>= firstOffset % 6;
+    for (; value > 0; value &= value - 1) count++;
+  }
+  return count;
 }
 
 /** Returns the `finishedBits` of a part of a packed range. */
@@ -64,14 +76,14 @@ export function bitsOf(ranges: readonly Finished[], span: OffsetRange): string |
     nextOffset = lastOffset + 1;
     for (let at = first; at <= last; at++) {
       const mask =
-        (at === first ? 15 << (firstOffset % 4) : 15) & (at === last ? 15 >> (3 - (lastOffset % 4)) : 15);
+        (at === first ? 63 << (firstOffset % 6) : 63) & (at === last ? 63 >> (5 - (lastOffset % 6)) : 63);
       const value = finishedBits ? valueAt(finishedBits, at - first) & mask : mask;
       isFull &&= value === mask;
       values[at] = (values[at] as number) | value;
     }
   }
   if (isFull) return null;
-  for (let at = 0; at < values.length; at++) values[at] = DIGITS[values[at] as number] as number;
+  for (let at = 0; at < values.length; at++) values[at] = (values[at] as number) + ZERO;
   return ascii.decode(values);
 }
 
@@ -81,6 +93,6 @@ export function hasValidBits({ firstOffset, lastOffset, finishedBits }: Finished
     !finishedBits ||
     (blockOf(firstOffset) === blockOf(lastOffset) &&
       finishedBits.length === digitOf(lastOffset) - digitOf(firstOffset) + 1 &&
-      /^[0-9a-f]+$/.test(finishedBits))
+      /^[0-o]+$/.test(finishedBits))
   );
 }

@@ -7,7 +7,7 @@
 import type { shareRange } from '../../protocol/messages/write-share-state.ts';
 import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import type { Infer } from '../../protocol/schema.ts';
-import { bitsOf, bitsWithin, blockOf, forEachRun, hasBit } from './packed-ranges.ts';
+import { bitsOf, bitsWithin, blockOf, countBits, forEachRun, hasBit } from './packed-ranges.ts';
 
 /** This many finished ranges in one block are packed. */
 const PACKED_RANGES_MIN = 4;
@@ -95,8 +95,14 @@ export function lagOf(
     if (isRunFinished) lag -= countOffsets(gaps, firstOffset, lastOffset + 1);
   };
   for (const range of within(ranges, from, endOffset))
-    if (range.finishedBits) forEachRun(range, subtract);
-    else subtract(range.firstOffset, range.lastOffset, range.state === RANGE_STATE.finished);
+    if (!range.finishedBits)
+      subtract(range.firstOffset, range.lastOffset, range.state === RANGE_STATE.finished);
+    else if (
+      countOffsets(gaps, range.firstOffset, range.lastOffset + 1) >
+      range.lastOffset - range.firstOffset
+    )
+      lag -= countBits(range);
+    else forEachRun(range, subtract);
   return lag;
 }
 

@@ -18,6 +18,7 @@ import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
 import { END, type Key } from '../../storage/trees/keys.ts';
 import { Scan } from '../../storage/trees/scan.ts';
 import type { Entry } from '../../storage/trees/tree.ts';
+import { indexAt } from '../share/range-list.ts';
 import type { MovingTokens } from './inbox.ts';
 import type { JobRules } from './job-machine.ts';
 import type { JobTable } from './job-table.ts';
@@ -146,10 +147,11 @@ export class QueueWatch {
     const isDone = this.#scans.placed.run(TICK_WORK.examine, (entry) => {
       const position = positionIn(entry.key);
       const progress = progressOf(image, position);
-      const lastOffset = progress
-        ? Math.max(progress.startOffset - 1, progress.ranges.at(-1)?.lastOffset ?? -1)
-        : -1;
-      if (!progress || position.offset > lastOffset) return [...entry.key.slice(0, 3), END];
+      if (!progress) return [...entry.key.slice(0, 3), END];
+      if (position.offset >= progress.startOffset) {
+        const next = progress.ranges[indexAt(progress.ranges, position.offset)]?.firstOffset;
+        if (next === undefined || next > position.offset) return [...entry.key.slice(0, 3), next ?? END];
+      }
       if (!isFinished(progress, position.offset) || moving?.has(entry.value)) return undefined;
       if (!this.#mayChange()) return 'pause';
       const job = this.#table.store.jobOf(entry);

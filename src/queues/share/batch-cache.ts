@@ -151,8 +151,8 @@ export class BatchCache {
   #add(batches: readonly CachedBatch[]): void {
     const [first, last] = [batches[0], batches.at(-1)];
     if (!first || !last) return;
-    // Keys that take turns are read at many places, so only the node's budget limits their cache.
-    if (this.#bytes > (this.rules.isFair ? this.#budget.bytesMax : PARTITION_BYTES_MAX)) this.clear();
+    // Keys that take turns are read at many places, so they may use most of the node's budget.
+    if (this.#bytes > (this.rules.isFair ? 0.75 * this.#budget.bytesMax : PARTITION_BYTES_MAX)) this.clear();
     const from = indexAt(this.#batches, first.firstOffset);
     let to = from;
     while ((this.#batches[to]?.firstOffset ?? Number.POSITIVE_INFINITY) <= last.lastOffset) to++;

@@ -116,7 +116,7 @@ export class ShareService {
       jobClock: new SteadyJobClock(options.clock),
       writer: new StateWriter({ ...options, meter }),
       cacheBudget: { bytesMax: options.limits.shareCacheBytesMax, bytes: 0, caches: new Set() },
-      fairness: { groups: new Map(), indexBytes: 0 },
+      fairness: { groups: new Map(), indexBytes: 0, reads: { running: 0, waiting: [] } },
       countEvent: (event, count) => {
         counters[event] ??= meter.counter(SHARE_METRICS.events, event);
         counters[event].add(count);

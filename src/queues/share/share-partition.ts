@@ -422,8 +422,6 @@ export class SharePartition implements MoveSource {
       window.ranges.startOffset,
       readableEndOf(this.log, this.#cache.rules),
     ).flatMap((offsets) => (this.#maySplitAt(offsets.firstOffset) ? window.discard(offsets) : []));
-    // The lines of limited keys would otherwise keep their memory after a drain.
-    if (window.ranges.parked.size === 0) this.fair?.wakeKeys();
     if (discarded.length > 0) await this.#store();
     return discarded;
   }
@@ -774,7 +772,7 @@ export class SharePartition implements MoveSource {
 
   #applyReadRules(): void {
     const cache = this.#createCache();
-    this.fair?.wakeKeys();
+    this.fair?.turns.rotation.wakeAll();
     if (JSON.stringify(cache.rules) === JSON.stringify(this.#cache.rules)) return;
     this.window.forgetKeys();
     this.#cache.clear();

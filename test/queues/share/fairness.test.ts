@@ -1,7 +1,7 @@
 /** Keys that take turns and have their own limits, through the public API. */
 
 import { describe, expect, test } from 'vitest';
-import { range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
 
 const jobsOf = (key: string, count: number) => range(count).map(() => ({ value: key, key }));
 const countOf = (log: string[], key: string) => log.filter((each) => each.startsWith(`${key}#`)).length;
@@ -133,6 +133,7 @@ test('the jobs that a limit has left behind are counted, listed, drained or run 
   await sim.run(sim.queue.configure({ keyRateLimit: null }));
   await sim.until(() => w.completed.length === 4502);
   expect(await sim.run(sim.queue.describe())).toMatchObject({ waiting: 0, running: 0 });
+  expect((await sim.leader()).node?.store.image.keyUsages.size).toBe(0);
 });
 
 test('all jobs run if the keys exceed the limits of the node', async () => {
@@ -144,4 +145,14 @@ test('all jobs run if the keys exceed the limits of the node', async () => {
   await sim.wait(1_500);
   expect(w.started.length).toBeLessThan(5000);
   await sim.until(() => w.completed.length === 8000);
+});
+
+test('the retries of limited keys do not fill the window', async () => {
+  const sim = await simulatedQueue(1, {}, { limits: { shareWindowRecordsMax: 100 } });
+  await sim.run(sim.queue.addMany(range(200).flatMap((n) => jobsOf(`${n}`, 1))));
+  const w = sim.work(() => Promise.reject(new Error('outage')), {
+    ...NO_BACKOFF,
+    keyRateLimit: { jobs: 1, intervalMs: 3_600_000 },
+  });
+  await sim.until(() => w.started.length === 200);
 });

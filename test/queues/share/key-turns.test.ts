@@ -134,8 +134,10 @@ test.each([1, 7, 200])(
 test('a new key is served within two turns beside 5,000 others, and new keys starve no backlog', () => {
   const p = new Partition(times(20_000, (i) => i % 5000));
   p.work(10);
-  p.keys.push(9999);
-  expect([...p.work(1), ...p.work(1)]).toContain(9999);
+  for (let i = 0; i < 2; i++) {
+    p.keys.push(9999);
+    expect([...p.work(1), ...p.work(1)]).toContain(9999);
+  }
 
   const q = new Partition(times(1000, () => 0));
   const served = times(200, (i) => {

@@ -1,19 +1,21 @@
 /** The shell of a share partition whose keys take turns: it connects the turns to the log, the limits and the writes. */
 
 import type { Fairness } from '../../../cluster/metadata/group-config.ts';
+import { BLOCK_OFFSETS, blockOf } from '../../../cluster/metadata/packed-ranges.ts';
 import { followersOf } from '../../../cluster/metadata/priority-leaders.ts';
 import { freezeOf } from '../../../cluster/metadata/sections/freezes.ts';
 import type { KeyUsageChanges } from '../../../cluster/metadata/sections/key-usage.ts';
 import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state.ts';
+import { overlapping } from '../../../cluster/metadata/share-ranges.ts';
 import { isolateQuietly } from '../../../platform/isolation.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { type BatchCache, ResponseBatches } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
-import { byOffset, NO_KEY, type Range, sizeOf } from '../range-list.ts';
+import { byOffset, NO_KEY, type Range, sizeOf, UNSCANNED } from '../range-list.ts';
 import { Picker, type Selection, type SelectionLimits } from '../selection.ts';
 import type { ShareHost, SharePartition } from '../share-partition.ts';
 import type { EventRecords } from '../window.ts';
-import { KeyIndexer } from './key-indexer.ts';
+import { type IndexerReads, KeyIndexer } from './key-indexer.ts';
 import { KeyLedger, UNLIMITED } from './key-ledger.ts';
 import { type Allowance, KeyTurns } from './key-turns.ts';
 
@@ -23,6 +25,8 @@ const INDEX_BYTES_MIN = 64 * 2 ** 10;
 const UNSTORED_CHANGES_MAX = 4_000;
 /** Bounds a write. Deliveries pause while this many keys wait for one. */
 const UNSTORED_KEYS_MAX = 10_000;
+/** A standby stores the state of a topic twice in one log entry, which may have 4 MiB. */
+const PACKED_BYTES_MAX = 1_700_000;
 /** Members see these as latency: an outage of tiered storage, and a read that retention has overtaken. */
 const TRANSIENT: readonly string[] = ['REPLICA_NOT_AVAILABLE', 'OFFSET_OUT_OF_RANGE', 'OFFSET_NOT_AVAILABLE'];
 
@@ -37,6 +41,7 @@ export interface FairNode {
   readonly groups: Map<string, FairGroup>;
   /** Invariant: the memory that the open partitions have charged for their lines. */
   indexBytes: number;
+  readonly reads: IndexerReads;
 }
 
 export class FairPartition {
@@ -68,6 +73,7 @@ export class FairPartition {
     this.indexer = new KeyIndexer(this.turns, {
       log,
       rules: cache.rules,
+      reads: host.fairness.reads,
       hasRoom: () => this.#hasRoom(),
       schedule: (step) =>
         host.timers.soon(() => {
@@ -131,9 +137,10 @@ export class FairPartition {
     ranges.sort(byOffset);
   }
 
-  /** Records that are returned unprocessed do not count against the rate limit of their key. */
+  /** Records that are returned unprocessed cost their key neither a turn nor a part of its rate limit. */
   onReturned(records: EventRecords): void {
     const { key = NO_KEY, lockedAtMs = 0 } = records;
+    if (key !== UNSCANNED) this.turns.rotation.refund(key, sizeOf(records));
     if (!this.#config.rateLimit || key < 0) return;
     const { clock, jobClock } = this.#host;
     this.group.ledger.refund(key, sizeOf(records), jobClock.nowMs() - (clock.monotonicMs() - lockedAtMs));
@@ -146,17 +153,13 @@ export class FairPartition {
     this.#store(key);
   }
 
-  /** Has the next selection look at all keys, because their limits have changed or their records are gone. */
-  wakeKeys(): void {
-    const { rotation } = this.turns;
-    if (rotation.wakeAtMs < Number.POSITIVE_INFINITY)
-      for (const key of rotation.lines.keys()) rotation.wake(key);
-  }
-
   /** Acts on the time. */
   update(nowMs: number): void {
     const { ledger } = this.group;
     this.indexer.failure = undefined;
+    this.turns.clearIfDrained();
+    this.#charge();
+    this.#limitScattering();
     this.#expiry ??= ledger.expire(this.#config.rateLimit, nowMs);
     if (ledger.isFull)
       this.#partition.warnOfLimit(
@@ -210,12 +213,15 @@ export class FairPartition {
       return !followers.some(({ id }) => id === topicId);
     const open = [...this.group.partitions].map((each) => each.#partition);
     // A partition that must first be copied to this node delivers nothing meanwhile, so it is not awaited.
-    return [main, ...followers].every(
-      ({ id, partitions }) =>
-        !partitions[partition]?.isr.includes(leader) ||
-        (sharePartitionOf(image, groupId, id, partition)?.startOffset ?? -1) < 0 ||
-        open.some((each) => each.topicId === id && each.partition === partition),
-    );
+    return [main, ...followers].every(({ id, partitions }) => {
+      const other = partitions[partition];
+      const isAwaited =
+        other?.isr.includes(leader) &&
+        image.serves(leader, other) &&
+        !freezeOf(image, id) &&
+        (sharePartitionOf(image, groupId, id, partition)?.startOffset ?? -1) >= 0;
+      return !isAwaited || open.some((each) => each.topicId === id && each.partition === partition);
+    });
   }
 
   /** Counts the held records for the concurrency limit. Returns undefined while a new leader does not know them all. */
@@ -229,6 +235,28 @@ export class FairPartition {
       for (const range of window.ranges.items) if (range.holder || range.transaction) countIn(held, range);
     }
     return held;
+  }
+
+  /** At the limit, records get turns only in the oldest block and in those that have a bitmap already. */
+  #limitScattering(): void {
+    const { groupId, topicId, partition, window } = this.#partition;
+    const states = this.#host.image().shareStates.get(groupId)?.get(topicId);
+    let bytes = 0;
+    for (const { ranges } of states?.values() ?? [])
+      for (const { finishedBits } of ranges) bytes += finishedBits?.length ?? 0;
+    this.turns.mayUnpark = undefined;
+    if (bytes < PACKED_BYTES_MAX) return;
+    this.turns.mayUnpark = (offset) => {
+      const firstOffset = blockOf(offset) * BLOCK_OFFSETS;
+      const block = { firstOffset, lastOffset: firstOffset + BLOCK_OFFSETS - 1 };
+      const stored = overlapping(states?.get(partition)?.ranges ?? [], block);
+      return firstOffset <= window.ranges.parked.next(0) || stored.some(({ finishedBits }) => finishedBits);
+    };
+    this.#partition.warnOfLimit(
+      'window',
+      'share.fairness',
+      'The keys of a share group are ten million records ahead of a backlog with which they alternate, and now wait for it',
+    );
   }
 
   #charge(): void {

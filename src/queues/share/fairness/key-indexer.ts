@@ -12,9 +12,19 @@ const READ_BYTES = 512 * 2 ** 10;
 /** A step yields to the event loop after it has parsed or decompressed this much. */
 const STEP_BYTES_MAX = 4 * 2 ** 20;
 
+/** Bounds the memory when a node takes over many partitions at once. */
+const READS_MAX = 16;
+
+/** The reads of all indexers on a node. */
+export interface IndexerReads {
+  running: number;
+  readonly waiting: (() => void)[];
+}
+
 export interface IndexerHost {
   readonly log: ReplicaLog;
   readonly rules: ReadRules;
+  readonly reads: IndexerReads;
   /** False while the index or the window must not grow. */
   hasRoom(): boolean;
   /** Runs a step in a later turn of the event loop, unless the partition is closed by then. */
@@ -50,7 +60,9 @@ export class KeyIndexer {
   }
 
   async #read(offset: number): Promise<CachedBatch[]> {
-    const { log, rules } = this.#host;
+    const { log, rules, reads } = this.#host;
+    if (reads.running < READS_MAX) reads.running++;
+    else await new Promise<void>((resolve) => reads.waiting.push(resolve));
     try {
       const batches = await readBatches(log, offset, READ_BYTES, rules, (bytes) => {
         this.#parsedBytes += bytes;
@@ -60,6 +72,10 @@ export class KeyIndexer {
     } catch (error) {
       this.failure = error;
       return [];
+    } finally {
+      const next = reads.waiting.shift();
+      if (next) next();
+      else reads.running--;
     }
   }
 

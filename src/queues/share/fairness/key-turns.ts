@@ -44,7 +44,9 @@ interface Share {
 }
 
 export class KeyTurns {
-  readonly rotation = new Rotation();
+  rotation = new Rotation();
+  /** If set, a parked record gets its turn only if this returns true, so that the stored state does not grow. */
+  mayUnpark: ((offset: number) => boolean) | undefined;
   readonly #list: RangeList;
   /** Invariant: each parked record below this offset is in the line of its key. */
   #indexedOffset = 0;
@@ -76,11 +78,18 @@ export class KeyTurns {
     const { items } = this.#list;
     for (let index = 0; index < items.length; index++) {
       const range = items[index] as Range;
-      if (range.key !== UNSCANNED || range.state === 'finished') continue;
+      // Reading a whole drained backlog would cost more than waiting for its write.
+      if (range.key !== UNSCANNED || (range.state === 'finished' && sizeOf(range) > 1)) continue;
       const isNeeded = range.holder || range.firstOffset < this.#indexedOffset;
       if (isNeeded && !scan(this.#list, index, source, sizeOf(range))) return false;
     }
     return true;
+  }
+
+  /** Frees the lines once no record is left. A paused queue has no selection that would delete them. */
+  clearIfDrained(): void {
+    const { items, parked } = this.#list;
+    if (items.length + parked.size === 0 && this.rotation.lines.size > 0) this.rotation = new Rotation();
   }
 
   /** Returns the oldest parked offset of a line, or infinity. */
@@ -93,7 +102,7 @@ export class KeyTurns {
   select(source: RecordSource, limits: SelectionLimits, allowanceOf: (key: number) => Allowance): Selection {
     const { rotation } = this;
     const picker = new Picker(this.#list, source, limits);
-    const shares = this.#sharesOf(picker, limits.isOrdered);
+    const shares = this.#sharesOf(picker, limits);
     // Until its outcome is durable, a record with an unknown key may precede any other.
     if (shares.has(UNSCANNED)) return picker.selection;
     const isEmpty = (line: KeyLine) =>
@@ -136,11 +145,13 @@ export class KeyTurns {
           selection.isWindowFull = true;
           return 0;
         }
+        if (this.mayUnpark?.(head) === false) return 0;
         const run = source.runAt(head);
         const offsets = run && list.parked.runWithin(head, Math.min(run.lastOffset, head + count - 1));
         if (!offsets) return -1;
         const range = list.unpark(offsets);
         range.key = line.key;
+        this.headOf(line);
         range.deliveryCount = run.attempts;
         if (!run.hasRecords) {
           list.transition(range, 'finished');
@@ -165,7 +176,7 @@ export class KeyTurns {
     }
   }
 
-  #sharesOf(picker: Picker, isOrdered: boolean): Map<number, Share> {
+  #sharesOf(picker: Picker, { isOrdered, windowRecordsMax, jobTimeMs }: SelectionLimits): Map<number, Share> {
     const shares = new Map<number, Share>();
     const { items } = this.#list;
     for (let index = items.length - 1; index >= 0; index--) {
@@ -173,8 +184,12 @@ export class KeyTurns {
       if (range.firstOffset >= this.#indexedOffset) continue;
       if (isOrdered && range.key !== NO_KEY) shareIn(shares, range.key).oldestOffset = range.firstOffset;
       if (!picker.isDue(range)) continue;
-      shareIn(shares, range.key).due.push(range);
-      this.rotation.lineOf(range.key);
+      const { wakeAtMs } = this.rotation.lineOf(range.key);
+      // The retries of limited keys must not fill the window. As long backoffs, they move to the delay topic.
+      if (wakeAtMs > jobTimeMs && !isOrdered && items.length > windowRecordsMax / 2) {
+        range.retryAtMs = Math.ceil(wakeAtMs);
+        range.isPostponed = true;
+      } else shareIn(shares, range.key).due.push(range);
     }
     return shares;
   }

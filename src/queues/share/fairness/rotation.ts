@@ -14,17 +14,22 @@ export class Rotation {
   readonly lines = new Map<number, KeyLine>();
   /** The memory of the lines. */
   bytes = 0;
-  /** No sleeping line wakes before this job time. */
-  wakeAtMs = Number.POSITIVE_INFINITY;
+  /** The sleeping lines by the end of their sleep. It may also hold lines that were woken early. */
+  #alarms = new RankHeap<KeyLine>();
   readonly #waiting = new RankHeap<KeyLine>();
   /** The lines that the latest selection has looked at. It may be dropped, so they are charged only by `charge`. */
   #called: KeyLine[] = [];
   readonly #sleeping = new Set<KeyLine>();
-  /** The lines that have had no turn, the newest last. */
+  /** The lines that have had no turn since they were empty, the newest last. */
   #newcomers: KeyLine[] = [];
   readonly #unserved = new Set<KeyLine>();
   #wasNewcomerLast = false;
   #virtualTime = 0;
+
+  /** No sleeping line wakes before this job time. */
+  get wakeAtMs(): number {
+    return this.#alarms.firstRank;
+  }
 
   /** Returns the line of a key, and adds it if necessary. */
   lineOf(key: number): KeyLine {
@@ -35,15 +40,14 @@ export class Rotation {
     this.lines.set(key, line);
     this.bytes += line.bytes;
     this.#waiting.push(line, line.turn);
-    this.#unserved.add(line);
-    if (this.#newcomers.push(line) > 2 * NEWCOMERS_MAX)
-      for (const old of this.#newcomers.splice(0, NEWCOMERS_MAX)) this.#unserved.delete(old);
+    this.#welcome(line);
     return line;
   }
 
   /** Appends offsets to the line of their key. */
   append(key: number, firstOffset: number, lastOffset: number): void {
     const line = this.lineOf(key);
+    if (line.size === 0) this.#welcome(line);
     this.bytes -= line.bytes;
     for (let offset = firstOffset; offset <= lastOffset; offset++) line.push(offset);
     this.bytes += line.bytes;
@@ -58,11 +62,9 @@ export class Rotation {
 
   /** Returns the lines of the previous selection to their places, and deletes those that are `isEmpty`. */
   settle(nowMs: number, isEmpty: (line: KeyLine) => boolean): void {
-    if (nowMs >= this.wakeAtMs) {
-      this.wakeAtMs = Number.POSITIVE_INFINITY;
-      for (const line of this.#sleeping)
-        if (line.wakeAtMs <= nowMs) this.wake(line.key);
-        else this.wakeAtMs = Math.min(this.wakeAtMs, line.wakeAtMs);
+    while (this.wakeAtMs <= nowMs) {
+      const line = this.#alarms.pop() as KeyLine;
+      if (line.wakeAtMs <= nowMs) this.wake(line.key);
     }
     for (const line of this.#called) {
       // A key that its limits have held back gets no credit for that time.
@@ -73,7 +75,6 @@ export class Rotation {
         this.bytes -= line.bytes;
       } else if (line.wakeAtMs > nowMs) this.#sleeping.add(line);
       else this.#waiting.push(line, line.turn);
-      if (line.wakeAtMs > nowMs) this.wakeAtMs = Math.min(this.wakeAtMs, line.wakeAtMs);
     }
     this.#called = [];
   }
@@ -116,10 +117,17 @@ export class Rotation {
     line.turn += count;
   }
 
+  /** Takes back the turns of records that were returned unprocessed. */
+  refund(key: number, count: number): void {
+    const line = this.lineOf(key);
+    line.turn = Math.max(this.#virtualTime, line.turn - count);
+    if (line.size === 0) this.#welcome(line);
+  }
+
   /** Spares the selections a line that cannot be served before a job time. */
   sleep(line: KeyLine, untilMs: number): void {
+    if (line.wakeAtMs !== untilMs) this.#alarms.push(line, untilMs);
     line.wakeAtMs = untilMs;
-    this.wakeAtMs = Math.min(this.wakeAtMs, untilMs);
   }
 
   /** Has the next selection look at a key again. */
@@ -128,5 +136,18 @@ export class Rotation {
     if (!line) return;
     line.wakeAtMs = 0;
     if (this.#sleeping.delete(line)) this.#called.push(line);
+  }
+
+  /** Has the next selection look at all keys again. */
+  wakeAll(): void {
+    for (const key of this.lines.keys()) this.wake(key);
+    this.#alarms = new RankHeap();
+  }
+
+  #welcome(line: KeyLine): void {
+    if (this.#unserved.has(line)) return;
+    this.#unserved.add(line);
+    if (this.#newcomers.push(line) > 2 * NEWCOMERS_MAX)
+      for (const old of this.#newcomers.splice(0, NEWCOMERS_MAX)) this.#unserved.delete(old);
   }
 }
