@@ -1,10 +1,11 @@
 /**
- * Adds claimable jobs and flows across two queues, runs them on workers that crash or outlast their locks, and follows
- * the events. `checker/claimable-jobs.ts` judges the result.
+ * Adds claimable jobs, also in transactions, and flows across two queues, runs them on workers that crash or outlast
+ * their locks, and follows the events. `checker/claimable-jobs.ts` judges the result.
  */
 
 import '../../src/client/admin/queues/queues.ts';
 import '../../src/client/queue/engine.ts';
+import type { TransactionalProducer } from '../../src/client/producer/transactional-producer.ts';
 import { JobConflictError } from '../../src/client/queue/claims/call-lane.ts';
 import { ClaimClient, type ClaimSession } from '../../src/client/queue/claims/claim-client.ts';
 import {
@@ -54,6 +55,7 @@ class ClaimableJobs implements Workload {
   readonly killable: readonly { crash(): void }[];
   readonly #context: WorkloadContext;
   readonly #machine: ClientMachine;
+  readonly #client: ReturnType<ClientMachine['client']>;
   readonly #session: (queue: string) => ClaimSession;
   readonly #jobs = new Map<string, ClaimHistory>();
   /** The jobs that a worker has tried to complete. */
@@ -72,6 +74,7 @@ class ClaimableJobs implements Workload {
     const workers = [1, 2].map((number) => context.machine(`claims-worker${number}`));
     this.#context = context;
     this.#machine = machine;
+    this.#client = machine.client();
     this.#session = (queue) => sessions.get(queue) as ClaimSession;
     this.killable = workers.map((worker) => ({ crash: () => this.#crash(worker) }));
     for (const worker of workers) this.#work(worker);
@@ -154,10 +157,41 @@ class ClaimableJobs implements Workload {
   async #add(): Promise<void> {
     const jobs: NewJob[] = [];
     const root = this.#newJob(jobs, 2);
+    if (jobs.length === 1 && this.#jobs.size % 4 === 0)
+      return await this.#addInTransaction(root, jobs[0] as NewJob);
     const { results } = await this.#session(root.queue).add({ jobs });
     root.id = results[0] as string;
     for (const { name } of jobs) (this.#jobs.get(name) as ClaimHistory).isAcknowledged = true;
     this.#trace(`added ${jobs.map(({ name }) => name)} as ${root.id}`);
+  }
+
+  /** Adds a job as the source of an outbox does. */
+  async #addInTransaction(history: ClaimHistory, job: NewJob): Promise<void> {
+    const { name, queue } = history;
+    const { tracked } = await this.#client.queue(queue, { replicationFactor: 3 }).internalEngine();
+    const withProducer = async (use: (producer: TransactionalProducer) => Promise<unknown>) => {
+      const producer = this.#client.producer({
+        transactionalId: `claims-${name}`,
+        transactionTimeoutMs: 5_000,
+      });
+      await use(producer).finally(() => producer.close({ timeoutMs: POLL_MS }).catch(tolerate));
+    };
+    await tracked.requireCommittedJobs();
+    try {
+      await withProducer((producer) =>
+        producer.transaction((transaction) =>
+          tracked.addClaimable({ ...job, queue: undefined, children: undefined }, transaction),
+        ),
+      );
+      history.isAcknowledged = true;
+      this.#trace(`committed ${name}`);
+    } catch (error) {
+      tolerate(error);
+      // A successor decides the transaction, so that its job cannot appear after the final count.
+      await persist(this.#machine, () => withProducer((producer) => producer.transaction(async () => {})));
+    }
+    // This request waits for the commands of committed transactions.
+    await persist(this.#machine, () => tracked.topicOf().count());
   }
 
   async #follow(queue: string): Promise<void> {

@@ -1,7 +1,10 @@
-/** Each committed order gets one record and one job, and an order that rolls back gets neither. */
+/** Each committed order gets one record, one job and one BullMQ job, and an order that rolls back gets none. */
+import { Queue } from 'bullmq';
 import { expect } from 'vitest';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { resyncSource, type SourceConfig, source } from '../../src/connectors/sources/index.ts';
+import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { tableSql } from '../connectors/sources/table-outbox-support.ts';
 import { startDatabase } from './database.ts';
 import type { Feature } from './feature.ts';
@@ -14,7 +17,7 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
   inputs: ['orders', 'emails'],
   needsPostgres: true,
   grants: [
-    { user: 'cdc', role: 'outbox', name: 'shop', write: ['orders'], queue: ['emails'] },
+    { user: 'cdc', role: 'outbox', name: 'shop', write: ['orders'], queue: ['emails', 'invoices'] },
     { user: 'mailer', role: 'worker', name: 'emails' },
   ],
   async create(ledger) {
@@ -23,11 +26,15 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
       kind: 'postgres',
       name: 'shop',
       url,
-      outbox: { topics: ['orders'], queues: ['emails'], ...destination },
+      outbox: { topics: ['orders'], queues: ['emails', 'invoices'], ...destination },
     };
     const { table } = destination;
     if (table) await pool.query(await tableSql(config));
     let hasLostMessages = false;
+    // During an upgrade, the application adds BullMQ jobs only once the cluster has their feature level.
+    let hasLevel = false;
+    const invoiced = new Set<number>();
+    const hasInvoice = (n: number) => commits(n) && invoiced.has(n);
     return {
       setUp: ({ admin }) =>
         admin.createTopic({ name: 'orders', partitions: 2, configs: { 'retention.ms': -1 } }),
@@ -38,12 +45,21 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
         site.run('the source', running.done, () => running.stop());
         const options = { edition: 2027, ...destination, ...(site.tracing && { tracing: site.tracing }) };
         return async (n) => {
+          hasLevel ||= await site.admin.describeQuorum().then(
+            ({ catalogueLevel }) => catalogueLevel >= FEATURE_LEVEL.committedJobs,
+            () => false,
+          );
+          if (hasLevel) invoiced.add(n);
           const db = await pool.connect();
           try {
             await db.query('BEGIN');
             await db.query('INSERT INTO orders VALUES ($1)', [n]);
             await outbox(db, options).send({ topic: 'orders', key: `${n}`, value: n });
             await outbox(db, options).add('emails', n);
+            if (invoiced.has(n))
+              await outbox(db, options)
+                .bullmq('invoices')
+                .add('bill', n, { priority: n % 3 });
             await db.query(commits(n) ? 'COMMIT' : 'ROLLBACK');
           } finally {
             db.release();
@@ -67,7 +83,14 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
         // The table survives every loss in the cluster, and the write-ahead log is kept for a standby, but not for a backup.
         const owed = hasLostMessages ? [] : ledger.itemsThatAre('doubtful').filter(commits);
         const waiting = table ? await rows(`SELECT id FROM ${table} WHERE delivered_at IS NULL`) : [];
+        const queue = new Queue('invoices', { connection: {} }, odradekBackend(site.client()));
+        const invoices = (await queue.getJobs().finally(() => queue.close())).map(({ data }) => data);
         return [
+          ...ledger.exactlyOnce('BullMQ jobs', invoices, hasInvoice),
+          ...listed(
+            'committed orders without a BullMQ job',
+            owed.filter((n) => hasInvoice(n) && !invoices.includes(n)),
+          ),
           ...listed('undelivered rows', waiting),
           ...listed(
             'committed orders without a record',
@@ -90,6 +113,7 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
 
       async remove({ admin }) {
         await admin.deleteQueue('emails');
+        await admin.deleteQueue('invoices');
         await admin.deleteTopics(['orders']);
       },
     };

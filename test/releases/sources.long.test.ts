@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type * as clients from '../../src/client/node.ts';
+import { outbox } from '../../src/connectors/outbox/index.ts';
 import { sink } from '../../src/connectors/sinks/index.ts';
 import * as sources from '../../src/connectors/sources/index.ts';
 import { type Fixture, failure, PLAIN, readTopic, useServers } from '../connectors/sources/support.ts';
@@ -115,6 +116,17 @@ describe.skipIf(!canRun)('a source after an upgrade (needs PostgreSQL and the gi
       await expect(done).rejects.toMatchObject(failure('ROW_REJECTED', 'JSON null'));
       await restart(f, { onRejectedRow: 'dead-letter' });
       await f.expectStale({ 'public.t': 'rejected-row' });
+    });
+
+    test('a source that does not know BullMQ jobs or receipts keeps them as dead letters', async () => {
+      const f = await fixture(PLAIN, { outbox: { queues: ['newer'] } });
+      await runRelease(MANUAL, f);
+      const messages = outbox(await f.connect(), { requireTransaction: false });
+      await messages.bullmq('newer').add('a', 1);
+      await messages.addWithReceipt('newer', 2);
+      await runRelease(MANUAL, f);
+      const letters = await readTopic(f.client, `${f.name}.dead-letters`);
+      expect(letters.map(({ value }) => JSON.parse(value ?? '').value)).toEqual([1, 2]);
     });
 
     test('a lost slot stops an outbox, until onSlotLost is set', async () => {

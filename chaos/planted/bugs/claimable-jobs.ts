@@ -48,6 +48,15 @@ export const CLAIMABLE_JOB_BUGS: readonly PlantedBug[] = [
     test: { file: 'test/queues/jobs/claims/table.test.ts', title: 'only the holder of the current lock' },
   },
   {
+    name: 'claimable job of a transaction is added again by the next owner',
+    row: 'the owner deletes a committed command in the batch that has its effects',
+    file: 'src/queues/jobs/catch-up.ts',
+    replace: 'store.deleteKey(key);',
+    by: 'if (command?.type !== JOB_COMMAND.addClaimable) store.deleteKey(key);',
+    scenario: 'claimableJobs',
+    seedsMax: 20,
+  },
+  {
     name: 'claimable job starts after its first child',
     row: 'a parent waits until all of its children have completed',
     file: 'src/queues/jobs/claims/flows.ts',

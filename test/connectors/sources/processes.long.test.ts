@@ -1,4 +1,5 @@
 /** The built command, with real kills. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,6 +16,7 @@ import { sink } from '../../../src/connectors/sinks/index.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { run } from '../../compat/support.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
+import { bullMqOn } from '../../integrations/bullmq/support.ts';
 import { SinkProcess } from '../sinks/sink-process.ts';
 import { ALL_COLUMNS, createTable, statements, TYPES } from './random-changes.ts';
 import { type Fixture, PLAIN, readTopic, useServers } from './support.ts';
@@ -37,7 +39,7 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
       CREATE TABLE counter (id int PRIMARY KEY, n int); INSERT INTO counter VALUES (1, 0)`,
       {
         tables: ['plain', { table: 'events', format: 'debezium' }, { table: 'counter', snapshotVersion: 0 }],
-        outbox: { topics: ['counts'], queues: ['count-jobs'] },
+        outbox: { topics: ['counts'], queues: ['count-jobs', 'count-bull'] },
         times: 'iso',
         partitions: 3,
         snapshotRowsMax: 3,
@@ -68,6 +70,7 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
                 const [{ n }] = (await db.query('UPDATE counter SET n = n + 1 RETURNING n')).rows;
                 await outbox(db).send({ topic: 'counts', key: 'a', value: { n } });
                 await outbox(db).add('count-jobs', { n });
+                await outbox(db).bullmq('count-bull').add('count', { n });
                 await db.query(index % 7 === 0 ? 'ROLLBACK' : 'COMMIT');
               } catch {
                 await db.query('ROLLBACK');
@@ -92,6 +95,7 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
       killSource,
       () => killNode(cluster.leaderOf(`${f.name}.source-state`)),
       killSource,
+      () => killNode(cluster.leaderOf('count-bull.status')),
     ];
     for (const fault of faults) {
       const connections = await Promise.all([1, 2, 3].map(() => pool.connect()));
@@ -110,6 +114,10 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
       expect((await readTopic(f.client, topic)).map(({ value }) => JSON.parse(value ?? '').n)).toEqual(
         Array.from({ length: count }, (_, i) => i + 1),
       );
+    const bull = bullMqOn(() => ({ bootstrap: cluster.bootstrap })).queue('count-bull');
+    await expect
+      .poll(async () => (await bull.getWaiting()).map(({ id, data }) => [id, data.n]))
+      .toEqual(Array.from({ length: count }, (_, i) => [`${i + 1}`, i + 1]));
     for (const name of tables) {
       const live = [...new Map(await f.entries(`public.${name}`))].filter(([, value]) => value !== null);
       expect(live.map(([key]) => key?.replace(/\D/g, '')).sort()).toEqual(
