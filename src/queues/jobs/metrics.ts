@@ -52,7 +52,7 @@ export const JOB_METRICS = {
     name: 'odradek_tracked_job_events_total',
     type: 'counter',
     labels: ['event'],
-    help: 'Unusual events of tracked jobs: rejected (an invalid command, or a lack of memory or disk space), write_failed (retried), unreported (a job finished without a report from its worker), lease_lost (its worker is gone or silent), outcome_rejected (the worker no longer had the lease), or removed (its record vanished from the queue, so it was cancelled)',
+    help: 'Unusual events of tracked jobs: rejected (an invalid command, or a lack of memory or disk space), duplicate (a job from an outbox or a transaction was ignored, because its jobId is in use), write_failed (retried), unreported (a job finished without a report from its worker), lease_lost (its worker is gone or silent), outcome_rejected (the worker no longer had the lease), or removed (its record vanished from the queue, so it was cancelled)',
     worry: 'rejected or removed grows',
   },
 } as const satisfies Record<string, Metric>;
