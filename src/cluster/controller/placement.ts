@@ -6,6 +6,7 @@
 
 import { assert } from '../../platform/assert.ts';
 import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
+import { changedKeys, persistentMap } from '../metadata/persistent-map.ts';
 
 /** A broker that can host new replicas. */
 export interface UsableBroker {
@@ -135,23 +136,36 @@ function count(replicas: readonly (Candidate | undefined)[], load: (candidate: C
   });
 }
 
-/** Counts the preferred leaders and replicas on each broker, keyed by broker id. */
-export function clusterLoadOf(image: MetadataImage): Map<number, Load> {
-  const loads = new Map<number, Load>();
-  for (const { partitions } of image.topics.values()) addLoad(loads, partitions.map(targetReplicasOf));
-  return loads;
+/** Counts the preferred leaders and replicas on each broker. It visits only the topics that changed since the last count. */
+export class ClusterLoad {
+  readonly #loads = new Map<number, Load>();
+  #counted: MetadataImage['topics'] = persistentMap();
+
+  /** Returns a copy of the counts, keyed by broker id. */
+  of({ topics }: MetadataImage): Map<number, Load> {
+    for (const id of changedKeys(this.#counted, topics)) {
+      addLoad(this.#loads, this.#counted.get(id)?.partitions.map(targetReplicasOf) ?? [], -1);
+      addLoad(this.#loads, topics.get(id)?.partitions.map(targetReplicasOf) ?? []);
+    }
+    this.#counted = topics;
+    return new Map([...this.#loads].map(([id, load]) => [id, { ...load }]));
+  }
 }
 
 /**
  * Adds partitions to the per-broker counts in `loads`. Each partition is a list of broker ids, with the
  * preferred leader first.
  */
-export function addLoad(loads: Map<number, Load>, partitions: readonly (readonly number[])[]): void {
+export function addLoad(
+  loads: Map<number, Load>,
+  partitions: readonly (readonly number[])[],
+  sign: 1 | -1 = 1,
+): void {
   for (const replicas of partitions) {
     replicas.forEach((id, i) => {
       const load = loads.get(id) ?? { leaders: 0, replicas: 0 };
-      load.replicas++;
-      if (i === 0) load.leaders++;
+      load.replicas += sign;
+      if (i === 0) load.leaders += sign;
       loads.set(id, load);
     });
   }

@@ -25,7 +25,7 @@ import { checkDelayConfigs, checkDelayPartitions, hasDelayTargets } from './dela
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-partitions.ts';
 import { applyTopicConfig } from './partitions.ts';
-import { addLoad, clusterLoadOf, type Load } from './placement.ts';
+import { addLoad, ClusterLoad, type Load } from './placement.ts';
 import { checkTieringConfigs } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
 import { checkNotReserved } from './standbys/reserved-names.ts';
@@ -77,6 +77,7 @@ interface Budget {
 }
 
 export class Topics {
+  readonly #load = new ClusterLoad();
   readonly #config: ControllerConfig;
 
   constructor(config: ControllerConfig) {
@@ -388,12 +389,12 @@ export class Topics {
   }
 
   #budgetOf(image: MetadataImage): Budget {
-    let partitions = 0;
-    for (const topic of image.topics.values()) partitions += topic.partitions.length;
+    const clusterLoad = this.#load.of(image);
+    const partitions = [...clusterLoad.values()].reduce((sum, { leaders }) => sum + leaders, 0);
     const { partitionsPerRequestMax, partitionsMax } = this.#config;
     return {
       left: Math.min(partitionsPerRequestMax, Math.max(0, partitionsMax - partitions)),
-      clusterLoad: clusterLoadOf(image),
+      clusterLoad,
     };
   }
 

@@ -3,8 +3,7 @@
  * values can be compared by reference.
  */
 
-import { inOrder } from './in-order.ts';
-import type { PersistentMap } from './persistent-map.ts';
+import { changedKeys, type PersistentMap } from './persistent-map.ts';
 
 export interface Delta<V> {
   /** The values that were added or changed, sorted by their map keys. */
@@ -18,12 +17,9 @@ export function deltaOf<K extends string | number, V>(
   after: PersistentMap<K, V>,
 ): Delta<V> {
   if (before === after) return { changed: [], removed: [] };
+  const keys = changedKeys(before, after).sort((a, b) => (a < b ? -1 : 1));
   return {
-    changed: valuesOf(after.filter((value, key) => before.get(key) !== value)),
-    removed: valuesOf(before.filter((_, key) => !after.has(key))),
+    changed: keys.filter((key) => after.has(key)).map((key) => after.get(key) as V),
+    removed: keys.filter((key) => !after.has(key)).map((key) => before.get(key) as V),
   };
-}
-
-function valuesOf<K extends string | number, V>(map: PersistentMap<K, V>): V[] {
-  return inOrder(map).map(([, value]) => value);
 }

@@ -4,6 +4,7 @@
  */
 
 import { brokerConfigIn, UPLOAD_RATE } from '../../cluster/metadata/broker-configs.ts';
+import { deltaOf } from '../../cluster/metadata/delta.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
@@ -81,7 +82,11 @@ export class Tiering {
     if (before.topics === after.topics) return;
     for (const topicId of this.#remoteLogs.keys())
       if (!after.topics.has(topicId)) this.#remoteLogs.delete(topicId);
-    if (this.#isRunning || after.topics.every(({ config }) => !config.tiering)) return;
+    if (
+      this.#isRunning ||
+      deltaOf(before.topics, after.topics).changed.every(({ config }) => !config.tiering)
+    )
+      return;
     this.#isRunning = true;
     const { retentionCheckMs, tieredUploadIntervalMs } = this.#options.limits;
     this.#spawn(
