@@ -18,7 +18,7 @@ import { abortable, abortedError } from '../waiting.ts';
 import { retryDelayMs } from './backoff.ts';
 import { Coordinators } from './coordinators.ts';
 import { MetadataCache, type TopicMetadata } from './metadata-cache.ts';
-import { MetadataRefresh } from './metadata-refresh.ts';
+import { MetadataRefresh, type UpdateListener } from './metadata-refresh.ts';
 import { NodeChecks } from './node-checks.ts';
 import { NodeLinks } from './node-links.ts';
 import type { ClientRuntime, SendOptions } from './rpc.ts';
@@ -114,7 +114,7 @@ export class Cluster {
   }
 
   /** Calls `listener` after each metadata refresh, and at `close`, until the returned function is called. */
-  onUpdate(listener: () => void): () => void {
+  onUpdate(listener: UpdateListener): () => void {
     return this.#refresh.onUpdate(listener);
   }
 
@@ -165,9 +165,9 @@ export class Cluster {
     this.#refresh.addInterestById(topicId);
   }
 
-  /** Schedules a metadata refresh: immediately, or after a backoff if the last refresh was recent. */
-  requestUpdate(): void {
-    this.#refresh.request();
+  /** Schedules a metadata refresh: immediately, or after a backoff if the last refresh was recent. With `topics`, it may omit the others. */
+  requestUpdate(topics?: readonly string[]): void {
+    this.#refresh.request(topics);
   }
 
   /**
@@ -180,8 +180,8 @@ export class Cluster {
     else this.requestUpdate();
   }
 
-  /** Resolves at the next update of the metadata, or rejects at the deadline (monotonic). */
-  async #nextUpdate(deadlineMs: number): Promise<void> {
+  /** Resolves at the next update of a topic's metadata, or rejects at the deadline (monotonic). */
+  async #nextUpdate(topic: string, deadlineMs: number): Promise<void> {
     const { clock, timers } = this.runtime;
     if (this.#closed) throw closedError('client');
     const startMs = clock.monotonicMs();
@@ -197,8 +197,10 @@ export class Cluster {
         const message = `no metadata arrived in time${cause ? `: ${asError(cause).message}` : ''}`;
         finish(new ClientError('TIMED_OUT', message, { retriable: true, cause }));
       });
-      const stop = this.onUpdate(() => finish(this.#closed ? closedError('client') : undefined));
-      this.requestUpdate();
+      const stop = this.onUpdate((updated) => {
+        if (!updated || updated.has(topic)) finish(this.#closed ? closedError('client') : undefined);
+      });
+      this.requestUpdate([topic]);
     });
   }
 
@@ -227,7 +229,7 @@ export class Cluster {
       if (topic !== undefined) return topic;
       const error = this.metadata.topicError(name) ? this.#whyUnknown(name, purpose) : undefined;
       if (isFresh && error && !error.retriable) throw error;
-      await this.#nextUpdate(deadlineMs).catch((late) => {
+      await this.#nextUpdate(name, deadlineMs).catch((late) => {
         throw error?.retriable ? error : late;
       });
     }
@@ -246,7 +248,7 @@ export class Cluster {
   /** Returns a topic's metadata once it includes the given partition, which may have just been added. */
   topicWithPartition(name: string, partition: number, deadlineMs: number): Promise<TopicMetadata> {
     return this.retry(deadlineMs, async (attempt) => {
-      if (attempt > 0) await this.#nextUpdate(deadlineMs);
+      if (attempt > 0) await this.#nextUpdate(name, deadlineMs);
       const topic = await this.topic(name, deadlineMs);
       if (topic.partitions[partition] !== undefined) return topic;
       const message = `${name} has ${topic.partitions.length} partitions, and no partition ${partition}`;

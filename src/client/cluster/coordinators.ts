@@ -27,6 +27,8 @@ const GROUP_KEY_TYPE = 0;
 export class Coordinators {
   readonly #nodes: Nodes;
   readonly #nodeIds = new Map<string, number>();
+  /** The lookup in flight. All groups share it, or a slow coordinator would get one more request for each that waits. */
+  #lookup: Promise<number> | undefined;
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
@@ -70,6 +72,13 @@ export class Coordinators {
   }
 
   async #find(groupId: string): Promise<number> {
+    this.#lookup ??= this.#lookUp().finally(() => (this.#lookup = undefined));
+    const nodeId = await this.#lookup;
+    this.#nodeIds.set(groupId, nodeId);
+    return nodeId;
+  }
+
+  async #lookUp(): Promise<number> {
     const { metadata } = this.#nodes;
     const response = await this.#nodes.sendHedged(FindCoordinator, {
       keyType: GROUP_KEY_TYPE,
@@ -82,7 +91,6 @@ export class Coordinators {
     if (found.errorCode !== ERROR_CODE.NONE) throw errorFor(found.errorCode, found.errorMessage);
     const { nodeId, host, port } = found;
     if (metadata.broker(nodeId) === undefined) metadata.addBroker({ id: nodeId, host, port, rack: null });
-    this.#nodeIds.set(groupId, nodeId);
     return nodeId;
   }
 

@@ -50,6 +50,14 @@ const PARTITIONS_PER_PAUSE_MS = 100;
  */
 const BLOCKED_MS_MIN = 1_000;
 
+/** With more topics, a refresh for some of them omits the others. Otherwise each new topic would cost as much as all. */
+const TOPICS_ALWAYS_REFRESHED_MAX = 32;
+/** A topic costs more than a partition, because it may have its own producer and worker, which check their routes. */
+const TOPICS_PER_PAUSE_MS = 10;
+
+/** `updated` has the topics of a partial refresh. Without it, anything may have changed. */
+export type UpdateListener = (updated?: ReadonlySet<string>) => void;
+
 export class MetadataRefresh {
   readonly #cluster: RefreshedCluster;
   readonly #links: NodeLinks;
@@ -57,7 +65,10 @@ export class MetadataRefresh {
   readonly #interestIds = new Set<string>();
   /** The topics that the application writes or reads, until the cluster first reports them. */
   readonly #toUse = new Set<string>();
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Set<UpdateListener>();
+  /** The topics that the next refresh must cover, or undefined if none was requested. */
+  #wanted: Set<string> | 'all' | undefined;
+  #fullRefreshDueMs = 0;
   readonly #alarm: Alarm;
   #state: 'idle' | 'pausing' | 'refreshing' = 'idle';
   #lastRefreshMs = Number.NEGATIVE_INFINITY;
@@ -76,7 +87,7 @@ export class MetadataRefresh {
     );
   }
 
-  onUpdate(listener: () => void): () => void {
+  onUpdate(listener: UpdateListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -86,7 +97,7 @@ export class MetadataRefresh {
     this.#interest.add(topic);
     // Using many topics one after another is not a reason to back off.
     this.resetBackoff();
-    this.request();
+    this.request([topic]);
   }
 
   useTopic(topic: string): void {
@@ -96,10 +107,15 @@ export class MetadataRefresh {
 
   addInterestById(topicId: string): void {
     this.#interestIds.add(topicId);
-    this.request();
+    this.request([]);
   }
 
-  request(): void {
+  request(topics?: readonly string[]): void {
+    if (!topics || this.#interest.size <= TOPICS_ALWAYS_REFRESHED_MAX) this.#wanted = 'all';
+    else if (this.#wanted !== 'all') {
+      this.#wanted ??= new Set();
+      for (const topic of topics) if (this.#interest.has(topic)) this.#wanted.add(topic);
+    }
     if (this.#cluster.closed || this.#state !== 'idle') return;
     const { runtime, limits } = this.#cluster;
     const sinceMs = runtime.clock.monotonicMs() - this.#lastRefreshMs;
@@ -140,8 +156,12 @@ export class MetadataRefresh {
   #refreshAfterPause(): void {
     const { runtime, limits, metadata } = this.#cluster;
     const attempt = Math.max(this.#failures, this.#consecutiveRefreshes - QUICK_REFRESHES);
-    const pauseMs =
-      retryDelayMs(limits, attempt, runtime.random) + metadata.partitionCount / PARTITIONS_PER_PAUSE_MS;
+    const manyTopics = Math.max(0, this.#interest.size - TOPICS_ALWAYS_REFRESHED_MAX);
+    const sizeMs =
+      this.#wanted === 'all'
+        ? metadata.partitionCount / PARTITIONS_PER_PAUSE_MS + manyTopics / TOPICS_PER_PAUSE_MS
+        : 0;
+    const pauseMs = retryDelayMs(limits, attempt, runtime.random) + sizeMs;
     const dueMs = this.#lastRefreshMs + pauseMs;
     this.#state = 'pausing';
     if (dueMs > runtime.clock.monotonicMs()) this.#alarm.set(dueMs);
@@ -156,9 +176,17 @@ export class MetadataRefresh {
     let isFresh = false;
     let hasNewTopics = false;
     const requested = this.#toUse.size;
+    const some =
+      this.#wanted === 'all' || this.#lastRefreshMs >= this.#fullRefreshDueMs ? undefined : this.#wanted;
+    this.#wanted = undefined;
+    let updated: Set<string> | undefined;
     try {
       const known = metadata.history;
-      metadata.apply(await this.#cluster.sendHedged(Metadata, this.#metadataRequest(), true), known);
+      const response = await this.#cluster.sendHedged(Metadata, this.#metadataRequest(some), true);
+      metadata.apply(response, known);
+      const names = some && response.topics.map(({ name }) => name ?? '');
+      // An id that is still unknown has no name, and whoever waits for it must ask again.
+      if (names && names.length >= some.size && !names.includes('')) updated = new Set(names);
       this.#links.learn(metadata.brokers);
       hasNewTopics = this.#toUse.size > requested;
       for (const topic of this.#toUse) if (metadata.topic(topic)) this.#toUse.delete(topic);
@@ -178,30 +206,36 @@ export class MetadataRefresh {
         logger.warn({ err: error }, 'No node responded to the metadata request');
     }
     if (this.#cluster.closed) return;
+    if (!isFresh) this.#fullRefreshDueMs = 0;
+    else if (!some) this.#fullRefreshDueMs = clock.monotonicMs() + limits.metadataMaxAgeMs;
     this.#alarm.set(
-      clock.monotonicMs() +
-        (isFresh ? limits.metadataMaxAgeMs : retryDelayMs(limits, this.#failures, random)),
+      isFresh ? this.#fullRefreshDueMs : clock.monotonicMs() + retryDelayMs(limits, this.#failures, random),
     );
+    // A full refresh notifies every listener, which repeats its request if that came too late.
+    if (!some && this.#wanted === 'all') this.#wanted = undefined;
     // Reset the state before the listeners run, because a listener may request another refresh.
     this.#state = 'idle';
     // Listeners run outside the `try`, so that their exceptions are not counted as failed refreshes.
     if (!isFresh) return;
     this.#cluster.announceReset();
-    this.#notify();
-    if (hasNewTopics) this.request();
+    this.#notify(updated);
+    if (hasNewTopics || (this.#wanted && this.#state === 'idle')) this.request([]);
   }
 
-  #notify(): void {
+  #notify(updated?: ReadonlySet<string>): void {
     for (const move of this.#cluster.metadata.takeMoves()) {
       this.resetBackoff();
       this.#cluster.stats.leadersMoved++;
       this.#cluster.events.emit('leaderMoved', move);
     }
-    for (const listener of [...this.#listeners]) listener();
+    for (const listener of [...this.#listeners]) listener(updated);
   }
 
-  #metadataRequest(): MetadataRequest {
-    const byName = [...this.#interest].map((name) => ({ topicId: ZERO_UUID, name }));
+  #metadataRequest(some: ReadonlySet<string> | undefined): MetadataRequest {
+    const byName = [...(some ? new Set([...some, ...this.#toUse]) : this.#interest)].map((name) => ({
+      topicId: ZERO_UUID,
+      name,
+    }));
     const unknownIds = [...this.#interestIds].filter((topicId) => !this.#cluster.metadata.topicById(topicId));
     const byId = unknownIds.map((topicId) => ({ topicId, name: null }));
     return { topics: [...byName, ...byId], allowAutoTopicCreation: false, topicsToUse: [...this.#toUse] };

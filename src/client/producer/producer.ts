@@ -101,7 +101,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     });
     this.#hasPartitioner = options.partitioner !== undefined;
     this.#stopListening = [
-      cluster.onUpdate(() => this.#onMetadata()),
+      cluster.onUpdate((updated) => {
+        if (!updated || this.#router.usesAny(updated)) this.#onMetadata();
+      }),
       cluster.onReset(() => this.onClusterReset()),
     ];
   }

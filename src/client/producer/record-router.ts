@@ -118,6 +118,11 @@ export class RecordRouter<K, V> {
     }
   }
 
+  usesAny(topics: ReadonlySet<string>): boolean {
+    for (const topic of this.#routes.keys()) if (topics.has(topic)) return true;
+    return false;
+  }
+
   /**
    * Forgets the topic ids, so that the next metadata update rechecks the partition counts. A topic restored
    * from a backup keeps its id but may have fewer partitions.
