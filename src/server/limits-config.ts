@@ -407,7 +407,7 @@ export const limits = z.strictObject({
   shareSessionsMax: count(1, 1_000_000)
     .default(2_000)
     .describe(
-      "The maximum number of share sessions on a node, one for each member that fetches from it. Equivalent to Kafka's `group.share.max.share.sessions`.",
+      "The maximum number of share sessions on a node, one for each member that fetches from it, such as a worker of a queue. With edition 2027, the default is 30,000. Equivalent to Kafka's `group.share.max.share.sessions`.",
     ),
   shareWindowRecordsMax: count(100, 30_000)
     .default(20_000)

@@ -20,6 +20,8 @@ interface Share {
   readonly unitBytes?: number;
   /** The lowest value that still serves ordinary use. */
   readonly min: number;
+  /** Replaces the default of the config with edition 2027. */
+  readonly editionDefault?: number;
   /** Limits that must fit within this one, with the units that each of theirs needs, in case the user sets them. */
   readonly contains?: Partial<Record<LimitName, number>>;
   /** True if the memory is part of another share. */
@@ -60,7 +62,7 @@ const HEAP_SHARES: readonly Share[] = [
   { key: 'limits.shareKeyIndexBytesMax', percent: 4, min: 8 * MIB },
   { key: 'limits.idempotencyKeysMax', percent: 1, unitBytes: 200, min: 5000 },
   { key: 'limits.fetchSessionPartitionsMax', percent: 1, unitBytes: 300, min: 2000 },
-  { key: 'limits.shareSessionsMax', percent: 0.5, unitBytes: 4000, min: 200 },
+  { key: 'limits.shareSessionsMax', percent: 1.5, unitBytes: 12_000, min: 200, editionDefault: 30_000 },
 ];
 
 const OFF_HEAP_SHARES: readonly Share[] = [
@@ -127,7 +129,7 @@ export interface MemoryBudget {
   readonly shareBytes: Readonly<Record<string, number>>;
 }
 
-/** Never raises a limit. `explicitKeys` are the config keys that the user has set, which keep their values. */
+/** Never exceeds the defaults of the edition. `explicitKeys` are the config keys that the user has set, which keep their values. */
 export function memoryBudget(
   written: NodeConfig,
   memory: NodeMemory,
@@ -141,7 +143,7 @@ export function memoryBudget(
   const shareBytes: Record<string, number> = {};
 
   const assign = (
-    { key, percent, unitBytes = 1, min, contains = {}, isNested }: Share,
+    { key, percent, unitBytes = 1, min, contains = {}, isNested, editionDefault }: Share,
     budgetBytes: number,
   ) => {
     const name = key.slice('limits.'.length) as LimitName;
@@ -151,10 +153,11 @@ export function memoryBudget(
     const allowed = Math.floor(Math.max((budgetBytes * percent) / 100 / unitBytes, min, ...needs));
     const given = key === REMOTE_CACHE ? tieredStorage.cacheBytesMax : limits[name];
     const isFixed = explicitKeys.has(key) || (written.edition === undefined && REJECTING.includes(key));
-    const value = isFixed ? given : Math.min(given, allowed);
+    const wanted = (written.edition && editionDefault) ?? given;
+    const value = isFixed ? given : Math.min(wanted, allowed);
     if (key === REMOTE_CACHE) tieredStorage.cacheBytesMax = value;
     else limits[name] = value;
-    if (value < given) lowered[key] = value;
+    if (!isFixed && value < wanted) lowered[key] = value;
     if (!isNested) shareBytes[key] = value * unitBytes;
   };
   for (const share of HEAP_SHARES) assign(share, Math.min(spare('memoryBytes'), 2 * spare('heapBytes')));

@@ -16,10 +16,12 @@ function budget(memoryMiB: number, heapMiB = memoryMiB / 2, set: string[] = []) 
   );
 }
 
+const DEFAULTS = resolve(['limits.shareSessionsMax=30000']).config;
+
 afterEach(() => vi.unstubAllEnvs());
 
 test.each([4096, 65_536])('a node with %i MiB keeps the defaults', (size) => {
-  expect(budget(size).config).toEqual(resolve().config);
+  expect(budget(size).config).toEqual(DEFAULTS);
 });
 
 test.each([512, 1024, 2048, 4095])('the shares of a node with %i MiB fit, even after a failover', (size) => {
@@ -31,7 +33,7 @@ test.each([512, 1024, 2048, 4095])('the shares of a node with %i MiB fit, even a
 test.each([0, 128, 512, 1024, 4095])('with %i MiB the limits are valid, and none is raised', (size) => {
   const { config, lowered } = budget(size);
   expect(resolve(Object.entries(lowered).map((entry) => entry.join('='))).config).toEqual(config);
-  for (const [name, value] of Object.entries(resolve().config.limits))
+  for (const [name, value] of Object.entries(DEFAULTS.limits))
     expect(Reflect.get(config.limits, name)).toBeLessThanOrEqual(value);
   expect(config.limits.httpInFlightBytesMax).toBeGreaterThanOrEqual(2 * config.limits.httpBodyBytesMax);
 });
@@ -43,6 +45,7 @@ test('without the edition, only limits that reject nothing new are lowered', () 
     trackedJobsBytesMax: 48 * MIB,
     delayedRecordsMax: 10_000_000,
     connectionsMax: 10_000,
+    shareSessionsMax: 2_000,
   });
 });
 
