@@ -66,7 +66,8 @@ export class Worker<V = unknown, R = unknown> {
 
   /**
    * Resolves once the worker has stored the queue's settings and joined its group. Rejects with the first error
-   * that prevents this, such as a missing permission, while the worker keeps trying. Calling it is optional.
+   * that prevents this, such as a missing permission or a node's limit on sessions or connections, while the worker
+   * keeps trying. Calling it is optional.
    */
   ready(): Promise<void> {
     return this.#ready;

@@ -31,7 +31,7 @@ interface MemberOptions {
   demand(): number;
   onRecords(): void;
   onError(error: Error): void;
-  /** Called when the leaders of the assigned partitions are known. */
+  /** Called when the leaders of the assigned partitions are known, and none of them rejects the member with a limit. */
   onAssigned?(): void;
   /** Called when records were returned because they waited too long. */
   onSurplus?(): void;
@@ -72,6 +72,7 @@ export class ShareMember {
   readonly #suspects: Suspects;
   /** The first fetch waits briefly for the metadata of all topics, since one may have a higher priority. */
   #startAtMs: number | undefined;
+  #owesOnAssigned = false;
   #hasLeases = false;
   #isAwake = false;
   #isClosed = false;
@@ -80,6 +81,7 @@ export class ShareMember {
   constructor(cluster: Cluster, options: MemberOptions) {
     this.#cluster = cluster;
     this.#options = options;
+    const topics = [...options.topics.keys()];
     const numbers = memberNumbers.get(cluster) ?? new Set();
     let number = 0;
     while (numbers.has(number)) number++;
@@ -99,8 +101,9 @@ export class ShareMember {
         return Math.ceil(pauseMs - ((cluster.runtime.realTime.clock.monotonicMs() + phaseMs) % pauseMs));
       },
       hasOtherWork: () => this.#suspects.members.size > 1 || this.#leaders().length > 1,
+      exceededLimit: () => this.#leaders().find((each) => each.exceededLimit)?.exceededLimit,
       onMetadataStale: () => {
-        cluster.requestUpdate();
+        cluster.requestUpdate(topics);
         this.#membership.heartbeatSoon();
       },
       onMayClaim: (mayClaim) => options.onMayClaim?.(mayClaim),
@@ -109,13 +112,14 @@ export class ShareMember {
         if (this.#closing === undefined) options.onError(error);
       },
     };
-    this.#membership = new Membership(this.#host, [...options.topics.keys()], () => this.#route());
+    this.#membership = new Membership(this.#host, topics, () => this.#route());
     this.#alarm = new Alarm(cluster.runtime.realTime, () => this.wake());
     this.#flushed = new ChangeSignal(cluster.runtime);
     this.#cleanUps = [
       () => numbers.delete(number),
       () => this.#suspects.members.delete(this),
-      cluster.onUpdate(() => {
+      cluster.onUpdate((updated) => {
+        if (updated && !topics.some((topic) => updated.has(topic))) return;
         if (cluster.closed) void this.close();
         else this.#route();
         this.#flushed.notify();
@@ -227,7 +231,7 @@ export class ShareMember {
       this.#startAtMs ??= this.#cluster.runtime.realTime.clock.monotonicMs() + PROBE_MS_MAX;
     else if (this.#membership.assignment.length > 0) {
       this.#startAtMs = 0;
-      this.#options.onAssigned?.();
+      this.#owesOnAssigned = true;
     }
     this.wake();
   }
@@ -264,6 +268,14 @@ export class ShareMember {
       return;
     }
     const sessions = this.#leaders();
+    // Without leases, only a fetch opens a session, and a paused member sends none.
+    if (
+      this.#owesOnAssigned &&
+      (!this.#hasLeases || sessions.every((each) => each.hasOutcome && !each.exceededLimit))
+    ) {
+      this.#owesOnAssigned = false;
+      this.#options.onAssigned?.();
+    }
     const mayFetch = this.buffer.bytes < BUFFERED_BYTES_MAX && !this.#suspects.isIsolated;
     const demand = mayFetch ? this.#options.demand() : 0;
     if (demand <= 0) this.#drained.clear();

@@ -100,7 +100,16 @@ export class Membership {
     const mayBeOutdated = this.#failures > 0 || this.#resets !== cluster.metadata.history.resets;
     const subscribedTopicNames =
       memberEpoch === MEMBER_EPOCH.join || mayBeOutdated ? [...this.#topics] : null;
-    const request = { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames, wantsLeases };
+    const exceededLimit = this.#host.exceededLimit?.();
+    const request = {
+      groupId,
+      memberId,
+      memberEpoch,
+      rackId: null,
+      subscribedTopicNames,
+      wantsLeases,
+      ...(exceededLimit && { exceededLimit }),
+    };
     const response = await cluster.coordinators.send(
       groupId,
       ShareGroupHeartbeat,

@@ -15,6 +15,7 @@ import {
   type ShareFetchRequest,
   type ShareFetchResponse,
 } from '../../protocol/messages/share-fetch.ts';
+import { workerLimitIn } from '../../protocol/messages/worker-limits.ts';
 import { compressionsIn } from '../../protocol/record-batch.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -36,6 +37,8 @@ export interface SessionHost {
   hasLeases: boolean;
   /** Shortens the pause before a periodic request, so that it ends together with those of the client's other members. */
   align(pauseMs: number): number;
+  /** Returns the limit with which a leader rejects the member, if one does. */
+  exceededLimit?(): string | undefined;
   /** See `ShareAcknowledge`. */
   hasOtherWork(): boolean;
   /** Called when a leader reports that the member's topics or their leaders may have changed. */
@@ -90,6 +93,10 @@ export class ShareSession {
   deliveryCountLimit = 0;
   /** With leases, the time at which the locks must be reported to the leader. */
   reportAtMs = Number.POSITIVE_INFINITY;
+  /** True once a request has succeeded or failed. */
+  hasOutcome = false;
+  /** The limit that has rejected a request since the last successful one. */
+  exceededLimit: string | undefined;
   readonly #host: SessionHost;
   readonly #nodeId: number;
   /** The partitions in the broker's session, or undefined if the next fetch has to open the session. */
@@ -350,6 +357,7 @@ export class ShareSession {
       const timeoutMs = cluster.limits.requestTimeoutMs + waitMs;
       const response = await cluster.send(this.#nodeId, api, request, { channel, slowMs, timeoutMs });
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
+      this.exceededLimit = undefined;
       if (response.isMetadataStale) this.#host.onMetadataStale();
       if (response.wantsReport && generation === this.#generation)
         this.#reportLater(
@@ -357,8 +365,11 @@ export class ShareSession {
         );
       return response;
     } catch (error) {
+      this.exceededLimit = workerLimitIn(asError(error).message) ?? this.exceededLimit;
       if (generation === this.#generation) this.#onFailure(asError(error));
       throw error;
+    } finally {
+      this.hasOutcome = true;
     }
   }
 
@@ -385,4 +396,4 @@ const QUIET_FAILURES_MAX = 14;
 
 /** Returns true if the application should learn of a request's error, because retrying does not seem to help. */
 export const isWorthReporting = (error: Error, failures: number): boolean =>
-  !isRetriable(error) || failures > QUIET_FAILURES_MAX;
+  !isRetriable(error) || failures > QUIET_FAILURES_MAX || workerLimitIn(error.message) !== undefined;

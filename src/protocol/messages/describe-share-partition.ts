@@ -1,6 +1,7 @@
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { int32, int64, string, struct } from '../schema.ts';
+import { exceededLimit } from './worker-limits.ts';
 
 /** A rate is -1 if the leader is too new or too old to know it. */
 const rate = () => int64().default(-1).sinceProtocol(FEATURE_LEVEL.jobRecords, { ignorable: true });
@@ -25,5 +26,6 @@ export const DescribeSharePartition = api({
     oldestAgeMs: int64(),
     completedPerMinute: rate(),
     failedPerMinute: rate(),
+    exceededLimit: exceededLimit(),
   }),
 });

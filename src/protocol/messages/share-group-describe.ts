@@ -3,6 +3,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
+import { exceededLimit } from './worker-limits.ts';
 
 /** Describes the members and assignments of share groups (KIP-932). */
 export const ShareGroupDescribe = api({
@@ -42,6 +43,7 @@ export const ShareGroupDescribe = api({
           }),
         ),
         authorizedOperations: authorizedOperations(),
+        exceededLimit: exceededLimit(),
       }),
     ),
   }),

@@ -2,6 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
+import { exceededLimit } from './worker-limits.ts';
 
 /** A member joins a share group (member epoch 0), stays in it, or leaves it (-1). See KIP-932. */
 export const ShareGroupHeartbeat = api({
@@ -25,6 +26,8 @@ export const ShareGroupHeartbeat = api({
     subscribedTopicNames: array(string()).nullable(),
     /** True if the member can keep its locks through reconnections and leader changes. */
     wantsLeases: bool().notInKafka().optional().sinceProtocol(FEATURE_LEVEL.jobLeases, { ignorable: true }),
+    /** A leader that refuses a connection does not learn its group, so the member reports that. */
+    exceededLimit: exceededLimit(),
   }),
   response: struct({
     throttleTimeMs: int32(),

@@ -9,6 +9,7 @@
  * Membership is the group coordinator's job, and authorization is the broker's.
  */
 
+import { changedQueues } from '../../cluster/metadata/changed-queues.ts';
 import { deltaOf } from '../../cluster/metadata/delta.ts';
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
@@ -16,6 +17,7 @@ import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts
 import { areAscending, type OffsetRange } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import { isIsolated, isolate, isolateQuietly } from '../../platform/isolation.ts';
+import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Meter, Sample, Timer } from '../../platform/ports.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
@@ -51,10 +53,12 @@ import { LedPartitions } from './led-partitions.ts';
 import { listRanges } from './listing.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { OutcomesPerMinute } from './outcome-rates.ts';
+import { RejectedWorkers } from './rejected-workers.ts';
 import { type ShareSession, ShareSessions } from './sessions.ts';
 import { readRulesOf, type ShareHost, TICK_MS } from './share-partition.ts';
 import { StateWriter } from './state-writer.ts';
 import { type Backlog, type ShareStatistics, sampleBacklogs, statisticsOf } from './statistics.ts';
+import { SubscribedGroups } from './subscribed-groups.ts';
 import { type FetchTarget, type SessionFetch, WaitingFetch } from './waiting-fetch.ts';
 import type { NotHeld, RecordEvent } from './window.ts';
 
@@ -91,6 +95,9 @@ const STALL_MS_MIN = 1.5 * TICK_MS;
 export class ShareService {
   /** The share sessions of this node. */
   readonly sessions: ShareSessions;
+  /** The limits that have recently rejected workers, on this node or by their own report. */
+  readonly rejectedWorkers: RejectedWorkers;
+  readonly #subscribed = new SubscribedGroups();
   readonly #options: ShareServiceOptions;
   readonly #host: ShareHost;
   readonly #partitions: LedPartitions;
@@ -99,7 +106,7 @@ export class ShareService {
   readonly #polls: SharedTimers;
   #clockReadAtMs = 0;
   #stalledMs = 0;
-  #topics: MetadataImage['topics'];
+  #applied: MetadataImage;
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -109,7 +116,9 @@ export class ShareService {
     this.#options = options;
     this.#graces = new Deadlines(options.clock, options.timers);
     this.#polls = new SharedTimers(options.clock, options.timers);
-    this.#topics = options.image().topics;
+    this.#applied = options.image();
+    this.rejectedWorkers = new RejectedWorkers(options.clock);
+    const limitLogger = boundedLogger(options.logger, options.clock);
     this.#host = {
       ...options,
       meter,
@@ -129,6 +138,14 @@ export class ShareService {
       sessionsMax: options.limits.shareSessionsMax,
       hasPartition: (topicId, partition) => options.image().partition(topicId, partition) !== undefined,
       awakeMs: () => this.#awakeMs(),
+      onRejected: (groupId) => {
+        this.rejectedWorkers.add(groupId, 'shareSessionsMax');
+        meter.counter(SHARE_METRICS.limited, 'shareSessionsMax').add();
+        limitLogger.warn(
+          { groupId, limit: 'limits.shareSessionsMax', sessions: this.sessions.size },
+          'Rejected a worker because the node has too many share sessions',
+        );
+      },
       onDetached: () =>
         this.#graces.set(LEASE_GRACE_MS, () => this.sessions.expire(options.clock.monotonicMs())),
       onEnded: (session, cause) => this.#release(session, cause),
@@ -140,8 +157,12 @@ export class ShareService {
   /** Call it after each change of the metadata, once the replicas have their assignments. */
   onApplied(): void {
     if (!this.#timer) this.#host.jobClock.reset();
-    for (const partition of this.#partitions.all()) partition.refresh();
-    this.#announceTopics();
+    const before = this.#applied;
+    this.#applied = this.#host.image();
+    const groupIds = this.#partitions.isEmpty ? [] : changedQueues(before, this.#applied);
+    const changed = groupIds?.flatMap((groupId) => [...this.#partitions.ofGroup(groupId)]);
+    for (const partition of changed ?? this.#partitions.all()) partition.refresh();
+    this.#announceTopics(before.topics);
     this.#scheduleTick();
   }
 
@@ -400,13 +421,13 @@ export class ShareService {
   }
 
   /** Members with leases poll rarely, so they are told when their topics appear, grow or change leaders. */
-  #announceTopics(): void {
+  #announceTopics(before: MetadataImage['topics']): void {
     const { topics, groups } = this.#host.image();
-    const before = this.#topics;
-    this.#topics = topics;
     if (topics === before || this.sessions.size === 0) return;
     const changed = new Set(deltaOf(before, topics).changed.map(({ name }) => name));
-    for (const session of this.sessions.all()) {
+    for (const session of this.#subscribed
+      .of(groups, changed)
+      .flatMap((id) => [...this.sessions.ofGroup(id)])) {
       const member = groups.get(session.groupId)?.members.get(session.memberId);
       if (!session.leaseId || !member?.subscribedTopicNames.some((name) => changed.has(name))) continue;
       session.isMetadataStale = true;

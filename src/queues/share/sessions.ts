@@ -77,6 +77,8 @@ export class ShareSession implements Holder {
 interface ShareSessionsOptions {
   readonly sessionsMax: number;
   hasPartition(topicId: string, partition: number): boolean;
+  /** Called when `sessionsMax` rejects a member. */
+  onRejected?(groupId: string): void;
   /** Called when a session has lost its connection, so that `expire` is called after `LEASE_GRACE_MS`. */
   onDetached(): void;
   /** The clock of the grace period. See `ShareHost`. */
@@ -88,6 +90,7 @@ interface ShareSessionsOptions {
 export class ShareSessions {
   readonly #options: ShareSessionsOptions;
   readonly #sessions = new Map<string, ShareSession>();
+  readonly #byGroup = new Map<string, Set<ShareSession>>();
 
   constructor(options: ShareSessionsOptions) {
     this.#options = options;
@@ -101,6 +104,11 @@ export class ShareSessions {
   /** Lists the sessions. */
   all(): Iterable<ShareSession> {
     return this.#sessions.values();
+  }
+
+  /** Lists the sessions of a group. */
+  ofGroup(groupId: string): Iterable<ShareSession> {
+    return this.#byGroup.get(groupId) ?? [];
   }
 
   /**
@@ -172,6 +180,8 @@ export class ShareSessions {
   end(session: ShareSession, cause: 'closed' | 'disconnected'): void {
     if (this.#sessions.get(session.key) !== session) return;
     this.#sessions.delete(session.key);
+    const ofGroup = this.#byGroup.get(session.groupId);
+    if (ofGroup?.delete(session) && ofGroup.size === 0) this.#byGroup.delete(session.groupId);
     session.caller.closeCallbacks.delete(session);
     session.endFetch();
     this.#options.onEnded(session, cause);
@@ -224,14 +234,20 @@ export class ShareSessions {
 
   #open(key: string, { groupId, memberId }: SessionRequest, caller: ShareCaller): ShareSession {
     const { sessionsMax } = this.#options;
-    if (!this.#sessions.has(key) && this.#sessions.size >= sessionsMax)
+    if (!this.#sessions.has(key) && this.#sessions.size >= sessionsMax) {
+      this.#options.onRejected?.(groupId as string);
       throw new KafkaError(
         'SHARE_SESSION_LIMIT_REACHED',
         `the node already has ${sessionsMax} share sessions; raise limits.shareSessionsMax`,
       );
+    }
     const session =
       this.#sessions.get(key) ?? new ShareSession(key, groupId as string, memberId as string, caller);
     this.#sessions.set(key, session);
+    this.#byGroup.set(
+      session.groupId,
+      (this.#byGroup.get(session.groupId) ?? new Set<ShareSession>()).add(session),
+    );
     session.topics.clear();
     session.nextEpoch = 1;
     return session;

@@ -3,8 +3,11 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { NodeLinks } from '../../../src/client/cluster/node-links.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import { ShareMember } from '../../../src/client/share/member.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
+import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
+import { SharePartition } from '../../../src/queues/share/share-partition.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
@@ -78,5 +81,89 @@ describe('describeQueues', () => {
     expect(sent.mock.calls.map(([, { name }]) => name)).toContain('DescribeQueueParts');
     expect(denied).toMatchObject({ waiting: 0, uncounted: expect.arrayContaining(['waiting', 'workers']) });
     expect(others).toMatchObject(range(11).map(() => ({ waiting: 1, problems: [] })));
+  });
+});
+
+describe('a client with many queues', () => {
+  async function withWorkers(count: number) {
+    const sim = await simulatedQueue();
+    const setUp = async (n: number) => {
+      const queue = sim.client.queue(`q${n}`);
+      await queue.work(() => 'done').ready();
+      await queue.request(0, { jobId: 'a' });
+    };
+    await sim.run(Promise.all(range(count).map(setUp)));
+    await sim.wait(15_000);
+    return { ...sim, setUp };
+  }
+
+  test('adds another without work for the others, on the client or the node', async () => {
+    const { run, setUp } = await withWorkers(10);
+    const sent = vi.spyOn(NodeLinks.prototype, 'send');
+    const woken = vi.spyOn(ShareMember.prototype, 'wake');
+    const refreshed = vi.spyOn(SharePartition.prototype, 'refresh');
+    const visited = new Set<string>();
+    const { onApplied } = ShareService.prototype;
+    vi.spyOn(ShareService.prototype, 'onApplied').mockImplementation(function (this: ShareService) {
+      refreshed.mockClear();
+      onApplied.call(this);
+      for (const { groupId } of refreshed.mock.contexts as SharePartition[]) visited.add(groupId);
+    });
+    await run(setUp(99));
+    const topics = sent.mock.calls.flatMap(([, { name }, request]) =>
+      name === 'Metadata' ? (request as MetadataRequest).topics : [],
+    );
+    expect(topics.filter((topic) => !topic?.name?.includes('q99'))).toEqual([]);
+    expect(new Set(woken.mock.contexts).size).toBe(1);
+    expect([...visited]).toEqual(['q99']);
+  });
+
+  test('notices a topic that another client adds to one of them', async () => {
+    const { run, program } = await withWorkers(10);
+    const queue = program('other').client.queue('q3');
+    expect(await run(queue.request(0, { priority: 'high', timeoutMs: 2_000 }))).toBe('done');
+  });
+});
+
+describe('a worker that a limit rejects', () => {
+  test.each([
+    ['shareSessionsMax', 1],
+    ['groupMembersMax', 1],
+    ['connectionsMax', 4],
+  ])('is reported with limits.%s, and recovers', async (limit, value) => {
+    const { work, run, queue, wait, add, until } = await simulatedQueue(
+      1,
+      {},
+      { limits: { [limit]: value } },
+    );
+    await add('a');
+    const first = work();
+    await until(() => first.completed.length === 1);
+    const second = work();
+    await expect(run(second.worker.ready())).rejects.toThrow(limit);
+    await wait(40_000);
+    await expect(run(second.worker.ready())).rejects.toThrow(limit);
+    expect((await run(queue.describe())).problems).toEqual([expect.stringContaining(`limits.${limit}`)]);
+    await run(first.client.close());
+    await add('b');
+    await until(() => second.completed.length === 1);
+    await run(second.worker.ready());
+    await wait(21_000);
+    expect((await run(queue.describe())).problems).toEqual([]);
+  });
+
+  test('is logged and counted by the node', async () => {
+    const warn = vi.fn();
+    const logger = { debug() {}, info() {}, warn, error() {}, child: () => logger };
+    const cluster = await startCluster({ logger, config: { limits: { shareSessionsMax: 1 } } });
+    onTestFinished(() => cluster.stop());
+    const queue = cluster.client().queue('jobs');
+    await queue.work(() => {}).ready();
+    const worker = queue.work(() => {});
+    worker.on('error', () => {});
+    await expect(worker.ready()).rejects.toMatchObject({ code: 'SHARE_SESSION_LIMIT_REACHED' });
+    expect(warn.mock.calls.map(([{ limit }]) => limit)).toContain('limits.shareSessionsMax');
+    const metrics = await fetch(`${cluster.node(1).url.replace('ws', 'http')}/metrics`);
+    expect(await metrics.text()).toContain('odradek_share_fetches_limited_total{limit="shareSessionsMax"}');
   });
 });

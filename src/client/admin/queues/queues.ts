@@ -131,6 +131,11 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
       `The schedules are paused; set delay.schedules.paused=false on the topic ${topics.delayed}`,
     );
   const counted = described.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
+  for (const limit of new Set([group, ...counted].map((each) => each?.exceededLimit)))
+    if (limit)
+      problems.push(
+        `A worker gets no jobs, because a node has reached limits.${limit}; raise it, or stop unused workers`,
+      );
   const partitions = counted.map(({ counts }) => counts);
   const rate = (field: 'completedPerMinute' | 'failedPerMinute') =>
     uncounted.has('running') || counted.some((each) => each[field] < 0)
@@ -193,18 +198,22 @@ async function describeDelays(survey: QueueSurvey, topic: string) {
 
 async function describePartition(survey: QueueSurvey, groupId: string, of: PartitionRef) {
   const { topic, partition } = of;
-  const { oldestAgeMs, completedPerMinute, failedPerMinute, ...jobs } = await survey.count(of, 'partitions', {
-    groupId,
-    topic,
-    partition,
-  });
+  const { oldestAgeMs, completedPerMinute, failedPerMinute, exceededLimit, ...jobs } = await survey.count(
+    of,
+    'partitions',
+    {
+      groupId,
+      topic,
+      partition,
+    },
+  );
   const counts: QueuePartition = {
     topic,
     partition,
     ...jobs,
     oldestAgeMs: oldestAgeMs < 0 ? null : oldestAgeMs,
   };
-  return { counts, completedPerMinute, failedPerMinute };
+  return { counts, completedPerMinute, failedPerMinute, exceededLimit };
 }
 
 /** Deletes the main topic last, so that an interrupted deletion can be repeated. */

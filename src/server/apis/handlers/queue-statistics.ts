@@ -20,7 +20,15 @@ export const describeSharePartition = serves(
       await context.shares.stats(groupId, topicId, partition);
     const oldestAgeMs =
       oldestTimestamp < 0 ? -1 : Math.max(0, Math.round(context.clock.wallMs() - oldestTimestamp));
-    return { waiting, running, retrying, oldestAgeMs, completedPerMinute, failedPerMinute };
+    return {
+      waiting,
+      running,
+      retrying,
+      oldestAgeMs,
+      completedPerMinute,
+      failedPerMinute,
+      ...context.shares.rejectedWorkers.of(groupId),
+    };
   },
 );
 

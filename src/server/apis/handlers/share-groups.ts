@@ -9,6 +9,7 @@ import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-s
 import { RunJobCalls } from '../../../protocol/messages/job-calls.ts';
 import { ShareGroupDescribe } from '../../../protocol/messages/share-group-describe.ts';
 import { ShareGroupHeartbeat } from '../../../protocol/messages/share-group-heartbeat.ts';
+import { workerLimitIn } from '../../../protocol/messages/worker-limits.ts';
 import { WriteShareState } from '../../../protocol/messages/write-share-state.ts';
 import { rejectionFor } from '../../../protocol/rejection.ts';
 import { denialOf } from '../auth/access-control.ts';
@@ -21,13 +22,15 @@ import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { checkExact } from '../validation/exact-integers.ts';
 
-export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, (context, request, from) => {
+export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, async (context, request, from) => {
   watchMember(context, request, from);
-  const response = afterPoolCheck(context, request, 'heartbeat', from, () =>
+  const response = await afterPoolCheck(context, request, 'heartbeat', from, () =>
     context.coordinator.shareHeartbeat(request, clientOf(context, from)),
   );
+  const limit = workerLimitIn(response.errorMessage ?? `limits.${request.exceededLimit}`);
+  if (limit) context.shares.rejectedWorkers.add(request.groupId, limit);
   return request.wantsLeases && mayClaim(context, request.groupId, from)
-    ? response.then((fields) => ({ ...fields, mayClaim: true }))
+    ? { ...response, mayClaim: true }
     : response;
 });
 
@@ -46,7 +49,8 @@ export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, req
   const response = await context.coordinator.shares.describe(request);
   const groups = response.groups.flatMap((group) => {
     const topics = () => group.members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames);
-    if (!hasHiddenTopic(ShareGroupDescribe, context, from, topics)) return [withShownHosts(group, from)];
+    if (!hasHiddenTopic(ShareGroupDescribe, context, from, topics))
+      return [{ ...withShownHosts(group, from), ...context.shares.rejectedWorkers.of(group.groupId) }];
     const denied = new KafkaError('TOPIC_AUTHORIZATION_FAILED', HIDDEN_TOPICS_MESSAGE);
     return rejectionFor(ShareGroupDescribe, { groupIds: [group.groupId] }, denied).groups;
   });
