@@ -143,11 +143,12 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fairness fanout figures floor groups idempotency idle keys \
-	limits logins members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
+	limits logins many-queues members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
 limits.flags = --expose-gc --max-old-space-size=1024
+many-queues.args = $(or $(QUEUES),1000) $(or $(INSTANCES),20)
 members.file = lost-members
 members.args = $(or $(ROUNDS),3)
 transactions.file = compare/main

@@ -1,0 +1,100 @@
+/**
+ * A queue per tenant on one node with the defaults of edition 2027: what a new queue costs as their number grows, whether every
+ * worker of every client instance gets a job, and what the idle workers and a list of all queues cost.
+ *
+ * make bench ONLY=many-queues QUEUES=1000 INSTANCES=20
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Odradek } from '../../src/client/node.ts';
+import { clusterOf, countRequests, cpuSeconds, memoryBytes } from './node-costs.ts';
+
+const [queueCount = 1_000, instanceCount = 20] = process.argv.slice(2).map(Number);
+const STEPS = 5;
+const QUEUES_AT_ONCE = 10;
+const IDLE_SECONDS = 20;
+
+process.env.ODRADEK_EDITION = '2027';
+const { cluster, pids } = await clusterOf('.', 1);
+const connect = () => new Odradek({ bootstrap: cluster.nodes.map(({ url }) => url) });
+const names = Array.from({ length: queueCount }, (_, n) => `tenant-${n}`);
+/** Called by each worker of a queue when it gets a job. */
+const handlers = new Map<string, () => Promise<void>>();
+let errors = 0;
+
+async function startWorker(client: Odradek, name: string) {
+  const queue = client.queue(name);
+  const worker = queue.work(() => handlers.get(name)?.());
+  worker.on('error', ({ error }) => errors++ < 5 && console.log(`${name}: ${error.message}`));
+  await worker.ready();
+  return queue;
+}
+
+async function forEach(all: readonly string[], act: (name: string) => Promise<unknown>): Promise<void> {
+  const left = all.values();
+  await Promise.all(
+    Array.from({ length: QUEUES_AT_ONCE }, async () => {
+      for (const name of left) await act(name);
+    }),
+  );
+}
+
+async function measure(title: string, per: number, work: () => Promise<unknown>): Promise<void> {
+  const requests = await countRequests(cluster);
+  const cpu = () => [cpuSeconds(pids), cpuSeconds([process.pid])];
+  const before = cpu();
+  await work();
+  const [node, clients] = cpu().map((seconds, at) =>
+    ((1000 * (seconds - (before[at] ?? 0))) / per).toFixed(1),
+  );
+  console.log(
+    `${title}: ${node} ms of CPU on the node, ${clients} ms in the clients\n  ${await requests(per)}`,
+  );
+}
+
+const first = connect();
+const step = Math.ceil(queueCount / STEPS);
+for (let at = 0; at < queueCount; at += step) {
+  const added = names.slice(at, at + step);
+  await measure(`A new queue with a worker and a tracked job, beside ${at}`, added.length, () =>
+    forEach(added, async (name) => (await startWorker(first, name)).request(0, { jobId: 'first' })),
+  );
+}
+
+const observer = connect();
+await measure('Describing all queues', 1, async () => {
+  const queues = await observer.admin().describeQueues();
+  const complete = queues.filter(({ problems, completed }) => problems.length === 0 && completed === 1);
+  console.log(`${complete.length} complete descriptions in ${observer.metrics().requests} requests`);
+});
+
+await measure('A further worker', Math.max(1, queueCount * (instanceCount - 1)), async () => {
+  for (let instance = 2; instance <= instanceCount; instance++) {
+    const client = connect();
+    await Promise.all(names.map((name) => startWorker(client, name)));
+    console.log(`${instance * queueCount} workers are ready`);
+  }
+});
+
+// Each handler holds its job until all workers of the queue have one.
+await measure('A job for every worker', queueCount * instanceCount, () =>
+  forEach(names, async (name) => {
+    let waiting = instanceCount;
+    const all: Promise<void> = new Promise((resolve) =>
+      handlers.set(name, () => {
+        if (--waiting === 0) resolve();
+        return all;
+      }),
+    );
+    await using queue = observer.queue(name);
+    await queue.addMany(Array.from({ length: instanceCount }, (_, value) => ({ value })));
+    await all;
+  }),
+);
+
+// The long polls of idle workers take this long to reach their full length.
+await sleep(12_000);
+await measure('An idle second', IDLE_SECONDS, () => sleep(1000 * IDLE_SECONDS));
+const [nodeMb, clientsMb] = [...pids, process.pid].map((pid) => Math.round(memoryBytes(pid, 'VmHWM') / 1e6));
+console.log(`Peak memory: node ${nodeMb} MB, clients ${clientsMb} MB. Errors of workers: ${errors}`);
+await cluster.down();
+process.exit(errors > 0 ? 1 : 0);
