@@ -9,6 +9,7 @@ const BY_GROUP: ReadonlySet<Field> = new Set([
   'groups',
   'groupConfigs',
   'shareStates',
+  'keyUsages',
   'shareRateIntervals',
 ] as const);
 
