@@ -17,6 +17,7 @@ import { forClient } from '../../client/serde.ts';
 import { errorText } from '../../client/share/delivery.ts';
 import { asError } from '../../platform/as-error.ts';
 import { EDITION } from '../../platform/editions.ts';
+import { checkPeer } from '../../platform/process/peers.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { topicOf } from '../../protocol/nest-names.ts';
@@ -58,6 +59,8 @@ export class ClientOdradek extends ClientProxy {
   /** Creates the proxy, which connects on first use. */
   constructor(options: ClientOdradekOptions) {
     super();
+    checkPeer('@nestjs/common');
+    checkPeer('@nestjs/microservices');
     this.#timeoutMs = withLimits('nest', { timeoutMs: 30_000 }, options).timeoutMs;
     check('nest', knownOptions({ kafkaMessages: ofType('boolean') }), options);
     this.#kafkaMessages = options.kafkaMessages;

@@ -18,6 +18,7 @@ import { headerText } from '../../client/queue/replies.ts';
 import { forClient } from '../../client/serde.ts';
 import { warnOfDefault, withEdition } from '../../platform/editions.ts';
 import { consoleLogger } from '../../platform/logging/console-logger.ts';
+import { checkPeer } from '../../platform/process/peers.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
@@ -122,6 +123,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
   /** @throws ClientError `INVALID_CONFIG` if an option is invalid */
   constructor(given: ServerOdradekOptions) {
     super();
+    checkPeer('@nestjs/microservices');
     const options = withEdition(given.client?.edition, 'nest', given);
     const { client, group } = options;
     if (!group)

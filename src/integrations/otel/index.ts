@@ -23,6 +23,11 @@ export interface OpenTelemetryOptions {
  * ```
  */
 export function openTelemetry({ tracerProvider = trace }: OpenTelemetryOptions = {}): Tracing {
+  // The package does not export its version, so this tests the newest function that is used.
+  if (typeof trace.getActiveSpan !== 'function')
+    throw new TypeError(
+      'odradek/otel requires @opentelemetry/api 1.4 or later: npm install @opentelemetry/api@1',
+    );
   const tracer = tracerProvider.getTracer('odradek');
   const origins: Origins = new WeakMap();
   const unknownOrigin = new ConsumerSpans(tracer, {}, origins);

@@ -53,6 +53,12 @@ const SessionContext = createContext<Session | undefined>(undefined);
  * @throws ClientError `INVALID_CONFIG` for an invalid prop
  */
 export function OdradekProvider(props: OdradekProviderProps): ReactElement {
+  // The hook is tested instead of the version, which preact/compat understates.
+  if (typeof useInsertionEffect !== 'function')
+    throw new ClientError(
+      'INVALID_CONFIG',
+      'odradek/react requires React 18 or later: npm install react@latest',
+    );
   const { children, userId, ...options } = props;
   const { sasl } = options;
   // Without it, the next user would get the connection and the rows of the previous one.

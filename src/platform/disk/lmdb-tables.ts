@@ -5,6 +5,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Database, RootDatabase } from 'lmdb';
 import { DiskError } from '../ports.ts';
+import { checkPeer } from '../process/peers.ts';
 import { lockDirectory } from './directory-lock.ts';
 
 const TABLES_MAX = 4_096;
@@ -32,6 +33,7 @@ export class LmdbTables {
 
   /** Opens the first numbered subdirectory that is not in use, so that processes can share a configuration. */
   static async open(...directory: string[]): Promise<LmdbTables> {
+    checkPeer('lmdb');
     const { open } = await import('lmdb').catch((cause: unknown) => {
       throw new Error('the package lmdb cannot be loaded; run "npm install lmdb"', { cause });
     });

@@ -1,5 +1,6 @@
 /** Opens an object store on Node.js. */
 
+import { checkPeer } from '../../platform/process/peers.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { DirectoryStore } from './directory-store.ts';
 import { bucketOf, invalidSetting, type StoreSettings } from './location.ts';
@@ -18,6 +19,7 @@ export async function openObjectStore(
   if (invalid) throw new ObjectStoreError('denied', '', `the object store's ${invalid.join(' ')}`);
   const bucket = bucketOf(settings.url);
   if (!bucket) return new DirectoryStore(settings.url, nodeTimers);
+  checkPeer('@aws-sdk/client-s3');
   const sdk = await import('@aws-sdk/client-s3').catch((cause: NodeJS.ErrnoException) => {
     // The code differs between `import` (the library) and `require` (the bundled CLI).
     if (!cause.code?.endsWith('MODULE_NOT_FOUND')) throw cause;

@@ -1,6 +1,8 @@
 /** The connectors use undocumented members of `pg`, so this runs them on the oldest release of the peer range. */
+
 import { createRequire } from 'node:module';
 import { describe, expect, test, vi } from 'vitest';
+import { PEER_RANGES } from '../../../src/platform/process/peers.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { PLAIN, useServers } from '../sources/support.ts';
 import { openSink, openSource } from './support.ts';
@@ -10,7 +12,7 @@ const require = createRequire(import.meta.url);
 
 test('the peer range starts at the tested release', () => {
   const { version } = require('pg-oldest/package.json');
-  expect(require('../../../package.json').peerDependencies.pg).toBe(`^${version}`);
+  expect(PEER_RANGES.pg).toBe(`^${version}`);
 });
 
 describe.skipIf(!hasPostgres)('the oldest driver', () => {
