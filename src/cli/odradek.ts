@@ -3,8 +3,10 @@
  * per command group. This layer uses `client/` and starts nodes through `server/`. Only `dump/` uses broker
  * internals: it reads a node's files with `log/`, `raft/` and `cluster/metadata/`.
  */
+
 import yargs from 'yargs';
 import { odradekCommandLine } from './command-line.ts';
+import { maskNames, unmaskNames } from './queue-names.ts';
 import { run } from './run.ts';
 
 /** The scripts of `odradek completion` pass this option, followed by the words typed so far. */
@@ -13,6 +15,6 @@ const COMPLETION_OPTION = '--get-yargs-completions';
 export function main(args: string[]): Promise<void> {
   return run('odradek', async () => {
     if (args[0] === COMPLETION_OPTION) return (await import('./completion/complete.ts')).completeWords(args);
-    return odradekCommandLine(yargs(args)).parseAsync();
+    return odradekCommandLine(yargs(maskNames(args)).middleware(unmaskNames, true)).parseAsync();
   });
 }

@@ -1,14 +1,14 @@
 /** Parses and validates option values. An invalid value causes a usage error that states what is expected. */
+
 import { homedir } from 'node:os';
+import { bootstrapOf, EDITION_ENV } from '../client/environment.ts';
 import { EDITION } from '../platform/editions.ts';
 import { UsageError } from './run.ts';
 
-export const BOOTSTRAP_ENV = 'ODRADEK_BOOTSTRAP';
-/** If this variable is `true`, all nodes are reached through the bootstrap address, such as a forwarded port. */
-export const ONE_ADDRESS_ENV = 'ODRADEK_ONE_ADDRESS';
-export const EDITION_ENV = 'ODRADEK_EDITION';
+export { BOOTSTRAP_ENV, EDITION_ENV, ONE_ADDRESS_ENV } from '../client/environment.ts';
+
 /** The default value of --bootstrap. */
-export const DEFAULT_BOOTSTRAP = process.env[BOOTSTRAP_ENV] || 'ws://127.0.0.1:7001';
+export const DEFAULT_BOOTSTRAP = bootstrapOf(process.env);
 
 /** The options that every command of `odradek` has. */
 export interface CommonOptions {

@@ -179,3 +179,28 @@ test('the jobs that BullMQ has added are counted and shown with their logs', {
   expect(job.stdout).not.toContain('\x1b');
   expect(jobs.stderr).toContain('BullMQ has added 1 more');
 });
+
+test("commands accept and show BullMQ's names", { timeout: 120_000 }, async () => {
+  const cluster = await startCluster({ nodes: 1 });
+  onTestFinished(() => cluster.stop());
+  const odradek = async (line: string) => {
+    const { stdout, stderr } = await runBin('odradek', [
+      '--bootstrap',
+      cluster.bootstrap,
+      ...line.split(' '),
+    ]);
+    return stdout + stderr;
+  };
+  const queue = new BullQueue('{mail}', { connection: {} }, odradekBackend(cluster.client()));
+  await queue.add('job', {});
+  await queue.close();
+  for (const line of ['list', 'describe {mail}', 'describe -- --7Bmail--7D'])
+    expect(await odradek(`queues ${line}`)).toMatch(/^\{mail\} +1 /m);
+  expect(await odradek('queues cancel bull:{mail} unknown')).toContain("odradek queues jobs '{mail}'");
+  expect(await odradek('topics describe --7Bmail--7D.status --json')).toContain('"--7Bmail--7D.status"');
+  expect(await odradek('acls grant User:a worker {mail} --parent --7Ball--7D --json')).toContain(
+    '"--7Bmail--7D.status"',
+  );
+  expect(await odradek('acls roles')).toMatch(/worker +\{mail\} +--parent '\{all\}'/);
+  expect(await odradek('acls revoke User:a worker {mail}')).toContain('revoked');
+});

@@ -16,6 +16,7 @@ import {
   revocationOf,
 } from '../../client/admin/roles.ts';
 import type { AclEntry, Admin } from '../../client/node.ts';
+import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { shellWord } from '../../platform/text/shell-word.ts';
 import { withConnection } from '../connection.ts';
@@ -117,8 +118,17 @@ function withRoleOptions<T>(command: Argv<T>): Argv<T> {
   return command;
 }
 
-async function grant(options: RoleOptions): Promise<void> {
-  const { bootstrap, json, principal, role, name, dryRun } = options;
+/** Applies `convert` to the names in a grant that are those of queues. */
+const withQueueNames = <Given extends Grant>(given: Given, convert: (name: string) => string): Given => ({
+  ...given,
+  ...(ROLES[given.role].of === 'queue' && { name: convert(given.name) }),
+  ...(given.queue && { queue: given.queue.map(convert) }),
+  ...(given.parent && { parent: given.parent.map(convert) }),
+});
+
+async function grant(given: RoleOptions): Promise<void> {
+  const options = withQueueNames(given, parseQueueName);
+  const { bootstrap, json, principal, role, name, dryRun } = given;
   const problem = grantProblem(options);
   if (problem) throw new UsageError(problem);
   const entries = entriesOf(principal, options);
@@ -158,9 +168,14 @@ async function warnOfPrefixes(admin: Admin, entries: readonly AclEntry[], role: 
   );
 }
 
-function revoke({ bootstrap, json, principal, role, name, dryRun }: RoleOptions): Promise<void> {
+function revoke(given: RoleOptions): Promise<void> {
+  const { bootstrap, json, principal, role, name, dryRun } = given;
   return withConnection(bootstrap, async ({ admin }) => {
-    const revocation = revocationOf(await admin.listAcls({ principal }), role, name);
+    const revocation = revocationOf(
+      await admin.listAcls({ principal }),
+      role,
+      withQueueNames(given, parseQueueName).name,
+    );
     const { records, removed, kept, keptFor } = revocation;
     if (records.length === 0)
       throw new Error(
@@ -170,7 +185,9 @@ function revoke({ bootstrap, json, principal, role, name, dryRun }: RoleOptions)
     if (json) return sayJson({ removed, kept, keptFor });
     if (dryRun) say(entryTable(removed));
     else say(printable(`revoked the role ${role} of ${name} from ${principal}: removed ${countOf(removed)}`));
-    const needing = new Set(keptFor.map((other) => `${other.role} of ${other.name}`));
+    const needing = new Set(
+      keptFor.map((other) => `${other.role} of ${withQueueNames(other, displayQueueName).name}`),
+    );
     if (kept.length > 0) say(printable(`kept ${countOf(kept)} for other roles: ${[...needing].join(', ')}`));
   });
 }
@@ -187,7 +204,9 @@ function roles({
     });
     const flagsOf = (each: Grant) =>
       optionsOf(each).map(([option, value]) => (value ? `--${option} ${shellWord(value)}` : `--${option}`));
-    const rows = held.map((each) => [each.principal, each.role, each.name, flagsOf(each).join(' ')]);
+    const rows = held
+      .map((each) => withQueueNames(each, displayQueueName))
+      .map((each) => [each.principal, each.role, each.name, flagsOf(each).join(' ')]);
     if (json) sayJson(held);
     else say(table(['principal', 'role', 'name', 'options'], rows));
   });

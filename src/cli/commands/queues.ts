@@ -1,10 +1,12 @@
 import type { Argv } from 'yargs';
 import type { JobPriority, QueueDescription } from '../../client/node.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { describeNewTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
+import { queueWord } from '../queue-names.ts';
 import { addCommand } from '../queues/add.ts';
 import { deadLetterCommands } from '../queues/dead-letters.ts';
 import { delayCommands } from '../queues/delayed.ts';
@@ -163,18 +165,18 @@ function summaryText(queues: readonly QueueDescription[]): string {
     const known = <Field extends keyof QueueDescription>(field: Field) =>
       queue.uncounted.includes(field) ? null : queue[field];
     return [
-      queue.paused ? `${queue.name} (paused)` : queue.name,
+      displayQueueName(queue.name) + (queue.paused ? ' (paused)' : ''),
       ...COUNTS.map(known),
       ageText(known('oldestAgeMs')),
       ...Object.values(MORE_COUNTS).map(known),
     ];
   });
   const warnings = queues.flatMap(({ name, problems }) =>
-    problems.map((problem) => yellow(printable(`${name}: ${problem}`))),
+    problems.map((problem) => yellow(printable(`${displayQueueName(name)}: ${problem}`))),
   );
   const failures = queues.flatMap(({ name, claimable }) =>
     claimable?.failed
-      ? `${name}: ${claimable.failed} of BullMQ's jobs failed; see "odradek queues tracked ${name} --state failed"`
+      ? `${displayQueueName(name)}: ${claimable.failed} of BullMQ's jobs failed; see "odradek queues tracked ${queueWord(name)} --state failed"`
       : [],
   );
   return [
@@ -217,7 +219,9 @@ function create({
         ({ name, value }) => name === JOB_TARGETS && value,
       )
     )
-      throw new Error(`the topic ${status} exists, but does not belong to the queue ${queue}`);
+      throw new Error(
+        `the topic ${status} exists, but does not belong to the queue ${displayQueueName(queue)}`,
+      );
     for (const role of priorities ? (['high', 'low'] as const) : []) {
       const main = await describeNewTopic(client, queue);
       await admin.createTopic({
@@ -232,8 +236,8 @@ function create({
     else
       say(
         created
-          ? `Created queue ${queue}.`
-          : `Queue ${queue} uses the existing topic, whose partitions and configs are unchanged.`,
+          ? `Created queue ${displayQueueName(queue)}.`
+          : `Queue ${displayQueueName(queue)} uses the existing topic, whose partitions and configs are unchanged.`,
       );
   });
 }
@@ -255,7 +259,7 @@ async function setRetention(
   await withQueue(options, async ({ client }) => {
     await client.queue(name).configure(settings);
     if (options.json) sayJson({ name, ...settings });
-    else say(`Changed the retention of queue ${name}.`);
+    else say(`Changed the retention of queue ${displayQueueName(name)}.`);
   });
 }
 
@@ -271,7 +275,8 @@ function adopt({
     const configs = await admin.describeConfigs({ topic });
     const stored = (config: string) => configs.find(({ name }) => name === config)?.value;
     const owner = stored('queue.group');
-    if (owner && owner !== queue) throw new Error(`the topic ${topic} belongs to the queue ${owner}`);
+    if (owner && owner !== queue)
+      throw new Error(`the topic ${topic} belongs to the queue ${displayQueueName(owner)}`);
     if (stored('cleanup.policy') !== 'delete')
       throw new Error(
         `the topic ${topic} is compacted, which would lose jobs; set cleanup.policy=delete first`,
@@ -279,7 +284,10 @@ function adopt({
     await admin.alterConfigs(topic, queueTopicConfigs(queue, priority));
     await adopter.configure();
     if (json) sayJson({ name: queue, topic, adopted: true });
-    else say(`The topic ${topic} now belongs to queue ${queue}. Jobs stay until they are finished.`);
+    else
+      say(
+        `The topic ${topic} now belongs to queue ${displayQueueName(queue)}. Jobs stay until they are finished.`,
+      );
   });
 }
 
@@ -287,6 +295,6 @@ function remove(options: QueueArguments): Promise<void> {
   return withQueue(options, async ({ admin }) => {
     const topics = await admin.deleteQueue(options.queue);
     if (options.json) sayJson({ name: options.queue, deleted: true, topics });
-    else say(`Deleted queue ${options.queue} and its topics: ${topics.join(', ')}.`);
+    else say(`Deleted queue ${displayQueueName(options.queue)} and its topics: ${topics.join(', ')}.`);
   });
 }

@@ -3,6 +3,7 @@ import type { DelayedJob, JobSchedule } from '../../client/node.ts';
 import { printable, printableJson } from '../../platform/text/printable.ts';
 import { type CommonOptions, example } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
+import { queueWord } from '../queue-names.ts';
 import {
   jobJson,
   LIMIT,
@@ -97,12 +98,12 @@ function cancel(
     const queue = client.queue(options.queue);
     if (schedule && !(await queue.unschedule(id)))
       throw new Error(
-        `there is no schedule "${id}"; "odradek queues delayed ${queue.name} --schedules" lists them`,
+        `there is no schedule "${id}"; "odradek queues delayed ${queueWord(queue.name)} --schedules" lists them`,
       );
     // A delayed job is cancelled by its key, which spares the search.
     if (!schedule && !(await queue.cancel(id)) && !(await admin.cancelJob(queue.name, id)))
       throw new Error(
-        `the job "${id}" is unknown, finished, or running without being tracked; see "odradek queues jobs ${queue.name}"`,
+        `the job "${id}" is unknown, finished, or running without being tracked; see "odradek queues jobs ${queueWord(queue.name)}"`,
       );
     if (options.json) sayJson({ name: queue.name, id, cancelled: true });
     else say(`Cancelled ${kind} ${printable(id)}.`);

@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { lastStackOf, nameOf, withoutLog } from '../../client/queue/job-details.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
 import { printJson } from '../../values/json.ts';
@@ -132,7 +133,7 @@ function show(options: QueueArguments & { readonly id: string }): Promise<void> 
     const found = await admin.findJob(queue, id);
     if (found === undefined)
       throw new Error(
-        `queue ${queue} has no job "${id}"; a completed job is found only if it was tracked, and until its status expires`,
+        `queue ${displayQueueName(queue)} has no job "${id}"; a completed job is found only if it was tracked, and until its status expires`,
       );
     const tracked = found.status && (await rawQueue(client, queue).getJob(id));
     const log = found.status ? await rawQueue(client, queue).getJobLogs(id).catch(withoutLog) : [];
@@ -216,7 +217,7 @@ function advance(
   const { done, refusal } = ADVANCES[action];
   return withQueue(options, async ({ client }) => {
     if (!(await rawQueue(client, name)[action](id)))
-      throw new Error(`the job "${id}" of queue ${name} ${refusal}`);
+      throw new Error(`the job "${id}" of queue ${displayQueueName(name)} ${refusal}`);
     if (options.json) sayJson({ name, id, [done.toLowerCase()]: true });
     else say(`${done} job ${printable(id)}.`);
   });
@@ -227,7 +228,12 @@ function setPaused(options: QueueArguments, paused: boolean): Promise<void> {
   return withQueue(options, async ({ admin }) => {
     await admin.setQueuePaused(name, paused);
     if (options.json) sayJson({ name, paused });
-    else say(paused ? `Paused queue ${name}. Running jobs continue.` : `Resumed queue ${name}.`);
+    else
+      say(
+        paused
+          ? `Paused queue ${displayQueueName(name)}. Running jobs continue.`
+          : `Resumed queue ${displayQueueName(name)}.`,
+      );
   });
 }
 
@@ -236,6 +242,6 @@ function drain(options: QueueArguments & { readonly delayed: boolean }): Promise
   return withQueue(options, async ({ admin }) => {
     const { count } = await admin.drainQueue(name, { delayed });
     if (options.json) sayJson({ name, count });
-    else say(`Discarded ${count} ${count === 1 ? 'job' : 'jobs'} of queue ${name}.`);
+    else say(`Discarded ${count} ${count === 1 ? 'job' : 'jobs'} of queue ${displayQueueName(name)}.`);
   });
 }

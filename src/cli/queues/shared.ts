@@ -3,11 +3,13 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { Admin, JobRecord, Odradek } from '../../client/node.ts';
+import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
 import { bytes } from '../../client/serde.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { type CommonOptions, integer, NUMERIC, optional } from '../options.ts';
 import { note } from '../output.ts';
+import { queueWord } from '../queue-names.ts';
 import { contentMembers, utf8Text } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 
@@ -16,7 +18,12 @@ export interface QueueArguments extends CommonOptions {
 }
 
 export const named = (command: Argv<CommonOptions>) =>
-  command.positional('queue', { type: 'string', demandOption: true, describe: 'Queue name' });
+  command.positional('queue', {
+    type: 'string',
+    demandOption: true,
+    coerce: parseQueueName,
+    describe: "Queue name, or BullMQ's name or prefix:name",
+  });
 
 /** Connects and checks that the queue exists, so that a misspelled name does not look like an empty queue. */
 export function withQueue(
@@ -26,7 +33,9 @@ export function withQueue(
   return withConnection(bootstrap, async (connection) => {
     await connection.admin.describeTopics([queue]).catch((error: Error & { readonly code?: string }) => {
       if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
-      throw new Error(`there is no queue "${queue}"; "odradek queues list" shows all queues`);
+      throw new Error(
+        `there is no queue "${displayQueueName(queue)}"; "odradek queues list" shows all queues`,
+      );
     });
     await work(connection);
   });
@@ -117,5 +126,5 @@ export async function noteClaimable(admin: Admin, queue: string, states: readonl
   const { claimable = {} } = await admin.describeQueue(queue).catch(() => ({ claimable: {} }));
   for (const [state, count] of Object.entries<number>(claimable))
     if (count > 0 && states.includes(state))
-      note(`BullMQ has added ${count} more (odradek queues tracked ${queue} --state ${state})`);
+      note(`BullMQ has added ${count} more (odradek queues tracked ${queueWord(queue)} --state ${state})`);
 }

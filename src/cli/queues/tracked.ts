@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { JobRecord, JobState } from '../../client/node.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { printableJson } from '../../platform/text/printable.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { type CommonOptions, example } from '../options.ts';
@@ -133,6 +134,6 @@ function clean(
   return withQueue(options, async ({ client }) => {
     const { count } = await rawQueue(client, name).clean({ state, olderThanMs });
     if (options.json) sayJson({ name, state, count });
-    else say(`Removed ${count} ${state} ${count === 1 ? 'job' : 'jobs'} of queue ${name}.`);
+    else say(`Removed ${count} ${state} ${count === 1 ? 'job' : 'jobs'} of queue ${displayQueueName(name)}.`);
   });
 }

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { displayQueueName, parseQueueName } from '../../../src/client/queue/bullmq-names.ts';
 import { queueNameOf } from '../../../src/integrations/bullmq/index.ts';
 import { qualifiedNameOf, queueOf } from '../../../src/integrations/bullmq/names.ts';
 
@@ -47,4 +48,25 @@ test('a name whose escapes are too long is in base64url, until that is too long'
   for (const name of [' '.repeat(51), `mail-${'通知'.repeat(20)}`, 'ÿ?'.repeat(30), '--xQQ'])
     expect(qualifiedNameOf(queueNameOf(name))).toBe(`bull:${name}`);
   expect(() => queueNameOf(' '.repeat(148))).toThrow(expect.objectContaining({ code: 'INVALID_CONFIG' }));
+});
+
+test('every queue is shown by a name that leads back to it', () => {
+  const shown = [
+    'emails',
+    '{mail}',
+    'shop:emails',
+    'bull:emails.status',
+    'bull:*',
+    'a--FF',
+    'a--41',
+    '--x',
+    'a--1B',
+  ];
+  expect(shown.map(parseQueueName).map(displayQueueName)).toEqual(shown);
+  fc.assert(
+    fc.property(fc.string({ unit: 'binary', minLength: 1, maxLength: 30 }), (name) => {
+      const queue = queueNameOf(name);
+      expect(parseQueueName(displayQueueName(queue))).toBe(queue);
+    }),
+  );
 });
