@@ -19,6 +19,7 @@ import { build, transform } from 'esbuild';
 /** The files in dist/ that package.json exports, and their sources. The files keep their paths if a source moves. */
 const EXPORTS = {
   'bullmq/index': 'integrations/bullmq/index',
+  'bullmq/register': 'integrations/bullmq/register',
   'client/node': 'client/node',
   'client/live/node': 'client/live/node',
   'nest/index': 'integrations/nest/index',

@@ -4,6 +4,7 @@ import type { JobJson } from 'bullmq';
 import type { AddResult, NewJob } from '../../protocol/job-calls.ts';
 import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import { JOBS_ADDED_MAX } from '../../protocol/messages/job-calls.ts';
+import { coercedJobOptions } from './coercion.ts';
 import { conflictError } from './errors.ts';
 import { newJobOf } from './jobs.ts';
 import { qualifiedNameOf, queueNameOf } from './names.ts';
@@ -40,11 +41,14 @@ function partsOf(jobs: readonly NewJob[]): NewJob[][] {
 }
 
 /** Returns the id of a job, or the error for a job that was not added. */
-function idOf(result: AddResult | undefined, { id, parent }: NewJob): string | Error {
+function idOf(scope: QueueScope, result: AddResult | undefined, { id, parent }: NewJob): string | Error {
   if (typeof result !== 'object' || result === null) return result ?? (id as string);
-  const parentKey = parent && `${qualifiedNameOf(parent.queue)}:${parent.id}`;
+  const parentKey = parent && `${scope.shownKey(qualifiedNameOf(parent.queue))}:${parent.id}`;
   return conflictError(result.conflict, { command: 'addJob', parentKey });
 }
+
+const addsChild = (method: string, [job]: readonly unknown[]): boolean =>
+  method === 'addJob' && Boolean((job as JobJson).parent);
 
 export class Adding {
   readonly #scope: QueueScope;
@@ -61,7 +65,7 @@ export class Adding {
     entries: readonly Entry[],
     onJobAdded?: (index: number, id: string) => void,
   ): Promise<string[]> {
-    const jobs = entries.map(({ job, jobId }) => newJobOf(job, jobId));
+    const jobs = entries.map(({ job, jobId }) => this.#newJob(job, jobId));
     const isSimple = jobs.length === 1 && !jobs[0]?.parent;
     const ids = await (isSimple
       ? this.#add(this.#scope.queue, jobs)
@@ -75,9 +79,9 @@ export class Adding {
   async addFlow(entries: readonly FlowEntry[]): Promise<[Error | null, string | number][]> {
     const byKey = new Map<string, NewJob>();
     const jobs = entries.map(({ jobData, jobId, prefix, queueName }) => {
-      const job = newJobOf(jobData, jobId);
+      const job = this.#newJob(jobData, jobId);
       const parent = job.parent && byKey.get(jobKeyOf(job.parent));
-      job.queue = queueNameOf(queueName, prefix);
+      job.queue = queueNameOf(queueName, this.#scope.storedKey(`${prefix ?? this.#scope.prefix}`));
       if (job.parent) job.route = 'parent';
       if (parent) parent.children = (parent.children ?? 0) + 1;
       byKey.set(jobKeyOf({ queue: job.queue, id: jobId }), job);
@@ -85,27 +89,44 @@ export class Adding {
     });
     const [first] = jobs;
     const ids = first
-      ? await this.#scope.link.whole(this.#addParts(first.parent?.queue ?? (first.queue as string), jobs))
+      ? await this.#scope.link.whole(this.#addInOrder(first.parent?.queue ?? (first.queue as string), jobs))
       : [];
     return ids.map((id) => (typeof id === 'string' ? [null, id] : [id, -1]));
   }
 
+  #newJob(job: JobJson, id: string): NewJob {
+    const coerced = { ...job, opts: coercedJobOptions(job.opts) };
+    if (job.parent) coerced.parent = { ...job.parent, queueKey: this.#scope.storedKey(job.parent.queueKey) };
+    return newJobOf(coerced, id);
+  }
+
   /** A child in another queue is added by that queue, which cannot know whether the parent exists. */
-  async #addChecked(jobs: readonly NewJob[]): Promise<(string | Error)[]> {
+  #addChecked(jobs: readonly NewJob[]): Promise<(string | Error)[]> {
     const others = new Map<string, NewJob>();
     for (const job of jobs)
       if (job.parent && job.parent.queue !== this.#scope.queue) others.set(jobKeyOf(job.parent), job);
     const check = async (job: NewJob) => {
       const { queue, id } = job.parent as NonNullable<NewJob['parent']>;
       if (!(await this.#scope.link.session(queue).query('state', { id })))
-        throw idOf({ conflict: 'missing-parent' }, job);
+        throw idOf(this.#scope, { conflict: 'missing-parent' }, job);
     };
-    if (others.size > 0) await Promise.all(Array.from(others.values(), check));
-    return await this.#addParts(this.#scope.queue, jobs);
+    const { link, queue } = this.#scope;
+    if (others.size === 0) return this.#addInOrder(queue, jobs);
+    const checked = Promise.all(Array.from(others.values(), check));
+    const added = checked.then(() => this.#addParts(queue, partsOf(jobs)));
+    // One job has its place in the session's order as soon as it is checked.
+    if (jobs.length === 1) link.order.hold(checked, addsChild);
+    else link.order.hold(added);
+    return added;
   }
 
-  async #addParts(queue: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
+  #addInOrder(queue: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
     const parts = partsOf(jobs);
+    const added = this.#addParts(queue, parts);
+    return parts.length > 1 ? this.#scope.link.order.hold(added) : added;
+  }
+
+  async #addParts(queue: string, parts: readonly NewJob[][]): Promise<(string | Error)[]> {
     // Only a job that has a part to itself can be too large, and the parts before it must not be added then.
     for (const [job] of parts.slice(1))
       if ((job?.value.length ?? 0) > PART_CHARS / 2)
@@ -121,7 +142,11 @@ export class Adding {
       session.add({ jobs }),
     );
     return jobs.map((job, at) =>
-      idOf(results[at] ?? renamed?.get(jobKeyOf({ queue: job.queue ?? queue, id: job.id ?? '' })), job),
+      idOf(
+        this.#scope,
+        results[at] ?? renamed?.get(jobKeyOf({ queue: job.queue ?? queue, id: job.id ?? '' })),
+        job,
+      ),
     );
   }
 }

@@ -4,6 +4,7 @@ import type { IQueueBackend, KeysMap } from 'bullmq';
 import { LruMap } from '../../platform/lru-map.ts';
 import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import { Adding } from './adding.ts';
+import type { CallOrder } from './call-order.ts';
 import { Changing } from './changing.ts';
 import { noRedis } from './errors.ts';
 import { Listening } from './listening.ts';
@@ -13,6 +14,14 @@ import { QueueScope } from './scope.ts';
 import { Working } from './working.ts';
 
 const SIBLINGS_MAX = 1_000;
+/** The methods that always hold later ones back. Those that add or remove jobs decide for each call. */
+const SEVERAL_CALLS: readonly string[] = [
+  'cleanJobsByState',
+  'drain',
+  'obliterate',
+  'pause',
+  'removeChildDependency',
+] satisfies (keyof Changing)[];
 
 /** The keys of a queue in Redis. BullMQ and its dashboards derive names from them. */
 const KEYS = [
@@ -33,18 +42,30 @@ type Listener = (...args: any[]) => void;
 type Methods<Part> = { [Name in keyof Part]: Part[Name] };
 
 export function createBackend(scope: QueueScope): IQueueBackend {
-  const calls = {
+  const calls = inOrder(scope.link.order, {
     ...methodsOf(new Adding(scope)),
     ...methodsOf(new Changing(scope)),
     ...methodsOf(new Reading(scope)),
     ...methodsOf(new Schedulers(scope)),
-  };
+  });
   return Object.assign(
     new OdradekBackend(scope),
     calls,
     methodsOf(new Listening(scope)),
     methodsOf(new Working(scope, calls)),
   );
+}
+
+/** Makes each method wait for the operations of several calls that were started before it. */
+function inOrder<Calls extends Record<string, (...args: never[]) => Promise<unknown>>>(
+  order: CallOrder,
+  calls: Calls,
+): Calls {
+  const ordered = Object.entries(calls).map(([name, method]) => {
+    const start = SEVERAL_CALLS.includes(name) ? (...args: never[]) => order.hold(method(...args)) : method;
+    return [name, (...args: never[]) => order.run(name, args, () => start(...args))];
+  });
+  return Object.fromEntries(ordered);
 }
 
 /** Returns the public methods of a part, bound to it. A part has no other public members. */

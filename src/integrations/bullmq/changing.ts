@@ -8,9 +8,11 @@ import { StatusTopic } from '../../client/queue/status-topic.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
 import type { QueueEvent } from '../../protocol/job-calls.ts';
 import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
+import { numberOrNone } from './coercion.ts';
 import { conflictError, failing } from './errors.ts';
-import { clamped, numberOf } from './jobs.ts';
+import { clamped } from './jobs.ts';
 import { eventIdOf } from './listening.ts';
+import { deleteIfUnused } from './queue-deletion.ts';
 import { listOf, SETTINGS } from './reading.ts';
 import type { QueueScope } from './scope.ts';
 
@@ -35,12 +37,12 @@ export class Changing {
   }
 
   addLog(id: string, logRow: string, keepLogs?: number): Promise<number> {
-    const args = { id: `${id}`, line: `${logRow ?? ''}`, keep: numberOf(keepLogs) };
+    const args = { id: `${id}`, line: `${logRow ?? ''}`, keep: numberOrNone(keepLogs) };
     return this.#scope.session.change('log', args).catch(failing({ command: 'addLog', id }));
   }
 
   async clearLogs(id: string, keepLogs?: number): Promise<void> {
-    await this.#scope.session.change('trimLog', { id: `${id}`, keep: numberOf(keepLogs) ?? 0 });
+    await this.#scope.session.change('trimLog', { id: `${id}`, keep: numberOrNone(keepLogs) ?? 0 });
   }
 
   async changeDelay(id: string, delay: number): Promise<void> {
@@ -102,7 +104,10 @@ export class Changing {
     const removing = async () =>
       !(withChildren && (await this.#hasLocks(id))) &&
       (await this.#scope.session.change('remove', { id, withChildren }));
-    return this.#scope.link.whole(removing().then(Number, failing({ command: 'removeJob', id })));
+    return this.#scope.link.order.hold(
+      removing().then(Number, failing({ command: 'removeJob', id })),
+      (method) => method === 'remove',
+    );
   }
 
   /** Follows the unfinished descendants of a job through their queues. */
@@ -163,7 +168,7 @@ export class Changing {
       const cleaned = await this.#scope.session.change('clean', {
         list,
         untilMs,
-        limit: (limit || TIME_MAX) - ids.length,
+        limit: (numberOrNone(limit) || TIME_MAX) - ids.length,
       });
       ids.push(...cleaned.ids);
       hasMore = cleaned.hasMore;
@@ -176,23 +181,21 @@ export class Changing {
     const args = { withRunning: Boolean(force), limit: clamped(count) };
     if (await this.#scope.session.change('obliterate', args).catch(failing({ command: 'obliterate' })))
       return 1;
-    await this.#setPaused(false);
+    const isDeleted = this.#scope.link.deletesOnObliterate && (await deleteIfUnused(this.#scope));
+    if (!isDeleted) await this.#setPaused(false);
     return 0;
   }
 
-  pause(isPaused: boolean): Promise<void> {
-    const event: QueueEvent = [isPaused ? 'paused' : 'resumed', null];
-    return this.#scope.link.whole(
-      this.#setPaused(isPaused)
-        .then(() => this.#scope.session.change('publish', { event }))
-        .then(),
-    );
+  async pause(isPaused: boolean): Promise<void> {
+    await this.#setPaused(isPaused);
+    await this.#scope.session.change('publish', { event: [isPaused ? 'paused' : 'resumed', null] });
   }
 
   /** The queue's own setting is the only one, so our workers, the CLI and the console agree with BullMQ. */
   async #setPaused(isPaused: boolean): Promise<void> {
     const calls = new AdminCalls(this.#scope.link.cluster, {});
-    await this.#scope.session.query('state', { id: '' });
+    // This creates the queue if it is missing.
+    await this.#scope.session.change('configure', { settings: [] });
     await setQueuePaused(calls, this.#scope.queue, isPaused);
     // The owner catches up with the controller before it counts.
     await new StatusTopic(calls, this.#scope.queue).count();
@@ -231,7 +234,9 @@ export class Changing {
       null,
       ...Object.entries(fields).flatMap(([key, value]) => [key, `${value ?? ''}`]),
     ];
-    return eventIdOf(await this.#scope.session.change('publish', { event, eventsMax: numberOf(maxEvents) }));
+    return eventIdOf(
+      await this.#scope.session.change('publish', { event, eventsMax: numberOrNone(maxEvents) }),
+    );
   }
 
   /** Every job is in exactly one state, so none is orphaned. */

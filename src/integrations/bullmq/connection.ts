@@ -9,7 +9,9 @@ import { applicationTimeMs } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
+import { CallOrder } from './call-order.ts';
 import { connectionClosed } from './errors.ts';
+import { creatingOnWrite } from './missing-queue.ts';
 
 const TIMEOUT_MS = 30_000;
 const ATTEND_MS = 5_000;
@@ -38,6 +40,8 @@ export class Connection {
   /** Names this object in the list of a queue's clients. */
   readonly id: string;
   readonly listeners = new Map<string, Set<Listener>>();
+  readonly order = new CallOrder();
+  readonly deletesOnObliterate: boolean;
   closing: Promise<void> | undefined;
   readonly #shared: SharedClient;
   readonly #claims: ClaimClient;
@@ -58,11 +62,13 @@ export class Connection {
     {
       timeoutMs = TIMEOUT_MS,
       replicationFactor,
-    }: { timeoutMs?: number | undefined; replicationFactor?: number },
+      deleteOnObliterate = false,
+    }: { timeoutMs?: number | undefined; replicationFactor?: number; deleteOnObliterate?: boolean },
   ) {
     this.client = shared.open();
     this.cluster = this.client.internalCluster();
     this.role = role;
+    this.deletesOnObliterate = deleteOnObliterate;
     this.id = uuidFrom(this.cluster.runtime.random.bytes(16));
     this.#shared = shared;
     this.#claims = ClaimClient.of(this.cluster);
@@ -90,6 +96,7 @@ export class Connection {
     session = this.#claims.session(queue, {
       // A worker that gave up on reporting a result would fail the job.
       timeoutMs: this.role === 'caller' ? this.#timeoutMs : Number.POSITIVE_INFINITY,
+      send: this.role === 'caller' ? creatingOnWrite() : undefined,
       nowMs: applicationTimeMs,
       onError: (error) => this.emit('error', error),
     });
@@ -160,9 +167,10 @@ export class Connection {
     this.interrupt(true);
     await before?.();
     const outage = new Promise<void>((resolve) => (this.#giveUp = resolve));
-    const settled = Promise.allSettled(this.#unfinished).then(() =>
-      Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())),
-    );
+    const settled = this.order
+      .started()
+      .then(() => Promise.allSettled(this.#unfinished))
+      .then(() => Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())));
     if (!force) await atMost(timers, timeoutMs, Promise.race([settled, outage]));
     const leaving =
       queue === undefined ? undefined : this.session(queue).query('attend', { client: this.id });

@@ -3,10 +3,12 @@
 import type { BackendFactory } from 'bullmq';
 import type { OdradekClient } from '../../client/index.ts';
 import { Odradek, type OdradekOptions } from '../../client/node.ts';
-import { check, integer, object } from '../../client/option-rules.ts';
+import { check, integer, object, ofType } from '../../client/option-rules.ts';
+import { withEdition } from '../../platform/editions.ts';
 import { LruMap } from '../../platform/lru-map.ts';
 import { createBackend } from './backend.ts';
 import { Connection, type SharedClient } from './connection.ts';
+import { warnOfRedis } from './copies.ts';
 import { queueNameOf } from './names.ts';
 import { prefixOf, serverOf, timeoutOf } from './redis-options.ts';
 import { QueueScope } from './scope.ts';
@@ -20,9 +22,18 @@ export interface BullMqBackendOptions {
   readonly timeoutMs?: number;
   /** The replication factor of the queues that have to be created. Defaults to that of the cluster. */
   readonly replicationFactor?: number;
+  /**
+   * Makes `obliterate` also delete the queue's topics and settings, unless it still has jobs, workers or `QueueEvents`.
+   * Requires the role `operator`. Default true with the client's edition 2027, and otherwise false.
+   */
+  readonly deleteOnObliterate?: boolean;
 }
 
-const OPTIONS = object({ timeoutMs: integer(1, 2 ** 31 - 1), replicationFactor: integer(1, 32_767) });
+const OPTIONS = object({
+  timeoutMs: integer(1, 2 ** 31 - 1),
+  replicationFactor: integer(1, 32_767),
+  deleteOnObliterate: ofType('boolean'),
+});
 
 /**
  * Returns a backend factory for BullMQ. With the options of a client, it opens one while any of BullMQ's objects is
@@ -42,12 +53,12 @@ export function odradekBackend(
   const shared =
     'internalCluster' in Object(client) ? borrowed(client as OdradekClient) : owned(client as OdradekOptions);
   const servers = new LruMap<string, string>(10_000);
-  return (name, opts, { blocking = false, withBlockingConnection = false } = {}) => {
+  const factory: BackendFactory = (name, opts, { blocking = false, withBlockingConnection = false } = {}) => {
     const role = withBlockingConnection ? 'worker' : blocking ? 'events' : 'caller';
     // An invalid name must fail before the client has another user.
     const queue = name && queueNameOf(name, prefixOf(opts));
     const connection = new Connection(shared, role, {
-      ...options,
+      ...withEdition(client.edition, 'bullmq', options),
       timeoutMs: options.timeoutMs ?? timeoutOf(opts),
     });
     const server = serverOf(opts);
@@ -58,6 +69,8 @@ export function odradekBackend(
       );
     return createBackend(new QueueScope(connection, name, opts));
   };
+  warnOfRedis(factory);
+  return factory;
 }
 
 const borrowed = (client: OdradekClient): SharedClient => ({ open: () => client, close: async () => {} });

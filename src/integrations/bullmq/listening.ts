@@ -27,7 +27,7 @@ export class Listening {
     return `${this.#scope.prefix}:${toBase64(new TextEncoder().encode(this.#scope.name))}${suffix}`;
   }
 
-  /** Resolves once the queue exists. A failure is not remembered, because the cluster may only have been away. */
+  /** Resolves once the cluster has responded. A failure is not remembered, because the cluster may only have been away. */
   waitUntilReady(): Promise<void> {
     this.#ready ??= this.#connect().then(
       () => this.#scope.link.emit('ready'),

@@ -4,7 +4,8 @@ import type { DependenciesOpts, JobJson, JobState, JobType } from 'bullmq';
 import { ClientError } from '../../client/errors.ts';
 import type { ChildState, JobListName } from '../../protocol/job-calls.ts';
 import { parseJobKey } from '../../protocol/job-tracking.ts';
-import { clamped, jobJsonOf } from './jobs.ts';
+import { indexRange, numberOrNone } from './coercion.ts';
+import { jobJsonOf } from './jobs.ts';
 import { bullKeyOf } from './names.ts';
 import { countSchedulers } from './schedulers.ts';
 import type { QueueScope } from './scope.ts';
@@ -39,11 +40,6 @@ export function listOf(type: string): JobListName | undefined {
   throw new ClientError('INVALID_CONFIG', `Unknown job state: ${type}`);
 }
 
-const indexes = (start: unknown, end: unknown) => ({
-  start: clamped(Number(start)),
-  end: clamped(Number(end)),
-});
-
 export class Reading {
   readonly #scope: QueueScope;
 
@@ -53,7 +49,7 @@ export class Reading {
 
   async getJobData(jobId: string): Promise<JobJson | undefined> {
     const job = await this.#scope.session.query('job', { id: `${jobId}` });
-    return job ? jobJsonOf(job) : undefined;
+    return job ? this.#scope.shownJob(jobJsonOf(job)) : undefined;
   }
 
   async getState(jobId: string): Promise<JobState | 'unknown'> {
@@ -83,7 +79,7 @@ export class Reading {
   ): Promise<{ logs: string[]; count: number }> {
     const { items, total } = await this.#scope.session.range('log', {
       id: `${jobId}`,
-      ...indexes(start, end),
+      ...indexRange(start, end),
       isReversed: !asc,
     });
     return { logs: items, count: total };
@@ -111,7 +107,7 @@ export class Reading {
       if (!list) return [];
       const { items } = await this.#scope.session.range('list', {
         list,
-        ...indexes(start, end),
+        ...indexRange(start, end),
         isReversed: !asc,
       });
       // BullMQ reverses the states that Redis keeps in lists.
@@ -129,7 +125,8 @@ export class Reading {
     const names = Object.keys(CHILDREN) as (keyof typeof CHILDREN)[];
     const paged = names.filter((name) => opts[name]);
     const parts = (paged.length > 0 ? paged : names).map(async (name) => {
-      const { cursor = 0, count = opts[name] ? CHILDREN_PER_PAGE : 0 } = opts[name] ?? {};
+      const cursor = numberOrNone(opts[name]?.cursor) ?? 0;
+      const count = numberOrNone(opts[name]?.count) ?? (opts[name] ? CHILDREN_PER_PAGE : 0);
       const { items, total } = await this.#children(jobId, CHILDREN[name], cursor, cursor + count - 1);
       const values = items.map(([key, text]) => [key, name === 'processed' ? JSON.parse(text) : text]);
       const isMap = name === 'processed' || name === 'ignored';
@@ -162,7 +159,7 @@ export class Reading {
     const { items, total } = await this.#scope.session.range('children', {
       id,
       state,
-      ...indexes(start, end),
+      ...indexRange(start, end),
     });
     const children = (fetchJobs ? items : []).map(([child]) => parseJobKey(child));
     const jobs = await Promise.all(
@@ -171,11 +168,11 @@ export class Reading {
     return {
       cursor: '0',
       items: items.map(([child, text]) => ({
-        id: bullKeyOf(child),
+        id: this.#scope.shownKey(bullKeyOf(child)),
         ...(text !== null && { v: JSON.parse(text) }),
       })),
       total,
-      jobs: jobs.flatMap((job) => (job ? jobJsonOf(job) : [])),
+      jobs: jobs.flatMap((job) => (job ? this.#scope.shownJob(jobJsonOf(job)) : [])),
     };
   }
 
@@ -186,7 +183,7 @@ export class Reading {
   ): Promise<[string[], string[], number]> {
     const { count, sinceMs, earlierCount, items, total } = await this.#scope.session.range('metrics', {
       state,
-      ...indexes(start, end),
+      ...indexRange(start, end),
     });
     return [[count, sinceMs, earlierCount].map(String), items.map(String), total];
   }
@@ -234,8 +231,11 @@ export class Reading {
     const { items, total } = await this.#scope.session.range('children', {
       id: `${jobId}`,
       state,
-      ...indexes(start, end),
+      ...indexRange(start, end),
     });
-    return { items: items.map(([key, text]): [string, string] => [bullKeyOf(key), text ?? '']), total };
+    return {
+      items: items.map(([key, text]): [string, string] => [this.#scope.shownKey(bullKeyOf(key)), text ?? '']),
+      total,
+    };
   }
 }

@@ -25,12 +25,18 @@ function redisOf({ connection }: Options): RedisOptions {
 }
 
 /** Queues of one name in different databases are different queues, so a database other than 0 joins the prefix. */
-export function prefixOf(opts: Options): string {
-  const { prefix = DEFAULT_PREFIX } = opts;
+export function databasePrefixOf(opts: Options): string {
   const { db, database, url } = redisOf(opts);
   const number = Number(/^\w+:\/\/[^/]*\/(\d+)/.exec(url ?? '')?.[1] ?? db ?? database ?? 0);
-  return number > 0 && !prefix.startsWith(`db${number}:`) ? `db${number}:${prefix}` : prefix;
+  return number > 0 ? `db${number}:` : '';
 }
+
+export const inDatabase = (database: string, key: string): string =>
+  key.startsWith(database) ? key : database + key;
+
+/** Returns the prefix from which our name of a queue is derived. */
+export const prefixOf = (opts: Options): string =>
+  inDatabase(databasePrefixOf(opts), `${opts.prefix ?? DEFAULT_PREFIX}`);
 
 /** Returns the Redis server that the options name, if they name one. */
 export function serverOf(opts: Options): string | undefined {

@@ -2,6 +2,7 @@
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import type { Schedule } from '../../protocol/job-calls.ts';
+import { coercedJobOptions, indexRange, numberOrNone } from './coercion.ts';
 import { failing } from './errors.ts';
 import { contentOf, numberOf } from './jobs.ts';
 import type { QueueScope } from './scope.ts';
@@ -29,14 +30,14 @@ export class Schedulers {
         id: `${id}`,
         nextAt: numberOf(nextMillis),
         everyMs: numberOf(opts.every) || undefined,
-        offsetMs: numberOf(opts.offset),
+        offsetMs: numberOrNone(opts.offset),
         cron: opts.pattern || undefined,
         timeZone: opts.tz || undefined,
         startAt: numberOf(opts.startDate),
         endAt: numberOf(opts.endDate),
-        limit: numberOf(opts.limit),
+        limit: numberOrNone(opts.limit),
         details: JSON.stringify(templateOpts),
-        job: contentOf(opts.name, templateData, { ...jobOpts, delay: 0 }),
+        job: contentOf(opts.name, templateData, { ...coercedJobOptions(jobOpts), delay: 0 }),
       })
       .catch(failing({ command: 'addJobScheduler' }));
     return [added.id, added.delayMs];
@@ -49,7 +50,7 @@ export class Schedulers {
     jobOpts: JobsOptions & { repeat?: { count?: number } },
     producerId = '',
   ): Promise<string | null> {
-    const job = contentOf('', '', { ...jobOpts, delay: 0 });
+    const job = contentOf('', '', { ...coercedJobOptions(jobOpts), delay: 0 });
     const count = jobOpts.repeat?.count ?? 1;
     return this.#scope.session.change('advanceSchedule', {
       id,
@@ -84,7 +85,10 @@ export class Schedulers {
   }
 
   async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
-    const { items } = await this.#scope.session.range('schedules', { start, end, isReversed: !asc });
+    const { items } = await this.#scope.session.range('schedules', {
+      ...indexRange(start, end),
+      isReversed: !asc,
+    });
     return items.flat().map(String);
   }
 }

@@ -1,10 +1,10 @@
 /** What the parts of a backend share: the names of its queue, its options and its connection. */
 
-import type { WorkerOptions } from 'bullmq';
+import type { JobJson, WorkerOptions } from 'bullmq';
 import type { ClaimSession } from '../../client/queue/claims/claim-client.ts';
 import type { Connection } from './connection.ts';
-import { queueNameOf } from './names.ts';
-import { prefixOf } from './redis-options.ts';
+import { DEFAULT_PREFIX, queueNameOf } from './names.ts';
+import { databasePrefixOf, inDatabase, prefixOf } from './redis-options.ts';
 
 export class QueueScope {
   readonly link: Connection;
@@ -16,18 +16,41 @@ export class QueueScope {
   readonly queue: string;
   /** The worker may change its options later. */
   readonly opts: Partial<WorkerOptions>;
+  readonly #database: string;
 
   constructor(link: Connection, name: string, opts: Partial<WorkerOptions>, ownsLink = true) {
     this.link = link;
     this.ownsLink = ownsLink;
     this.name = name;
-    this.prefix = prefixOf(opts);
-    this.queue = name && queueNameOf(name, this.prefix);
+    this.prefix = `${opts.prefix ?? DEFAULT_PREFIX}`;
+    this.#database = databasePrefixOf(opts);
+    this.queue = name && queueNameOf(name, prefixOf(opts));
     this.opts = opts;
   }
 
   get session(): ClaimSession {
     return this.link.session(this.queue);
+  }
+
+  /** Adds the Redis database to a prefix or key of the application, whose own keys never name it. */
+  storedKey(key: string): string {
+    return inDatabase(this.#database, key);
+  }
+
+  /** The inverse of `storedKey`. */
+  shownKey(key: string): string {
+    const isAdded = key.startsWith(this.#database) && !this.prefix.startsWith(this.#database);
+    return isAdded ? key.slice(this.#database.length) : key;
+  }
+
+  /** Applies `shownKey` to the keys in a job. */
+  shownJob(job: JobJson): JobJson {
+    const { parent, parentKey, deferredFailure } = job;
+    if (parent) parent.queueKey = this.shownKey(parent.queueKey);
+    if (parentKey) job.parentKey = this.shownKey(parentKey);
+    if (deferredFailure)
+      job.deferredFailure = deferredFailure.replace(/(?<=^child ).*/s, (key) => this.shownKey(key));
+    return job;
   }
 
   toKey(type: string): string {

@@ -23,6 +23,8 @@ const DEFAULT_NAME = '__default__';
 const CONCURRENCY_MAX = 10_000;
 const CLOSE_MS = 1_000;
 
+const slotsFor = (concurrency: number): number => Math.min(CONCURRENCY_MAX, Math.ceil(concurrency));
+
 interface Held {
   readonly json: JobJson;
   readonly context: JobContext;
@@ -50,7 +52,7 @@ export class TicketBridge {
     const handler = (job: Job, context: JobContext) => this.#hold(job, context);
     unclaimingHandlers.add(handler);
     this.#worker = this.#queue.work(handler, {
-      concurrency: Math.min(CONCURRENCY_MAX, Math.ceil(concurrency)),
+      concurrency: slotsFor(concurrency),
     });
     this.#worker.on('error', ({ error }) => link.report(error));
     this.#worker.on('failed', ({ job, error }) => {
@@ -72,7 +74,7 @@ export class TicketBridge {
   async unlessReady<T>(wait: (signal: AbortSignal) => Promise<T>, signal: AbortSignal): Promise<T | null> {
     const stop = new AbortController();
     const end = () => stop.abort();
-    this.#worker.resume();
+    this.#offerSlot();
     this.#onReady = end;
     signal.addEventListener('abort', end);
     try {
@@ -87,7 +89,7 @@ export class TicketBridge {
 
   /** Returns the response to `moveToActive`, unless no job is ready. */
   async take({ rateLimit, worker }: ClaimRequest): Promise<unknown[] | undefined> {
-    if (!this.#link.signal.aborted) this.#worker.resume();
+    if (!this.#link.signal.aborted) this.#offerSlot();
     if (!this.hasReady) return undefined;
     const { isGranted, throttledMs } = await this.#session.change('permit', { rateLimit });
     // Another worker may be free of the limit, and a job that waits here would keep its lock meanwhile.
@@ -113,6 +115,8 @@ export class TicketBridge {
     { id, state, result = 'null', error = '', headers }: ChangeArgs<'finish'>,
   ): Promise<undefined> {
     const [stack = ''] = (JSON.parse(headers?.[0]?.[1] ?? '[]') as string[]).slice(-1);
+    const { concurrency } = (job as { queue?: { concurrency?: number } }).queue ?? {};
+    if (concurrency) this.#resize(concurrency);
     const thrown = state === 'failed' && this.#thrownBy(job);
     this.#end(id, 'moveToFinished', async () => {
       if (state === 'completed') return JSON.parse(result);
@@ -151,6 +155,20 @@ export class TicketBridge {
 
   get #session() {
     return this.#link.session(this.#queue.name);
+  }
+
+  /**
+   * BullMQ asks for a job only if it has a free slot. Nothing else shows a backend that `worker.concurrency` has risen,
+   * until a finished job leads to the worker.
+   */
+  #offerSlot(): void {
+    this.#resize(Math.max(this.#worker.concurrency, this.#running.size + 1));
+    this.#worker.resume();
+  }
+
+  #resize(concurrency: number): void {
+    const slots = slotsFor(concurrency);
+    if (slots !== this.#worker.concurrency) this.#worker.concurrency = slots;
   }
 
   /** A backend gets only the text of an error. BullMQ's worker emits the error itself, later in the same turn. */

@@ -4,7 +4,6 @@ import type {
   JobJson,
   JobProgress,
   JobState,
-  KeepJobs,
   MinimalJob,
   MoveToDelayedOpts,
   MoveToWaitingChildrenOpts,
@@ -14,17 +13,15 @@ import { applicationTimeMs } from '../../platform/time/clock.ts';
 import type { ChangeArgs, Claimed, ClaimRequest } from '../../protocol/job-calls.ts';
 import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import type { Changing } from './changing.ts';
+import { claimRequestOf, coercedKeep, type Keep, metricsMinutesOf, stallRuleOf } from './coercion.ts';
 import { failing } from './errors.ts';
-import { clamped, failureOf, keepRuleOf, nextJobOf, numberOf } from './jobs.ts';
+import { clamped, failureOf, keepRuleOf, nextJobOf } from './jobs.ts';
 import { keyOf } from './names.ts';
 import type { Reading } from './reading.ts';
 import type { QueueScope } from './scope.ts';
 import { TicketBridge } from './ticket-bridge.ts';
 import { AttemptSpans } from './tracing.ts';
 
-const LOCK_MS = 30_000;
-
-type Keep = boolean | number | KeepJobs | undefined;
 type Finished = { result: unknown[] | undefined; finishedOn: number };
 
 /** The methods that `Working` replaces, because a job of the bridge is not in the owner's store. */
@@ -84,7 +81,7 @@ export class Working {
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
     // A worker also calls this after the wait that its pause or close has ended.
     if (this.#scope.link.signal.aborted) return [];
-    const request = this.#claim(token, name);
+    const request = claimRequestOf(this.#scope.opts, token, name);
     return (
       (await this.#bridge?.take(request)) ?? this.#next(await this.#scope.session.change('claim', request))
     );
@@ -98,7 +95,7 @@ export class Working {
     fetchNext: boolean,
   ): Promise<Finished> {
     const result = JSON.stringify(returnValue) ?? 'null';
-    const rule = keepRuleOf(keep === undefined ? this.#scope.opts.removeOnComplete : keep);
+    const rule = keepRuleOf(coercedKeep(keep === undefined ? this.#scope.opts.removeOnComplete : keep));
     return await this.#finish(
       job,
       { id: job.id ?? '', lock: token, state: 'completed', result, keep: rule },
@@ -114,7 +111,7 @@ export class Working {
     fetchNext: boolean,
     fields?: Record<string, string>,
   ): Promise<Finished> {
-    const rule = keepRuleOf(keep === undefined ? this.#scope.opts.removeOnFail : keep);
+    const rule = keepRuleOf(coercedKeep(keep === undefined ? this.#scope.opts.removeOnFail : keep));
     const failure = failureOf({ stacktrace: '[]', ...fields, failedReason });
     return this.#finish(
       job,
@@ -170,7 +167,11 @@ export class Working {
     { child }: MoveToWaitingChildrenOpts = {},
   ): Promise<boolean> {
     const isWaiting = await this.#scope.session
-      .change('suspend', { id, lock: token, child: child && keyOf(child) })
+      .change('suspend', {
+        id,
+        lock: token,
+        child: child && keyOf({ id: child.id, queue: this.#scope.storedKey(child.queue) }),
+      })
       .catch(failing({ command: 'moveToWaitingChildren', id }));
     if (isWaiting) this.#spans?.end(id);
     return isWaiting;
@@ -190,13 +191,9 @@ export class Working {
   }
 
   async moveStalledJobsToWait(): Promise<string[]> {
-    const { maxStalledCount = 1, stalledInterval = LOCK_MS } = this.#scope.opts;
     // A worker that always has claimable jobs never waits, so it would not learn of the others.
     const work = this.#bridge ? null : this.#scope.session.query('work', { client: this.#scope.link.id });
-    const args = {
-      stallsMax: clamped(maxStalledCount),
-      intervalMs: clamped(stalledInterval),
-    };
+    const args = stallRuleOf(this.#scope.opts);
     const [stalled, known] = await Promise.all([this.#scope.session.change('recoverStalled', args), work]);
     if (known?.hasPlainJobs) this.#openBridge();
     return stalled;
@@ -228,18 +225,11 @@ export class Working {
       );
   }
 
-  #claim(lock: string, worker = this.#scope.opts.name): ClaimRequest {
-    const { lockDuration = LOCK_MS, limiter } = this.#scope.opts;
-    const rateLimit = limiter && {
-      jobs: clamped(limiter.max),
-      intervalMs: clamped(Math.abs(limiter.duration)),
-    };
-    return { lock, lockMs: clamped(lockDuration), worker, rateLimit };
-  }
-
   /** The jobs of the bridge go first. The worker asks for one once it has been given no other. */
   #nextClaim(token: string, isWanted: boolean | undefined): ClaimRequest | undefined {
-    return isWanted && !this.#scope.link.closing && !this.#bridge?.hasReady ? this.#claim(token) : undefined;
+    return isWanted && !this.#scope.link.closing && !this.#bridge?.hasReady
+      ? claimRequestOf(this.#scope.opts, token)
+      : undefined;
   }
 
   #next(claimed: Claimed): unknown[] {
@@ -250,14 +240,16 @@ export class Working {
       this.#spans ??= new AttemptSpans(tracer, this.#scope.queue);
       this.#spans.start(job);
     }
-    return nextJobOf(claimed);
+    const next = nextJobOf(claimed);
+    if (job) this.#scope.shownJob(next[0] as JobJson);
+    return next;
   }
 
   async #finish(job: object, args: ChangeArgs<'finish'>, fetchNext: boolean): Promise<Finished> {
     const { id, lock, error } = args;
     const finishedOn = applicationTimeMs();
     if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(job, args), finishedOn };
-    args.metricsMinutes = numberOf(this.#scope.opts.metrics?.maxDataPoints) || undefined;
+    args.metricsMinutes = metricsMinutesOf(this.#scope.opts);
     args.next = this.#nextClaim(lock, fetchNext);
     const claimed = await this.#scope.session
       .change('finish', args)

@@ -1,5 +1,13 @@
 /** Creates BullMQ's objects on a cluster in this process, and closes them after the test. */
-import { FlowProducer, type Processor, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq';
+import {
+  FlowProducer,
+  type Processor,
+  Queue,
+  QueueEvents,
+  type QueueOptions,
+  Worker,
+  type WorkerOptions,
+} from 'bullmq';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import type { OdradekOptions } from '../../../src/client/node.ts';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
@@ -21,8 +29,9 @@ export function bullMqOn(client: () => OdradekOptions) {
     return object;
   };
   return {
-    queue: (name: string) => own(new Queue(name, OPTIONS, backend())),
-    flows: () => own(new FlowProducer(OPTIONS, backend())),
+    queue: (name: string, options: Partial<QueueOptions> = {}) =>
+      own(new Queue(name, { ...OPTIONS, ...options }, backend())),
+    flows: (options = OPTIONS) => own(new FlowProducer(options, backend())),
     worker: (name: string, run: Processor | string, options: Partial<WorkerOptions> = {}) =>
       own(new Worker(name, run, { ...OPTIONS, ...options }, backend())),
     /** It starts at the queue's first event. */

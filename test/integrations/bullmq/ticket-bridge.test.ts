@@ -128,3 +128,22 @@ test('close finishes the running job, and leaves the others with all their attem
   const results = await Promise.all([1, 2, 3].map((n) => queue.waitForJob(`job-${n}`)));
   expect(results.sort()).toEqual([0, 1, 1]);
 });
+
+test('a change of worker.concurrency applies to them', async () => {
+  const queue = ours('resized');
+  const [first, others] = [gate(), gate()];
+  let started = 0;
+  for (let n = 0; n < 9; n++) await queue.add({ n });
+  const worker = bull.worker('resized', () => (++started <= 5 ? first : others).opened);
+  try {
+    worker.concurrency = 5;
+    await expect.poll(() => started).toBe(5);
+    worker.concurrency = 2;
+    first.open();
+    await expect.poll(() => started).toBe(7);
+  } finally {
+    first.open();
+    others.open();
+  }
+  await expect.poll(() => started).toBe(9);
+});

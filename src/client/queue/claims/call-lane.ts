@@ -9,6 +9,7 @@ import {
   FAILURE_MARK,
   JOB_CALL_LIMITS,
 } from '../../../protocol/messages/job-calls.ts';
+import { isUnknownTopic } from '../../admin/retry.ts';
 import { ClientError } from '../../errors.ts';
 import { abortable } from '../../waiting.ts';
 import type { JobOwner, Outcome } from './job-owner.ts';
@@ -31,7 +32,7 @@ export interface LaneOptions {
   /** The time for which a batch is retried. It may be infinite. */
   readonly timeoutMs: number;
   /** The clock by which delays start and end. Default: the client's wall clock. */
-  readonly nowMs?: () => number;
+  readonly nowMs?: (() => number) | undefined;
   /** If false, a call fails instead of creating a queue that is missing. Default true. */
   readonly mayCreate?: boolean;
 }
@@ -74,9 +75,14 @@ export class CallLane {
     return this.#pending.every(({ call }) => names.includes(call.name));
   }
 
-  send(name: string, args: unknown, isChange: boolean, mayCreate = true): Promise<CallResult> {
+  send(
+    name: string,
+    args: unknown,
+    isChange: boolean,
+    { mayCreate = true, nowMs }: Omit<LaneOptions, 'timeoutMs'> = {},
+  ): Promise<CallResult> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ call: this.#encode(name, args), isChange, mayCreate, resolve, reject });
+      this.#pending.push({ call: this.#encode(name, args, nowMs), isChange, mayCreate, resolve, reject });
       this.#running ??= this.#run();
     });
   }
@@ -112,7 +118,7 @@ export class CallLane {
     for (const { reject } of this.#pending.splice(0)) reject(error);
   }
 
-  #encode(name: string, args: unknown): EncodedCall {
+  #encode(name: string, args: unknown, clock = this.#options.nowMs): EncodedCall {
     this.#closing.signal.throwIfAborted();
     const text = JSON.stringify(args);
     if (text.length > CALL_CHARS_MAX)
@@ -120,17 +126,22 @@ export class CallLane {
         'INVALID_RECORD',
         `the call ${name} has ${text.length} characters, and the limit is ${CALL_CHARS_MAX}`,
       );
-    const nowMs = this.#options.nowMs?.() ?? this.owner.cluster.runtime.clock.wallMs();
+    const nowMs = clock?.() ?? this.owner.cluster.runtime.clock.wallMs();
     return { name, args: text, nowMs: Math.floor(nowMs) };
   }
 
   async #run(): Promise<void> {
     const pending = this.#pending;
-    const take = () => this.#take();
+    let sent = 0;
+    const take = () => {
+      const batch = this.#take();
+      sent = batch.calls.length;
+      return batch;
+    };
     const limits = {
       timeoutMs: this.#options.timeoutMs,
       signal: this.#closing.signal,
-      mayCreate: () => this.#options.mayCreate !== false && pending[0]?.mayCreate === true,
+      mayCreate: () => this.#options.mayCreate !== false && pending.some(({ mayCreate }) => mayCreate),
     };
     while (pending.length > 0) {
       const { isChange } = pending[0] as Pending;
@@ -154,7 +165,9 @@ export class CallLane {
         const others = this.owner.isOutage(error)
           ? -1
           : pending.findIndex((each) => each.isChange !== isChange);
-        for (const { reject } of pending.splice(0, others < 0 ? pending.length : others))
+        const failed = others < 0 ? pending.length : others;
+        // The queue may have been created before the calls that were not sent were made.
+        for (const { reject } of pending.splice(0, isUnknownTopic(error) ? sent : failed))
           reject(asError(error));
       }
     }

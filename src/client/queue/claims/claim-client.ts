@@ -12,9 +12,11 @@ import type {
   JobChangeResults,
   JobQuery,
   JobQueryResults,
+  NewJob,
   Page,
   QueryArgs,
 } from '../../../protocol/job-calls.ts';
+import { jobKeyOf } from '../../../protocol/job-tracking.ts';
 import { uuidFrom } from '../../../protocol/uuid.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
@@ -33,7 +35,16 @@ const INDEPENDENT_CALLS = ['finish', 'claim'];
 /** The results of the added jobs that other queues have not given their own id, by key. */
 export type Renamed = Map<string, AddResult>;
 
+export type SendCall = (
+  lane: CallLane,
+  name: string,
+  args: unknown,
+  isChange: boolean,
+) => Promise<CallResult>;
+
 export interface SessionOptions extends LaneOptions {
+  /** Replaces `CallLane.send` for the session's ordered calls. */
+  readonly send?: SendCall | undefined;
   /** Gets the errors of messages to other queues. Any worker of the queue delivers those later. */
   onError(error: Error): void;
 }
@@ -42,6 +53,24 @@ export interface SessionOptions extends LaneOptions {
 interface Route {
   readonly from: string;
   readonly to: string;
+}
+
+type CallerClock = LaneOptions['nowMs'];
+
+/** Returns the routes that the jobs of a flow travel, by the number of routes before them. Parents precede their children. */
+function routesOf(first: string, jobs: readonly NewJob[]): Route[][] {
+  const hops = new Map<string, number>();
+  const routes: Route[][] = [];
+  for (const { queue: to = first, id = '', parent, route } of jobs) {
+    const before = parent && route === 'parent' ? hops.get(jobKeyOf(parent)) : undefined;
+    const from = parent && before !== undefined ? parent.queue : first;
+    const hop = before ?? 0;
+    hops.set(jobKeyOf({ queue: to, id }), from === to ? hop : hop + 1);
+    if (from === to) continue;
+    routes[hop] ??= [];
+    routes[hop].push({ from, to });
+  }
+  return routes;
 }
 
 const clients = new WeakMap<Cluster, ClaimClient>();
@@ -70,11 +99,21 @@ export class ClaimClient {
     return new ClaimSession(this, () => this.#lane(queue, options), options);
   }
 
-  /** Delivers the messages of a queue to these others, and then the messages that those cause. */
-  async relay(from: string, receivers: readonly string[]): Promise<Renamed> {
+  /**
+   * Delivers the messages of a queue to these others, and then the messages that those cause. If another delivery takes
+   * a message first, only that one learns what it has caused. So a flow names its routes in `planned`.
+   */
+  async relay(
+    from: string,
+    receivers: readonly string[],
+    nowMs?: CallerClock,
+    planned: readonly Route[][] = [],
+  ): Promise<Renamed> {
     const renamed: Renamed = new Map();
-    for (let routes: Route[] = receivers.map((to) => ({ from, to })); routes.length > 0; ) {
-      const all = await Promise.all(routes.map((route) => this.#deliverSoon(route)));
+    let routes: Route[] = receivers.map((to) => ({ from, to }));
+    for (let hop = 0; routes.length > 0 || hop < planned.length; hop++) {
+      const deliveries = routes.concat(planned[hop] ?? []).map((route) => this.#deliverSoon(route, nowMs));
+      const all = await Promise.all(new Set(deliveries));
       for (const [key, result] of all.flatMap(({ results }) => results)) renamed.set(key, result);
       routes = all.flatMap(({ next }) => next);
     }
@@ -94,13 +133,13 @@ export class ClaimClient {
   }
 
   /** Callers share a delivery that has not started. A running one may already have read its last message. */
-  #deliverSoon(route: Route): Promise<Delivered> {
+  #deliverSoon(route: Route, nowMs: CallerClock): Promise<Delivered> {
     const key = `${route.from} ${route.to}`;
     const known = this.#deliveries.get(key);
     if (known && !known.hasStarted) return known.last;
     const start = () => {
       entry.hasStarted = true;
-      return this.#deliver(route).finally(() => {
+      return this.#deliver(route, nowMs).finally(() => {
         if (this.#deliveries.get(key) === entry) this.#deliveries.delete(key);
       });
     };
@@ -109,10 +148,14 @@ export class ClaimClient {
     return entry.last;
   }
 
-  async #deliver({ from, to }: Route): Promise<Delivered> {
+  async #deliver({ from, to }: Route, nowMs: CallerClock): Promise<Delivered> {
     const [source, target] = [this.#courier(from), this.#courier(to)];
-    const read = async (delivered: number) =>
-      (await source.send('outbox', { to, delivered }, true)).value as JobChangeResults['outbox'];
+    // A queue that was deleted, or that a flow has not reached, has no messages.
+    const read = (delivered: number): Promise<JobChangeResults['outbox']> =>
+      source.send('outbox', { to, delivered }, true, { mayCreate: false }).then(
+        ({ value }) => value as never,
+        (error) => (isUnknownTopic(error) ? { messages: [], lastStamp: 0 } : Promise.reject(error)),
+      );
     const results: JobChangeResults['deliver'] = [];
     const receivers = new Set<string>();
     let { messages, lastStamp } = await read(0);
@@ -120,10 +163,12 @@ export class ClaimClient {
     while ((messages[0]?.[0] ?? Number.NaN) <= lastStamp) {
       // Only a new job is worth creating a queue that was deleted.
       const mayCreate = messages.some(([, { type }]) => type === 'add');
-      const sent = await target.send('deliver', { from, messages }, true, mayCreate).catch((error) => {
-        if (mayCreate || !isUnknownTopic(error)) throw error;
-        return { value: [], outboxes: [] };
-      });
+      const sent = await target
+        .send('deliver', { from, messages }, true, { mayCreate, nowMs })
+        .catch((error) => {
+          if (mayCreate || !isUnknownTopic(error)) throw error;
+          return { value: [], outboxes: [] };
+        });
       results.push(...(sent.value as JobChangeResults['deliver']));
       for (const queue of sent.outboxes) receivers.add(queue);
       ({ messages } = await read(messages.at(-1)?.[0] ?? 0));
@@ -142,6 +187,7 @@ export class ClaimSession {
   readonly #client: ClaimClient;
   readonly #lane: CallLane;
   readonly #options: SessionOptions;
+  readonly #send: SendCall;
   readonly #relays = new Set<Promise<unknown>>();
   readonly #openLane: () => CallLane;
   #secondLane: CallLane | undefined;
@@ -152,6 +198,7 @@ export class ClaimSession {
     this.#lane = openLane();
     this.#openLane = openLane;
     this.#options = options;
+    this.#send = options.send ?? ((lane, name, args, isChange) => lane.send(name, args, isChange));
   }
 
   /**
@@ -159,28 +206,29 @@ export class ClaimSession {
    * @throws JobConflictError if the state of the job or queue rules it out
    */
   change<Name extends JobChange>(name: Name, args: ChangeArgs<Name>): Promise<JobChangeResults[Name]> {
-    return this.#laneFor(name)
-      .send(name, args, true)
-      .then(({ value, outboxes }: CallResult) => {
-        if (outboxes.length === 0) return value as never;
-        const { timers } = this.#client.cluster.runtime;
-        return atMost(timers, RELAY_WAIT_MS, this.relay(outboxes)).then(() => value as never);
-      });
+    return this.#send(this.#laneFor(name), name, args, true).then(({ value, outboxes }: CallResult) => {
+      if (outboxes.length === 0) return value as never;
+      const { timers } = this.#client.cluster.runtime;
+      return atMost(timers, RELAY_WAIT_MS, this.relay(outboxes)).then(() => value as never);
+    });
   }
 
   /** Like `change`, but waits until the jobs have reached all their queues, and fails if they cannot. */
   async add(args: ChangeArgs<'add'>): Promise<{ results: AddResult[]; renamed: Renamed | undefined }> {
-    const { value, outboxes } = await this.#lane.send('add', args, true);
+    const { value, outboxes } = await this.#send(this.#lane, 'add', args, true);
     const results = value as AddResult[];
     if (outboxes.length === 0) return { results, renamed: undefined };
-    const relayed = this.#track(this.#client.relay(this.#lane.owner.queue, outboxes));
+    const from = this.#lane.owner.queue;
+    const relayed = this.#track(
+      this.#client.relay(from, outboxes, this.#options.nowMs, routesOf(from, args.jobs)),
+    );
     // The messages may be those of other calls in the same request.
     const isOwn = args.jobs.some(({ queue, parent }) => queue ?? parent);
     return { results, renamed: isOwn ? await relayed : await relayed.catch(this.#report) };
   }
 
   query<Name extends JobQuery>(name: Name, args: QueryArgs<Name>): Promise<JobQueryResults[Name]> {
-    return this.#lane.send(name, args, false).then(({ value }) => value as never);
+    return this.#send(this.#lane, name, args, false).then(({ value }) => value as never);
   }
 
   /** Reads a whole range, which may take several calls. */
@@ -215,7 +263,9 @@ export class ClaimSession {
 
   /** Delivers the queue's messages to these queues. It reports an error instead of rejecting. */
   relay(receivers: readonly string[]): Promise<unknown> {
-    return this.#track(this.#client.relay(this.#lane.owner.queue, receivers)).catch(this.#report);
+    return this.#track(this.#client.relay(this.#lane.owner.queue, receivers, this.#options.nowMs)).catch(
+      this.#report,
+    );
   }
 
   /** Resolves once the calls so far have their outcome, and their messages are delivered. */
