@@ -183,7 +183,8 @@ describe.skipIf(!nest)('ES modules and CommonJS in one process', () => {
     const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
     const entries = Object.keys(exports).map((path) => path.slice(2) || 'odradek');
     const same = await run(app, node, '--input-type=module', '--eval', program);
-    expect([...same.trim().split(','), 'package.json'].sort()).toEqual(entries.sort());
+    // These two entries have no exports to compare.
+    expect([...same.trim().split(','), 'package.json', 'bullmq/register'].sort()).toEqual(entries.sort());
   });
 
   test('errors and clients work across both forms where Node.js cannot require an ES module', async () => {

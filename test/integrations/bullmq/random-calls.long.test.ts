@@ -78,22 +78,23 @@ const OPERATIONS: Readonly<Record<string, (step: Step) => Promise<unknown>>> = {
     (
       await queue.addBulk([n, n + 5].map((data) => ({ name: 'bulk', data, opts: nth(JOB_OPTIONS, data) })))
     ).map(({ id }) => id),
+  // The ids ascend, because Redis lists parents of the same millisecond by id.
   async addFlow({ flows, queue, other, at, n }) {
     const leaf = {
       name: 'leaf',
       queueName: queue.name,
-      opts: { jobId: `leaf-${at}`, ...nth(CHILD_OPTIONS, n) },
+      opts: { jobId: `flow-${at}-3`, ...nth(CHILD_OPTIONS, n) },
     };
     const child = {
       name: 'child',
       queueName: nth([queue, other, other], n).name,
-      opts: { jobId: `child-${at}` },
+      opts: { jobId: `flow-${at}-2` },
       children: [leaf],
     };
     await flows.add({
       name: 'root',
       queueName: queue.name,
-      opts: { jobId: `root-${at}` },
+      opts: { jobId: `flow-${at}-1` },
       children: [child],
     });
   },

@@ -1,28 +1,31 @@
-/** Switches programs that do not mention Odradek, in a project that has the packed build and three copies of BullMQ. */
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+/** Switches programs that do not mention Odradek, in a project that has three copies of BullMQ. */
+import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { condaProgram } from '../../compat/client-packages.ts';
+import { condaProgram, npmProject } from '../../compat/client-packages.ts';
 import { VALKEY_VERSION, Valkey } from '../../counterparts/valkey.ts';
-import { outputOf, packBuild, projectWith, run } from '../../package/support.ts';
+import { outputOf, root } from '../../package/support.ts';
 import { useCluster } from './support.ts';
 
 const { version } = createRequire(import.meta.url)('bullmq/package.json');
+const current = npmProject(`bullmq@${version}`, 'ioredis@6.2.0');
+const earlier = npmProject('bullmq@5.56.0');
+const hasValkey = condaProgram('valkey-server', VALKEY_VERSION, 'valkey-server');
 const REGISTER = 'odradek/bullmq/register';
 
-/** `bullmq` is version 5, `current` is version 6, and `library` has its own copy of that. */
+/** `earlier` is BullMQ 5, and `library` has its own copy of version 6. */
 const filesFor = (port: number) => ({
   'options.cjs': `module.exports = { connection: { host: '127.0.0.1', port: ${port} }, prefix: process.env.PREFIX };`,
-  'queues.mjs': `import { Queue } from 'current';
+  'queues.mjs': `import { Queue } from 'bullmq';
     import options from './options.cjs';
     export const imported = new Queue('out', options);`,
   'node_modules/library/index.js': `const { Queue } = require('bullmq/dist/cjs/classes/queue');
     exports.open = (options) => new Queue('nested', options);`,
   'processor.mjs': `import { imported } from './queues.mjs';
     export default async (job) => void (await imported.add(job.name, {}));`,
-  'program.cjs': `const { Queue, Worker } = require('current');
+  'program.cjs': `const { Queue, Worker } = require('bullmq');
     const options = require('./options.cjs');
     const own = { execArgv: [], env: { PREFIX: options.prefix } };
     const sandboxes = { fork: {}, thread: { useWorkerThreads: true }, ownFork: { workerForkOptions: own },
@@ -39,87 +42,78 @@ const filesFor = (port: number) => ({
       await Promise.all([imported.close(), nested.close(), input.close()]);
     };`,
   'main.mjs': `import { imported } from './queues.mjs'; import run from './program.cjs'; await run(imported);`,
-  'main.cjs': `require('./program.cjs')(new (require('current').Queue)('out', require('./options.cjs')));`,
+  'main.cjs': `require('./program.cjs')(new (require('bullmq').Queue)('out', require('./options.cjs')));`,
   'first-import.mjs': `import '${REGISTER}'; import './main.mjs';`,
   'one-line.mjs': `import { imported } from './queues.mjs';
     import run from './program.cjs';
-    import { setDefaultBackendFactory } from 'current';
+    import { setDefaultBackendFactory } from 'bullmq';
     import { odradekBackend } from 'odradek/bullmq';
     setDefaultBackendFactory(odradekBackend({ bootstrap: process.env.ODRADEK_BOOTSTRAP }));
     await run(imported);`,
-  'old.mjs': `import 'bullmq';`,
+  'old.mjs': `import 'earlier';`,
 });
 
-describe.skipIf(!condaProgram('valkey-server', VALKEY_VERSION, 'valkey-server'))(
-  'a program',
-  { timeout: 120_000 },
-  () => {
-    const bull = useCluster();
-    let directory: string;
-    let project: string;
-    let valkey: Valkey;
-    const node = (prefix: string, ...args: string[]) =>
-      outputOf(
-        project,
-        'env',
-        `PREFIX=${prefix}`,
-        `ODRADEK_BOOTSTRAP=${bull.cluster().bootstrap}`,
-        process.execPath,
-        ...args,
-      );
-
-    beforeAll(async () => {
-      directory = mkdtempSync(join(tmpdir(), 'odradek-register-'));
-      valkey = await Valkey.start();
-      project = await projectWith(join(directory, 'app'), 'bullmq@5');
-      await run(
-        project,
-        'npm',
-        'install',
-        '--prefer-offline',
-        '--no-audit',
-        await packBuild(directory),
-        `current@npm:bullmq@${version}`,
-      );
-      cpSync(
-        join(project, 'node_modules/current'),
-        join(project, 'node_modules/library/node_modules/bullmq'),
-        { recursive: true },
-      );
-      for (const [name, text] of Object.entries(filesFor(valkey.port)))
-        writeFileSync(join(project, name), text);
-    }, 300_000);
-    afterAll(async () => {
-      await valkey.stop();
-      rmSync(directory, { recursive: true });
-    });
-
-    test.for([
-      ['import', ['--import', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
-      ['require', ['--require', REGISTER, 'main.cjs'], ['fork', 'thread']],
-      ['statement', ['first-import.mjs'], ['fork', 'thread']],
-    ] as const)(
-      'is switched with its imports, sandboxes and nested copies: %s',
-      async ([prefix, args, sandboxes]) => {
-        expect((await node(prefix, ...args, ...sandboxes)).stderr).toBe('');
-        const jobs = await bull.queue('out', { prefix }).getWaiting();
-        expect(jobs.map(({ name }) => name)).toEqual(['imported', ...sandboxes]);
-        expect(await bull.queue('nested', { prefix }).count()).toBe(1);
-      },
+describe.skipIf(!current || !earlier || !hasValkey)('a program', { timeout: 120_000 }, () => {
+  const bull = useCluster();
+  let directory: string;
+  let project: string;
+  let valkey: Valkey;
+  const node = (prefix: string, ...args: string[]) =>
+    outputOf(
+      project,
+      'env',
+      `PREFIX=${prefix}`,
+      `ODRADEK_BOOTSTRAP=${bull.cluster().bootstrap}`,
+      process.execPath,
+      ...args,
     );
 
-    test('that sets the factory itself is warned of all that still uses Redis', async () => {
-      const { stderr } = await node('line', 'one-line.mjs', 'fork');
-      expect(stderr.match(/odradek\/bullmq: .*/g)).toEqual([
-        expect.stringMatching(/line:out still uses Redis, because it was created before the switch/),
-        expect.stringMatching(/line:nested still uses Redis, because the copy of BullMQ in \S+library/),
-        expect.stringMatching(/processor.mjs does not inherit/),
-      ]);
-    });
+  beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'odradek-register-'));
+    valkey = await Valkey.start();
+    project = join(directory, 'app');
+    for (const path of ['bullmq/package.json', 'bullmq/dist/cjs'])
+      cpSync(
+        join(`${current}`, 'node_modules', path),
+        join(project, 'node_modules/library/node_modules', path),
+        { recursive: true, filter: (file) => !/\.(map|lua|sql)$/.test(file) },
+      );
+    symlinkSync(join(`${current}`, 'node_modules'), join(directory, 'node_modules'));
+    symlinkSync(join(`${earlier}`, 'node_modules/bullmq'), join(project, 'node_modules/earlier'));
+    symlinkSync(root, join(project, 'node_modules/odradek'));
+    for (const [name, text] of Object.entries(filesFor(valkey.port)))
+      writeFileSync(join(project, name), text);
+  });
+  afterAll(async () => {
+    await valkey.stop();
+    rmSync(directory, { recursive: true });
+  });
 
-    test('is warned of BullMQ 5', async () => {
-      const { stderr } = await node('old', '--import', REGISTER, 'old.mjs');
-      expect(stderr).toMatch(/BullMQ 5\S+ in \S+bullmq cannot be switched, so its jobs stay in Redis/);
-    });
-  },
-);
+  test.for([
+    ['import', ['--import', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
+    ['require', ['--require', REGISTER, 'main.cjs'], ['fork', 'thread']],
+    ['statement', ['first-import.mjs'], ['fork', 'thread']],
+  ] as const)(
+    'is switched with its imports, sandboxes and nested copies: %s',
+    async ([prefix, args, sandboxes]) => {
+      expect((await node(prefix, ...args, ...sandboxes)).stderr).toBe('');
+      const jobs = await bull.queue('out', { prefix }).getWaiting();
+      expect(jobs.map(({ name }) => name)).toEqual(['imported', ...sandboxes]);
+      expect(await bull.queue('nested', { prefix }).count()).toBe(1);
+    },
+  );
+
+  test('that sets the factory itself is warned of all that still uses Redis', async () => {
+    const { stderr } = await node('line', 'one-line.mjs', 'fork');
+    expect(stderr.match(/odradek\/bullmq: .*/g)).toEqual([
+      expect.stringMatching(/line:out still uses Redis, because it was created before the switch/),
+      expect.stringMatching(/line:nested still uses Redis, because the copy of BullMQ in \S+library/),
+      expect.stringMatching(/processor.mjs does not inherit/),
+    ]);
+  });
+
+  test('is warned of BullMQ 5', async () => {
+    const { stderr } = await node('old', '--import', REGISTER, 'old.mjs');
+    expect(stderr).toMatch(/BullMQ 5\S+ in \S+bullmq cannot be switched, so its jobs stay in Redis/);
+  });
+});
