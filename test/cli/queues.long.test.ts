@@ -181,7 +181,9 @@ test('the jobs that BullMQ has added are counted and shown with their logs', {
 });
 
 test("commands accept and show BullMQ's names", { timeout: 120_000 }, async () => {
-  const cluster = await startCluster({ nodes: 1 });
+  const cluster = await startCluster({
+    config: { security: { acls: true, superUsers: ['User:ANONYMOUS'] } },
+  });
   onTestFinished(() => cluster.stop());
   const odradek = async (line: string) => {
     const { stdout, stderr } = await runBin('odradek', [
