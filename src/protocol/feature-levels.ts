@@ -116,6 +116,8 @@ export const FEATURE_LEVEL = {
   ticketRejection: 22,
   /** The description of a queue says why it rejects new jobs. */
   jobShortages: 23,
+  /** The limits of a queue apply to the sum of its records and its claimable jobs. */
+  queueLimiters: 23,
   /** Leaders find delayed jobs and dead letters by their id. */
   jobLookups: 23,
   /** A share group can serve its keys in turn, with limits per key. */

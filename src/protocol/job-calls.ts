@@ -218,7 +218,8 @@ export const JOB_CHANGES = {
   release: attemptEnd.extend({ delayMs: time.optional(), isFirst: flag, isCounted: flag }),
   /** Ends an attempt if the job has to wait for any of its children, or for this one. */
   suspend: byId.extend({ lock: label, child: jobKey.optional() }),
-  recoverStalled: z.object({ stallsMax: count, intervalMs: count }),
+  /** With `isFallback`, the `stallsMax` of the last check without that flag takes precedence. */
+  recoverStalled: z.object({ stallsMax: count, intervalMs: count, isFallback: flag }),
   retry: byId.extend({ state: finished, isFirst: flag, resetsAttempts: flag, resetsStarts: flag }),
   /** Retries the jobs that had finished by a time, or promotes delayed ones. */
   retryAll: z.object({ state: z.enum(['completed', 'failed', 'delayed']), limit: count, untilMs: time }),

@@ -1,5 +1,6 @@
 /** Assembles the server side of queues: the scheduler of delayed records, job tracking, and the share partitions. */
 
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Platform } from '../platform/ports.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
 import { DiscardShareRecords } from '../protocol/messages/share-records.ts';
@@ -11,6 +12,7 @@ import { FormerLeaders } from '../queues/share/former-leaders.ts';
 import { ShareMover } from '../queues/share/mover.ts';
 import { ShareRetention } from '../queues/share/retention.ts';
 import { ShareService } from '../queues/share/service.ts';
+import { StateWriter } from '../queues/share/state-writer.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
@@ -85,6 +87,11 @@ export function createQueues(
     hasLease: () => lifecycle.sessionAgeMs < leaseMs && !formerLeaders.mayDeliver,
     writeState: (request) => link.send(WriteShareState, request),
   });
+  const stateWriter = new StateWriter({
+    ...ports,
+    meter: ports.meter ?? silentMeter,
+    writeState: (request) => link.send(WriteShareState, request),
+  });
   const jobs = new JobTracker({
     ...ports,
     nodeId: config.nodeId,
@@ -98,6 +105,7 @@ export function createQueues(
     leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
     hasLease: () => lifecycle.sessionAgeMs < leaseMs,
     confirmImage: () => catchUp.confirm(),
+    stateWriter,
     sendDiscard: (leaderId, request) =>
       sender.on('produce')(leaderId, DiscardShareRecords, request, PEER_TIMEOUT_MS),
   });
@@ -111,6 +119,7 @@ export function createQueues(
   const services: NodeService[] = [
     // Share partitions write through the scheduler, so it closes after them.
     scheduler,
+    stateWriter,
     jobs,
     // It must know of a handover before the share partitions deliver records as the new leader.
     formerLeaders,

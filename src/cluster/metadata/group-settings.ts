@@ -10,6 +10,7 @@ import {
 import type { MetadataImage } from './image.ts';
 import { isQueue } from './queue-topics.ts';
 import { ALL_BROKERS } from './sections/broker-configs.ts';
+import { NO_LIMITS, type OwnerLimits } from './sections/queue-limiters.ts';
 import { CONFIG_SOURCE } from './topic-config.ts';
 
 /** A value that was set for a group config, with the name and the source under which it was set. */
@@ -62,6 +63,11 @@ const inherited = new WeakMap<Overrides, WeakMap<ShareGroupConfig, ShareGroupCon
 
 /** Returns the effective configs of a share group. The object stays the same until a config changes. */
 export function shareConfigOf(image: MetadataImage, groupId: string): ShareGroupConfig {
+  return withOwnerLimits(configuredShareOf(image, groupId), image.queueLimiters.get(groupId)?.limits);
+}
+
+/** Like `shareConfigOf`, without the limits that BullMQ has set. */
+export function configuredShareOf(image: MetadataImage, groupId: string): ShareGroupConfig {
   const own = image.groupConfigs.get(groupId)?.share ?? BUILT_IN;
   const defaults = shareDefaultsOf(image, groupId);
   if (!defaults) return own;
@@ -71,4 +77,39 @@ export function shareConfigOf(image: MetadataImage, groupId: string): ShareGroup
   const config = parseShareConfig(settingsOf(image, groupId));
   inherited.set(defaults, byOwn.set(own, config));
   return config;
+}
+
+const limited = new WeakMap<
+  OwnerLimits,
+  { readonly from: ShareGroupConfig; readonly config: ShareGroupConfig }
+>();
+
+/** The lower concurrency applies, and the first of BullMQ's global rate, the group's rate and a worker's rate. */
+export function withOwnerLimits(from: ShareGroupConfig, limits = NO_LIMITS): ShareGroupConfig {
+  const { concurrency, rateJobs, rateIntervalMs, isWorkerRate } = limits;
+  if (concurrency <= 0 && rateJobs === 0) return from;
+  const known = limited.get(limits);
+  if (known?.from === from) return known.config;
+  const config = { ...from };
+  if (concurrency > 0) config.concurrencyLimit = Math.min(concurrency, from.concurrencyLimit || concurrency);
+  if (rateJobs > 0 && !(isWorkerRate && from.rateLimit))
+    config.rateLimit = { records: rateJobs, intervalMs: rateIntervalMs };
+  limited.set(limits, { from, config });
+  return config;
+}
+
+/**
+ * Describes a limit that BullMQ has set as a default of its group config. It must not hide the group's own value,
+ * which workers compare with their options.
+ */
+export function ownerValuesOf(image: MetadataImage, groupId: string, name: string): SetValue[] {
+  const { concurrency, rateJobs, rateIntervalMs } = image.queueLimiters.get(groupId)?.limits ?? NO_LIMITS;
+  const described = (synonym: string, value: number) =>
+    value > 0
+      ? [{ name: `bullmq.${synonym}`, value: String(value), source: CONFIG_SOURCE.dynamicDefault }]
+      : [];
+  if (name === 'share.concurrency.limit') return described('concurrency', concurrency);
+  if (!name.startsWith('share.rate.limit.') || configuredShareOf(image, groupId).rateLimit) return [];
+  if (name === 'share.rate.limit.records') return described('max', rateJobs);
+  return name === 'share.rate.limit.interval.ms' ? described('duration', rateIntervalMs) : [];
 }

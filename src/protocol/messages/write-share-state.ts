@@ -46,6 +46,29 @@ export const keyUsageChanges = {
   expiry: struct({ nowMs: int64(), intervalMs: int32() }).nullable(),
 };
 
+/** What the owner of a queue's claimable jobs publishes. */
+export const ownerState = {
+  groupId: string(),
+  /** The status topic, its leader epoch, and a number that grows with each write. */
+  topicId: uuid(),
+  leaderEpoch: int32(),
+  sequence: int64(),
+  /** The limits that BullMQ has set. A concurrency of -1 and a rate of 0 jobs are no limits. */
+  limits: struct({
+    concurrency: int32(),
+    rateJobs: int32(),
+    rateIntervalMs: int64(),
+    /** True for the `limiter` of a worker, which applies only if the group has no rate limit. */
+    isWorkerRate: bool(),
+  }),
+  /** The job time before which no job starts. Any change of it ends the current interval of the rate limit. */
+  throttledUntilMs: int64(),
+  /** True while the owner starts jobs without grants, because it knows of no share partitions. */
+  isAlone: bool(),
+};
+
+const permitGrant = struct({ granted: int32(), remainingMs: int32() });
+
 /**
  * A node stores the changes of all share partitions that it leads in the metadata log. This API replaces
  * Kafka's share coordinator APIs (83 to 87). There is no read API, because every node has the metadata.
@@ -94,6 +117,18 @@ export const WriteShareState = api({
     creations: array(struct({ groupId: string(), topicId: uuid() }))
       .optional()
       .sinceProtocol(LEASES),
+    owners: array(
+      struct({
+        ...ownerState,
+        slotsUsed: int32(),
+        slotsWanted: int32(),
+        permitsWanted: int32(),
+        /** The starts that the owner has counted in its current interval. */
+        interval: permitGrant,
+      }),
+    )
+      .optional()
+      .sinceProtocol(FEATURE_LEVEL.queueLimiters),
   }),
   /** Unless the request fails as a whole, each list has the length and order of its counterpart in the request. */
   response: struct({
@@ -108,9 +143,17 @@ export const WriteShareState = api({
       }),
     ),
     /** The granted permits expire after `remainingMs`, when the next interval can begin. */
-    permits: array(struct({ granted: int32(), remainingMs: int32() })),
+    permits: array(permitGrant),
+    owners: array(
+      struct({ errorCode: int16(), isAlone: bool(), slotsGranted: int32(), permits: permitGrant }),
+    )
+      .optional()
+      .sinceProtocol(FEATURE_LEVEL.queueLimiters),
   }),
 });
 
 export type WriteShareStateRequest = RequestOf<typeof WriteShareState>;
 export type WriteShareStateResponse = ResponseOf<typeof WriteShareState>;
+export type OwnerWrite = NonNullable<WriteShareStateRequest['owners']>[number];
+export type OwnerResult = NonNullable<WriteShareStateResponse['owners']>[number];
+export type PermitGrant = WriteShareStateResponse['permits'][number];

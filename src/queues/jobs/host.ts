@@ -1,6 +1,7 @@
 /** What the jobs of one status topic need from their node. */
 
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import type { OwnerWriter } from '../../cluster/metadata/share-grants.ts';
 import type { Isolation } from '../../platform/isolation.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
@@ -14,6 +15,7 @@ export interface JobPorts extends RelayHost, FollowerHost {
   readonly nodeId: number;
   readonly random: Random;
   readonly disk: Disk;
+  readonly stateWriter: OwnerWriter;
   readonly leaders: Pick<LeaderClient, 'produce' | 'retry' | 'lookupKeys'>;
   /** False if this broker's session may have expired, so that another node may lead the partition. */
   hasLease(): boolean;

@@ -67,7 +67,13 @@ export class QueueOwner {
     });
     this.#relay = new Relay(host, this.#placements);
     this.writer = new StatusWriter(host, partition, replica, this.#relay);
-    this.claims = new ClaimService(replica.jobs.claimable, this.writer, host.clock, this.#deadlines);
+    this.claims = new ClaimService(
+      replica.jobs.claimable,
+      this.writer,
+      host,
+      partition.assignment.leaderEpoch,
+      this.#deadlines,
+    );
     this.catchUp = new CatchUp(host, replica, this.writer, () => {
       if (!this.#watch) this.#takeOver();
       this.onImage();

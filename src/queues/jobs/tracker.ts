@@ -80,7 +80,13 @@ export class JobTracker {
   }
 
   onApplied(before: MetadataImage, after: MetadataImage): void {
-    if (before.groups === after.groups && before.topics === after.topics) return;
+    this.#followLimits(before, after);
+    if (
+      before.groups === after.groups &&
+      before.groupConfigs === after.groupConfigs &&
+      before.topics === after.topics
+    )
+      return;
     for (const owner of this.#owners.assigned.values()) owner?.replica.quietly(() => owner.onImage());
   }
 
@@ -134,6 +140,20 @@ export class JobTracker {
   close(): void {
     this.#owners.close();
     void this.stores.close();
+  }
+
+  /** Tells the owners of limited queues that their share partitions may have returned slots. */
+  #followLimits(before: MetadataImage, after: MetadataImage): void {
+    if (before.shareStates === after.shareStates && before.queueLimiters === after.queueLimiters) return;
+    for (const [queue, limiter] of after.queueLimiters) {
+      const owner = this.#owners.assigned.get(limiter.topicId);
+      if (
+        owner &&
+        (limiter !== before.queueLimiters.get(queue) ||
+          before.shareStates.get(queue) !== after.shareStates.get(queue))
+      )
+        owner.replica.quietly(() => owner.onImage());
+    }
   }
 
   /** `jobs` is about the number of jobs that the caller is going to change. */

@@ -6,6 +6,7 @@
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { freezeOf, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
+import { type QueueLimiterImage, stoppedMsOf } from '../../cluster/metadata/sections/queue-limiters.ts';
 import {
   recordLocksOf,
   type SharePartitionImage,
@@ -149,6 +150,7 @@ export class SharePartition implements MoveSource {
   /** The state of all the group's partitions and its members, at the last refresh. */
   #groupState: unknown;
   #members: unknown;
+  #limiter: QueueLimiterImage | undefined;
   #refreshedImage: MetadataImage | undefined;
   #resolvedIndex = 0;
   #writtenIndex = 0;
@@ -197,6 +199,7 @@ export class SharePartition implements MoveSource {
         ),
     );
     this.#takeover = new Takeover(this.window, state.ranges, members, this.#now(), host.awakeMs());
+    this.#limiter = host.image().queueLimiters.get(groupId);
     this.#slots = new Slots(stored.slots ?? 0);
     const { stateEpoch, sequence } = stored;
     const { leaderEpoch } = replica.assignment;
@@ -257,13 +260,17 @@ export class SharePartition implements MoveSource {
     return this.#slots.spare;
   }
 
-  /** Under a concurrency limit, the number of slots that no partition has. */
+  /** Under a concurrency limit, the number of slots that this partition may ask for. */
   get freeSlots(): number {
     const image = this.#host.image();
     const own = sharePartitionOf(image, this.groupId, this.topicId, this.partition)?.slots ?? 0;
     // The image may not have this partition's latest write yet.
     const others = slotsOf(image, this.groupId) - own;
-    return Math.max(0, this.window.config.concurrencyLimit - others - this.#heldSlots - this.#slots.spare);
+    const free = Math.max(
+      0,
+      this.window.config.concurrencyLimit - others - this.#heldSlots - this.#slots.spare,
+    );
+    return this.#limiter ? this.#slots.obtainable(this.#limiter, free, this.#host.clock.monotonicMs()) : free;
   }
 
   /** Asks the coordinator for slots, and wakes the fetches when it has responded. */
@@ -295,6 +302,8 @@ export class SharePartition implements MoveSource {
     const image = this.#host.image();
     // A planned switch lets the running jobs finish, and starts no others.
     if (freezeOf(image, this.topicId)) return undefined;
+    const stoppedMs = this.#limiter ? stoppedMsOf(this.#limiter, jobClock.nowMs()) : 0;
+    if (stoppedMs > 0) return void this.#arm(stoppedMs, this.#host.clock.monotonicMs());
     const locksMax = recordLocksOf(image, window.config, limits.shareRangesMax);
     const isClusterFull = image.shareRangeCount > limits.shareRangesMax;
     this.#dropDeleted();
@@ -548,7 +557,12 @@ export class SharePartition implements MoveSource {
     // Another partition may have returned slots, and a member with restored leases may have left.
     const groupState = config.concurrencyLimit > 0 ? image.shareStates.get(this.groupId) : undefined;
     const members = this.#takeover.isComplete ? undefined : image.groups.get(this.groupId)?.members;
-    const hasGroupChanged = groupState !== this.#groupState || members !== this.#members;
+    const limiter = image.queueLimiters.get(this.groupId);
+    const hasGroupChanged =
+      groupState !== this.#groupState || members !== this.#members || limiter !== this.#limiter;
+    if ((limiter?.throttledUntilMs ?? 0) !== (this.#limiter?.throttledUntilMs ?? 0))
+      this.#host.permitsOf(this.groupId)?.reset();
+    this.#limiter = limiter;
     this.#groupState = groupState;
     this.#members = members;
     if (!isReconfigured && !hasGroupChanged && !(mayBeDecided && this.#hasTransactions)) return;

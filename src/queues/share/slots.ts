@@ -6,6 +6,11 @@
  * slots forever, even from a higher priority.
  */
 
+import {
+  type QueueLimiterImage,
+  SLOT_POLL_MS,
+  shareOf,
+} from '../../cluster/metadata/sections/queue-limiters.ts';
 import { assert } from '../../platform/assert.ts';
 
 /** A slot that no fetch has used after this long is returned. */
@@ -24,9 +29,22 @@ export class Slots {
   stored: number;
   #wanted = 0;
   #spareUntilMs = 0;
+  #askedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(stored: number) {
     this.stored = stored;
+  }
+
+  /**
+   * Returns the number of slots to ask for if the queue also has claimable jobs.
+   * @param free The slots that no partition has
+   */
+  obtainable({ isAlone, slots, slotTurns }: QueueLimiterImage, free: number, nowMs: number): number {
+    if (isAlone) return 0;
+    const share = shareOf(slotTurns, 'partitions', free - slots);
+    if (share > 0 || free === 0) return share;
+    // A request that gets no slot still secures the next turn.
+    return slotTurns.partitions === 0 || nowMs >= this.#askedAtMs + SLOT_POLL_MS ? 1 : 0;
   }
 
   /** Asks for slots with the next write. */
@@ -60,7 +78,10 @@ export class Slots {
   /** Applies the response to a write. */
   onResponse({ slotsUsed, slotsWanted }: SlotRequest, granted: number, nowMs: number): void {
     this.stored = slotsUsed + granted;
-    if (slotsWanted > 0) this.#wanted = 0;
+    if (slotsWanted > 0) {
+      this.#wanted = 0;
+      this.#askedAtMs = nowMs;
+    }
     if (granted === 0) return;
     this.spare += granted;
     this.#spareUntilMs = nowMs + SPARE_MS_MAX;

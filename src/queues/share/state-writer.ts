@@ -1,8 +1,9 @@
 /**
- * Stores the changes of all share partitions on this node, and obtains permits for rate limits. One request is
+ * Stores the changes of the share partitions or job owners on this node, and obtains their permits. One request is
  * in flight at a time, and the changes that arrive meanwhile share the next one.
  */
 
+import type { Owner, OwnerWriter, Permits } from '../../cluster/metadata/share-grants.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Clock, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
@@ -14,7 +15,10 @@ import {
 } from '../../protocol/messages/write-share-state.ts';
 import { SHARE_METRICS } from './metrics.ts';
 
+export { Permits } from '../../cluster/metadata/share-grants.ts';
+
 const RETRY_MS = 50;
+const OWNERS_PER_REQUEST_MAX = 1_000;
 
 /** One partition's part of a request. If the request fails, the partition prepares a new one. */
 export interface StateWrite {
@@ -35,61 +39,11 @@ interface StateWriterOptions {
   writeState(request: WriteShareStateRequest): Promise<WriteShareStateResponse>;
 }
 
-/** This node's part of a group's rate limit. All times are monotonic. */
-export class Permits {
-  readonly groupId: string;
-  /** The number of permits that are being requested, or 0. */
-  requested = 0;
-  /** The time before which the coordinator has no more permits. */
-  exhaustedUntilMs = 0;
-  readonly #onGranted: () => void;
-  #count = 0;
-  #validUntilMs = 0;
-  /** The time of the first grant in the current interval. */
-  #validFromMs = 0;
-
-  constructor(groupId: string, onGranted: () => void) {
-    this.groupId = groupId;
-    this.#onGranted = onGranted;
-  }
-
-  /** Returns the number of records that may be delivered now. */
-  available(nowMs: number): number {
-    return nowMs < this.#validUntilMs ? this.#count : 0;
-  }
-
-  /** Consumes permits. */
-  use(count: number): void {
-    this.#count -= count;
-  }
-
-  /** Returns the permits of records that were delivered at `usedAtMs` but not started. */
-  refund(count: number, usedAtMs: number): void {
-    if (usedAtMs >= this.#validFromMs) this.#count += count;
-  }
-
-  /** Applies a response. The coordinator measured the remaining time between `sentMs` and `nowMs`. */
-  grant(
-    { granted, remainingMs }: WriteShareStateResponse['permits'][number],
-    sentMs: number,
-    nowMs: number,
-  ): void {
-    if (nowMs >= this.#validUntilMs) {
-      this.#count = 0;
-      this.#validFromMs = nowMs;
-    }
-    this.#count += granted;
-    this.#validUntilMs = sentMs + remainingMs;
-    if (granted < this.requested) this.exhaustedUntilMs = nowMs + remainingMs;
-    this.requested = 0;
-    this.#onGranted();
-  }
-}
-
-export class StateWriter {
+export class StateWriter implements OwnerWriter {
   readonly #options: StateWriterOptions;
   readonly #partitions = new Set<Writable>();
   readonly #permits = new Set<Permits>();
+  readonly #owners = new Set<Owner>();
   readonly #backoff: Pause;
   #isBusy = false;
   #isFailing = false;
@@ -103,6 +57,11 @@ export class StateWriter {
   /** Includes a partition's changes in the next request. */
   enqueue(partition: Writable): void {
     this.#partitions.add(partition);
+    this.#schedule();
+  }
+
+  enqueueOwner(owner: Owner): void {
+    this.#owners.add(owner);
     this.#schedule();
   }
 
@@ -121,7 +80,12 @@ export class StateWriter {
   }
 
   #schedule(): void {
-    if (this.#isBusy || this.#isClosed || this.#partitions.size + this.#permits.size === 0) return;
+    if (
+      this.#isBusy ||
+      this.#isClosed ||
+      this.#partitions.size + this.#permits.size + this.#owners.size === 0
+    )
+      return;
     this.#isBusy = true;
     this.#options.timers.soon(() => {
       this.#flush().then(
@@ -146,21 +110,30 @@ export class StateWriter {
       writes.push([partition, write]);
       room -= write.request.ranges.length + 1;
     }
+    const owners = [...this.#owners].slice(0, OWNERS_PER_REQUEST_MAX).flatMap((owner) => {
+      this.#owners.delete(owner);
+      const write = owner.prepareWrite();
+      return write ? { owner, write } : [];
+    });
     const permits = [...this.#permits];
-    if (this.#isClosed || writes.length + permits.length === 0) return;
+    if (this.#isClosed || writes.length + permits.length + owners.length === 0) return;
     const sentMs = clock.monotonicMs();
     const response = await this.#send({
       partitions: writes.map(([, { request }]) => request),
       permits: permits.map(({ groupId, requested }) => ({ groupId, count: requested })),
+      owners: owners.map(({ write }) => write.request),
     });
     if (this.#isClosed) return;
     if (!response) {
       for (const [partition] of writes) this.#partitions.add(partition);
+      for (const { owner } of owners) this.#owners.add(owner);
       this.#backoff.extend(RETRY_MS);
       return this.#backoff.over;
     }
     for (const [i, result] of response.partitions.entries())
       writes[i]?.[1].onResponse(result, response.index);
+    for (const [i, result] of (response.owners ?? []).entries())
+      owners[i]?.write.onResponse(result, response.index);
     for (const each of permits) this.#permits.delete(each);
     for (const [i, result] of response.permits.entries())
       permits[i]?.grant(result, sentMs, clock.monotonicMs());

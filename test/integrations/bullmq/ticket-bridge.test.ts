@@ -92,7 +92,7 @@ test("the worker's limiter applies to them", async () => {
     limiter: { max: 2, duration: HOUR_MS },
     maximumRateLimitDelay: 50,
   });
-  await expect.poll(() => queue.describe()).toMatchObject({ delayed: 1, waiting: 0, running: 0 });
+  await expect.poll(() => queue.describe()).toMatchObject({ delayed: 0, waiting: 1, running: 0 });
   expect(ran).toHaveLength(2);
 });
 

@@ -103,7 +103,8 @@ export class Claimer<V, R> {
         else {
           this.#window = 0;
           this.#dueAt = dueAt;
-          this.#quietUntilMs = this.#nowMs + throttledMs;
+          // The limit may be removed before its interval ends.
+          this.#quietUntilMs = this.#nowMs + Math.min(throttledMs, UPKEEP_MS);
         }
         this.#changed.notify();
         this.#host.wake();
@@ -224,7 +225,11 @@ export class Claimer<V, R> {
         ]);
         if (overdue.length > 0) void session.relay(overdue);
         if (running > this.running.size)
-          await session.change('recoverStalled', { stallsMax: STALLS_MAX, intervalMs: UPKEEP_MS });
+          await session.change('recoverStalled', {
+            stallsMax: STALLS_MAX,
+            intervalMs: UPKEEP_MS,
+            isFallback: true,
+          });
       }
     } catch (error) {
       this.#onError(error);

@@ -19,8 +19,9 @@ import type { GroupLog } from '../group-log.ts';
 import type { GroupLimits } from '../limits.ts';
 import { checkLevel } from '../validate.ts';
 import { describeShareGroup, describeShareOffsets, startedPartitions } from './describe.ts';
+import { Limiter } from './limiter.ts';
 import { alterShareOffsets, createSharePartitions, deleteShareOffsets } from './offsets.ts';
-import { grantPermits, inEntries, StateWrites } from './state-writes.ts';
+import { inEntries, StateWrites } from './state-writes.ts';
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
 
@@ -74,16 +75,24 @@ export class ShareCoordinator {
     const { clock, limits } = this.#options;
     for (const { groupId, topicId } of request.creations ?? [])
       await log.append([groupId], createSharePartitions(log.image(), groupId, topicId, limits));
-    const permits = grantPermits(log.image(), request.permits ?? [], Math.floor(jobTimeMs(clock)));
+    let grants: Pick<ResponseOf<typeof WriteShareState>, 'owners' | 'permits'> = { permits: [] };
     const partitions: ResponseOf<typeof WriteShareState>['partitions'] = [];
     let index = -1;
     for (const writes of inEntries(request.partitions)) {
-      const entry = new StateWrites(log.image(), clock.wallMs());
+      const limiter = new Limiter(log.image(), Math.floor(jobTimeMs(clock)));
+      if (index < 0)
+        grants = {
+          owners: (request.owners ?? []).map((owner) => limiter.writeOwner(owner)),
+          permits: (request.permits ?? []).map(({ groupId, count }) =>
+            limiter.grantPermits(groupId, 'partitions', count),
+          ),
+        };
+      const entry = new StateWrites(log.image(), clock.wallMs(), limiter);
       for (const write of writes) partitions.push(entry.add(write));
       // Even an empty entry is committed, so that no leader is fenced by a change that is later discarded.
-      index = await log.appendEntry(index < 0 ? [...permits.records, ...entry.records] : entry.records);
+      index = await log.appendEntry([...limiter.records(), ...entry.records]);
     }
-    return { errorCode: ERROR_CODE.NONE, index, partitions, permits: permits.reply };
+    return { errorCode: ERROR_CODE.NONE, index, partitions, ...grants };
   }
 
   /** Handles ShareGroupDescribe. */

@@ -13,7 +13,6 @@ import { isFrozen } from '../../metadata/sections/freezes.ts';
 import {
   type SharePartitionImage,
   sharePartitionOf,
-  slotsOf,
   truncated,
   withPending,
 } from '../../metadata/sections/share-state.ts';
@@ -27,8 +26,8 @@ import {
   type ShareRange,
   within,
 } from '../../metadata/share-ranges.ts';
-import type { Decision } from '../decision.ts';
 import { addGroup } from '../transactions/add-to-transaction.ts';
+import type { Limiter } from './limiter.ts';
 
 type Write = WriteShareStateRequest['partitions'][number];
 type Result = WriteShareStateResponse['partitions'][number];
@@ -43,8 +42,6 @@ const ITEM_BYTES = 80;
 /** The stored length of one error text, and of all that one write carries. Longer texts are truncated. */
 const ERROR_LENGTH_MAX = 1_024;
 const ERRORS_LENGTH_MAX = 512 * 1_024;
-/** The time that a leader gets to learn that a rate limit or its group was removed. */
-const STALE_IMAGE_RETRY_MS = 100;
 
 /** Splits the writes of a request into lists that each fit into one log entry. There is at least one list. */
 export function inEntries(writes: readonly Write[]): Write[][] {
@@ -78,10 +75,10 @@ export class StateWrites {
   #image: MetadataImage;
   readonly #wallMs: number;
   readonly #written = new Set<SharePartitionImage>();
-  /** The slots of each group with a concurrency limit, including this entry's changes. */
-  readonly #slots = new Map<string, number>();
+  readonly #limiter: Limiter;
 
-  constructor(image: MetadataImage, wallMs: number) {
+  constructor(image: MetadataImage, wallMs: number, limiter: Limiter) {
+    this.#limiter = limiter;
     this.#image = image;
     this.#wallMs = wallMs;
   }
@@ -108,8 +105,10 @@ export class StateWrites {
     const isRepeated = sequence === lastSequence;
     const before = isRepeated ? stored : truncated(stored, truncateAt);
     const { transactions, transactionErrorCodes } = this.#acknowledge(before, write, isRepeated);
-    const { slotsUsed = 0 } = write;
-    const slots = isRepeated ? (stored.slots ?? 0) : this.#allotSlots(stored, write);
+    const { slotsUsed = 0, slotsWanted = 0 } = write;
+    const slots = isRepeated
+      ? (stored.slots ?? 0)
+      : this.#limiter.allotSlots(groupId, stored.slots ?? 0, slotsUsed, slotsWanted);
     this.records.push({
       type: 'SharePartitionChange',
       groupId,
@@ -130,16 +129,6 @@ export class StateWrites {
       transactionErrorCodes,
       slotsGranted: Math.max(0, slots - slotsUsed),
     };
-  }
-
-  /** Returns a partition's new number of slots. It keeps those in use, even if the limit has been lowered. */
-  #allotSlots(stored: SharePartitionImage, { groupId, slotsUsed = 0, slotsWanted = 0 }: Write): number {
-    const { concurrencyLimit } = shareConfigOf(this.#image, groupId);
-    if (concurrencyLimit === 0) return slotsUsed;
-    const others = (this.#slots.get(groupId) ?? slotsOf(this.#image, groupId)) - (stored.slots ?? 0);
-    const slots = slotsUsed + Math.max(0, Math.min(slotsWanted, concurrencyLimit - others - slotsUsed));
-    this.#slots.set(groupId, others + slots);
-    return slots;
   }
 
   /** Adds the group to each transaction of a write, and returns the ranges that become pending. */
@@ -252,35 +241,4 @@ function asStored(ranges: readonly ShareRange[]): ShareRange[] {
       finishedBits: null,
     };
   });
-}
-
-/**
- * Grants deliveries under the rate limits of groups. An interval starts with the first grant after the previous
- * one has ended. Grants are stored, so that a new coordinator does not grant an interval's permits again.
- */
-export function grantPermits(
-  image: MetadataImage,
-  requests: NonNullable<WriteShareStateRequest['permits']>,
-  nowMs: number,
-): Decision<WriteShareStateResponse['permits']> {
-  const records: MetadataRecord[] = [];
-  let intervals = image.shareRateIntervals;
-  const reply = requests.map(({ groupId, count }) => {
-    const { rateLimit } = shareConfigOf(image, groupId);
-    if (!rateLimit || !image.shareStates.has(groupId))
-      return { granted: 0, remainingMs: STALE_IMAGE_RETRY_MS };
-    const { intervalMs } = rateLimit;
-    const last = intervals.get(groupId);
-    // A start far in the future comes from a wrong clock, and must not block the group until then.
-    const current =
-      last && Math.abs(nowMs - last.startedMs) < intervalMs ? last : { startedMs: nowMs, granted: 0 };
-    const granted = Math.max(0, Math.min(count, rateLimit.records - current.granted));
-    if (granted > 0) {
-      const interval = { startedMs: current.startedMs, granted: current.granted + granted };
-      intervals = intervals.set(groupId, interval);
-      records.push({ type: 'ShareRateInterval', groupId, ...interval });
-    }
-    return { granted, remainingMs: current.startedMs + intervalMs - nowMs };
-  });
-  return { records, reply };
 }

@@ -11,6 +11,7 @@ import { groups } from './groups.ts';
 import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
 import { producerIds } from './producer-ids.ts';
+import { queueLimiters } from './queue-limiters.ts';
 import { remoteLogs } from './remote-logs.ts';
 import { retiredJobTopics } from './retired-job-topics.ts';
 import { rewinds } from './rewinds.ts';
@@ -41,6 +42,7 @@ export const SECTIONS = [
   groupConfigs,
   shareState,
   keyUsage,
+  queueLimiters,
   freezes,
   mirrors,
   standbys,

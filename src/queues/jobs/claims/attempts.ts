@@ -1,16 +1,19 @@
 /** The attempts at claimable jobs: a worker claims a job with a lock, and only the holder of that lock ends the attempt. */
 
-import type {
-  ChangeArgs,
-  Claimed,
-  ClaimRequest,
-  JobChangeResults,
-  JobRateLimit,
-} from '../../../protocol/job-calls.ts';
+import type { ChangeArgs, Claimed, ClaimRequest, JobChangeResults } from '../../../protocol/job-calls.ts';
 import { endDeduplication } from './adding.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import type { ClaimableJob, Content } from './claimable-job.ts';
 import { hasPendingChildren, settle } from './flows.ts';
+import {
+  countStart,
+  hasRoom,
+  ownThrottledMs,
+  rateLimitOf,
+  STALLS_SETTING,
+  THROTTLED,
+  throttledMs,
+} from './limits.ts';
 import { expire } from './removal.ts';
 import { advanceAfter } from './schedules.ts';
 import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
@@ -19,30 +22,8 @@ const NO_LOCK = '0';
 /** Running jobs stay in memory. A queue that lacks it may still run this many, so that it can recover. */
 const SCARCE_MEMORY = { running: 100, retryMs: 250 };
 const MINUTE_MS = 60_000;
-/** The `starts` of an interval in which no job may start. */
-const THROTTLED = Number.MAX_SAFE_INTEGER;
-
-export function isFull(store: ClaimStore): boolean {
-  const { size } = store.lists.running;
-  const { concurrencyLimit } = store.rules.config();
-  return (
-    size >= (store.setting('concurrency') ?? size + 1) || (concurrencyLimit > 0 && size >= concurrencyLimit)
-  );
-}
-
-export const mayStart = (store: ClaimStore): boolean => !store.rules.config().isPaused && !isFull(store);
-
-export function rateLimitOf(store: ClaimStore, ofWorker?: JobRateLimit): JobRateLimit | undefined {
-  const [jobs, intervalMs] = [store.setting('rateJobs'), store.setting('rateIntervalMs')];
-  if (jobs !== undefined && intervalMs !== undefined) return { jobs, intervalMs };
-  const shared = store.rules.config().rateLimit;
-  return shared ? { jobs: shared.records, intervalMs: shared.intervalMs } : ofWorker;
-}
-
-/** Returns the rest of the current interval if that has had this many starts, and otherwise 0. */
-export function throttledMs({ counters, rules }: ClaimStore, jobs = THROTTLED): number {
-  return counters.starts >= jobs ? Math.max(0, counters.throttledUntilMs - rules.nowMs()) : 0;
-}
+/** BullMQ's default: a job fails once it has lost its worker more often. */
+const STALLS_MAX = 1;
 
 export function throttle(store: ClaimStore, ms: number): boolean {
   const wasRunning = throttledMs(store, 0) > 0;
@@ -52,18 +33,12 @@ export function throttle(store: ClaimStore, ms: number): boolean {
   return wasRunning;
 }
 
-function countStart({ counters, rules }: ClaimStore, { intervalMs }: JobRateLimit): void {
-  if (counters.throttledUntilMs <= rules.nowMs()) {
-    counters.starts = 0;
-    counters.throttledUntilMs = rules.nowMs() + Math.floor(intervalMs);
-  }
-  counters.starts++;
-}
-
+/** The job's partition has taken its slot and permit, but perhaps in an earlier interval. */
 export function permit(store: ClaimStore, args: ChangeArgs<'permit'>): JobChangeResults['permit'] {
+  if (args.rateLimit) store.others?.noteWorkerRate(args.rateLimit);
   const limit = rateLimitOf(store, args.rateLimit);
-  const waitMs = throttledMs(store, limit?.jobs);
-  const isGranted = waitMs === 0 && mayStart(store);
+  const waitMs = ownThrottledMs(store, limit?.jobs);
+  const isGranted = waitMs === 0 && hasRoom(store);
   if (isGranted && limit) {
     countStart(store, limit);
     store.saveCounters();
@@ -73,14 +48,21 @@ export function permit(store: ClaimStore, args: ChangeArgs<'permit'>): JobChange
 
 export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
   promoteDue(store);
-  const limit = rateLimitOf(store, request.rateLimit);
-  const waitMs = throttledMs(store, limit?.jobs);
+  if (request.rateLimit) store.others?.noteWorkerRate(request.rateLimit);
+  // Only our workers leave schedules to the owner. As on Redis, a BullMQ worker ignores the limiters of others.
+  const limit = rateLimitOf(
+    store,
+    request.rateLimit ?? (request.advancesSchedule ? store.others?.workerRate : undefined),
+  );
+  const waitMs = ownThrottledMs(store, limit?.jobs);
   if (waitMs > 0) return { throttledMs: waitMs };
-  if (!mayStart(store)) return {};
+  if (!hasRoom(store)) return {};
   const job = store.lists.waiting.first;
   if (!job) return { dueAt: firstDueAt(store) };
   if (store.lists.running.size >= SCARCE_MEMORY.running && store.rules.lacksMemory())
     return { throttledMs: SCARCE_MEMORY.retryMs };
+  const denied = store.others?.take(limit !== undefined && job.failsFor === undefined);
+  if (denied) return denied;
   if (request.advancesSchedule) advanceAfter(store, job);
   if (limit && job.failsFor === undefined) countStart(store, limit);
   store.move(job, 'running');
@@ -223,14 +205,23 @@ export function suspend(store: ClaimStore, { id, lock, child }: ChangeArgs<'susp
   return true;
 }
 
+/** Remembers the limit of BullMQ's workers, so that the checks of our workers, which have none, apply it too. */
+function stallsMaxOf(
+  { settings }: ClaimStore,
+  { stallsMax, isFallback }: ChangeArgs<'recoverStalled'>,
+): number {
+  const known = settings.get(STALLS_SETTING);
+  if (isFallback) return typeof known === 'number' ? known : stallsMax;
+  if (stallsMax !== (known ?? STALLS_MAX)) settings.set(STALLS_SETTING, stallsMax);
+  return stallsMax;
+}
+
 /** Lets the running jobs wait again that have no lock, and had none renewed since the previous check. */
-export function recoverStalled(
-  store: ClaimStore,
-  { stallsMax, intervalMs }: ChangeArgs<'recoverStalled'>,
-): string[] {
+export function recoverStalled(store: ClaimStore, args: ChangeArgs<'recoverStalled'>): string[] {
+  const stallsMax = stallsMaxOf(store, args);
   const nowMs = store.rules.monotonicMs();
   // Each worker has its own interval, and a long one must not delay the checks of the others.
-  if (nowMs < store.stallCheckMs + intervalMs - 1) return [];
+  if (nowMs < store.stallCheckMs + args.intervalMs - 1) return [];
   store.stallCheckMs = nowMs;
   const stalled: string[] = [];
   // The job that has started first ends up first.

@@ -15,8 +15,10 @@ import {
 } from '../../../protocol/messages/job-calls.ts';
 import { loadCron } from '../../scheduler/cron.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
+import type { JobHost } from '../host.ts';
 import type { CheckQueue } from './changes.ts';
 import { type ClaimTable, failureText, type ParsedQuery, parseQuery } from './claim-table.ts';
+import { SharedLimits } from './shared-limits.ts';
 
 /** A client that has not attended for this long is no longer listed. */
 const CLIENT_MS = 15_000;
@@ -44,15 +46,18 @@ export class ClaimService {
   readonly #log: ClaimHost;
   readonly #clock: Clock;
   readonly #deadlines: Deadlines;
+  readonly #limits: SharedLimits;
   readonly #waiters = new Set<Waiter>();
   /** Those that have attended last come last. */
   readonly #clients = new Map<string, { name: string; isWorker: boolean; atMs: number }>();
   #hasCron = false;
 
-  constructor(table: ClaimTable, log: ClaimHost, clock: Clock, deadlines: Deadlines) {
+  constructor(table: ClaimTable, log: ClaimHost, host: JobHost, leaderEpoch: number, deadlines: Deadlines) {
     this.table = table;
     this.#log = log;
-    this.#clock = clock;
+    this.#clock = host.clock;
+    this.#limits = new SharedLimits(host, table.store, leaderEpoch, deadlines);
+    table.store.others = this.#limits;
     this.#deadlines = deadlines;
   }
 
@@ -71,10 +76,16 @@ export class ClaimService {
       this.#hasCron = true;
     }
     this.#log.checkWritable();
+    const granted = this.#limits.before(batches);
+    if (granted) {
+      await granted;
+      this.#log.checkWritable();
+    }
     store.maps.cost = 0;
     store.outbox.touched.clear();
     const results = batches.map((batch) => ({ results: this.table.change(batch, checkQueue) }));
     const outboxes = [...store.outbox.touched];
+    const published = this.#limits.after(batches);
     const committed = this.#log.commit(store.takeRecords());
     // A wake-up is only a hint, so it need not wait for the disk.
     try {
@@ -82,6 +93,7 @@ export class ClaimService {
     } finally {
       await committed;
     }
+    if (published) await published;
     return { batches: results, outboxes };
   }
 
@@ -115,6 +127,7 @@ export class ClaimService {
 
   /** Ends the waits that have a result. Only as many workers are woken as there are jobs for them. */
   wake(): void {
+    this.#limits.update();
     let jobs = this.table.store.lists.waiting.size;
     const { events } = this.table.store;
     for (const waiter of this.#waiters) {
@@ -128,6 +141,7 @@ export class ClaimService {
   }
 
   close(): void {
+    this.#limits.close();
     for (const waiter of this.#waiters) this.#end(waiter);
   }
 

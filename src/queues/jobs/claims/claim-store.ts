@@ -12,8 +12,10 @@ import {
   CLAIMABLE_STATES,
   type ClaimableJobView,
   type ClaimableState,
+  type Claimed,
   type Conflict,
   type FlowMessage,
+  type JobRateLimit,
   type NewJob,
   newJob,
   type Schedule,
@@ -85,6 +87,21 @@ export interface ClaimRules {
   onStalled(job: ClaimableJob): void;
 }
 
+/** What the limits need to know of the queue's other jobs. */
+export interface OtherJobs {
+  /** The slots that share partitions have. */
+  readonly running: number;
+  /** False if a claim is known to get no slot. */
+  readonly mayGetSlot: boolean;
+  /** The `limiter` of the queue's BullMQ workers. */
+  readonly workerRate: JobRateLimit | undefined;
+  noteWorkerRate(rate: JobRateLimit): void;
+  /** Returns the rest of the queue's interval if that has had this many starts, and otherwise 0. */
+  throttledMs(jobs: number): number;
+  /** Takes a slot and, if needed, a permit. Without them, it returns the response to the claim. */
+  take(needsPermit: boolean): Claimed | undefined;
+}
+
 export class JobConflict extends Error {
   readonly reason: Conflict;
 
@@ -134,6 +151,8 @@ export class ClaimStore {
   readonly outbox: Outbox;
   /** The messages to this queue itself, which the current call has yet to apply. */
   readonly inbox: FlowMessage[] = [];
+  /** Set while this node is the owner. */
+  others: OtherJobs | undefined;
   /** The caller's clock at the current call. */
   callMs = 0;
   /** The monotonic time of the last check for stalled jobs. */

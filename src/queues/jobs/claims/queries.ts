@@ -12,10 +12,10 @@ import {
 } from '../../../protocol/job-calls.ts';
 import type { Key } from '../../../storage/trees/keys.ts';
 import { deduplicationOf } from './adding.ts';
-import { isFull, mayStart, rateLimitOf, throttledMs } from './attempts.ts';
 import { tokenOf } from './changes.ts';
 import type { ClaimStore } from './claim-store.ts';
 import { listOf } from './claimable-job.ts';
+import { isFull, mayStart, rateLimitOf, settingsOf, throttledMs } from './limits.ts';
 import type { Ranked } from './ranked-list.ts';
 import { findLocks } from './removal.ts';
 import { firstDueAt } from './waiting.ts';
@@ -143,7 +143,7 @@ export const QUERIES: Queries = {
       return [schedules.keyAt(place), place[0] as number];
     }),
   settings: (store) => ({
-    settings: [...store.settings.entries()],
+    settings: settingsOf(store),
     isPaused: store.rules.config().isPaused,
     isFull: isFull(store),
   }),

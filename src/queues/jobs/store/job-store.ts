@@ -1,6 +1,6 @@
 /** All that one status topic holds, in one set of trees: the jobs of both kinds, and the commands of transactions. */
 
-import { shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
+import { configuredShareOf, shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { ERROR_CODE, type KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
@@ -71,7 +71,7 @@ export class JobStore {
       nowMs,
       monotonicMs,
       advanceMs: () => clock.timeAdvance?.totalMs ?? 0,
-      config: () => shareConfigOf(image(), queue),
+      config: () => configuredShareOf(image(), queue),
       maxMessageBytes: () => this.#topic.config.maxMessageBytes,
       checkRoom: () => host.shortageOf(topic.id)?.error,
       lacksMemory: () => host.shortageOf(topic.id)?.resource === 'memory',
