@@ -114,6 +114,10 @@ export const QUEUES = {
   jobModelNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
   /** Like `queueFailovers`, with claimable jobs and their flows across queues. */
   claimableJobs: failovers.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
+  /** Plain, tracked and claimable jobs share the limits of their queues. */
+  mixedLimits: fc
+    .oneof(failovers, badNetwork)
+    .map((plan): Plan => ({ ...plan, pausesMs: { mixedLimits: 200 } })),
   /** The calls on claimable jobs are duplicated, reordered, interrupted or late. */
   claimableJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
   /** Like `jobModel`, with tiny caches, and with job stores whose files are corrupted or lost. */

@@ -17,6 +17,7 @@ import { jobStores } from './job-stores.ts';
 import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { standbys } from './mirrors/standbys.ts';
+import { mixedLimits } from './mixed-limits.ts';
 import { noEviction, progress } from './progress.ts';
 import { FAIR_QUEUE_WORKLOADS, QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
@@ -59,6 +60,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   claimableJobs,
   jobStores,
   jobModelSteps,
+  mixedLimits,
 ];
 
 export interface WorkloadsOptions {

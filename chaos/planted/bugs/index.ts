@@ -8,6 +8,7 @@ import { DRILL_BUGS } from './drills.ts';
 import { GROUP_BUGS } from './groups.ts';
 import { JOB_STORE_BUGS } from './job-stores.ts';
 import { JOURNAL_BUGS } from './journal.ts';
+import { LIMIT_BUGS } from './limits.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
 import { MIRROR_BUGS } from './mirrors.ts';
@@ -51,4 +52,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...QUORUM_RECOVERY_BUGS,
   ...PARTIAL_FAILURE_BUGS,
   ...CLAIMABLE_JOB_BUGS,
+  ...LIMIT_BUGS,
 ];

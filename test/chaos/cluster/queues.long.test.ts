@@ -33,6 +33,10 @@ test('claimable jobs and their flows keep their guarantees', { timeout: TIMEOUT_
   expect(CLAIMABLE_JOB_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
 });
 
+test('all kinds of job share the limits of their queue', { timeout: TIMEOUT_MS }, async () => {
+  await simulate('queues', ['--scenario', 'mixedLimits', '--seeds', '2']);
+});
+
 test.each(['jobStores', 'claimableJobStores'])(
   '%s survive tiny caches and lost files',
   { timeout: TIMEOUT_MS },
