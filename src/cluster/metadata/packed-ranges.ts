@@ -7,15 +7,15 @@
  * no meaning.
  */
 
-import type { OffsetRange } from './share-ranges.ts';
-
 /** The number of offsets in a block. */
 export const BLOCK_OFFSETS = 4_096;
 const ZERO = 48;
 const ascii = new TextDecoder();
 
 /** Without `finishedBits`, all records of the range are finished. */
-interface Finished extends OffsetRange {
+interface Finished {
+  readonly firstOffset: number;
+  readonly lastOffset: number;
   readonly finishedBits?: string | null | undefined;
 }
 
@@ -65,7 +65,7 @@ export function bitsWithin(range: Finished, firstOffset: number, lastOffset: num
 }
 
 /** Returns the `finishedBits` of the span that covers these ranges, or null if all of it is finished. */
-export function bitsOf(ranges: readonly Finished[], span: OffsetRange): string | null {
+export function bitsOf(ranges: readonly Finished[], span: Finished): string | null {
   const base = digitOf(span.firstOffset);
   const values = new Uint8Array(digitOf(span.lastOffset) - base + 1);
   let isFull = true;

@@ -26,7 +26,7 @@ export interface StateWrite {
   onResponse(response: WriteShareStateResponse['partitions'][number], index: number): void;
 }
 
-interface Writable {
+export interface Writable {
   prepareWrite(rangesMax: number): StateWrite | undefined;
 }
 

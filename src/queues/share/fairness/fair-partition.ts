@@ -1,20 +1,23 @@
 /** The shell of a share partition whose keys take turns: it connects the turns to the log, the limits and the writes. */
 
 import type { Fairness } from '../../../cluster/metadata/group-config.ts';
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { BLOCK_OFFSETS, blockOf } from '../../../cluster/metadata/packed-ranges.ts';
 import { followersOf } from '../../../cluster/metadata/priority-leaders.ts';
 import { freezeOf } from '../../../cluster/metadata/sections/freezes.ts';
 import type { KeyUsageChanges } from '../../../cluster/metadata/sections/key-usage.ts';
 import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state.ts';
 import { overlapping } from '../../../cluster/metadata/share-ranges.ts';
-import { isolateQuietly } from '../../../platform/isolation.ts';
+import { type Isolation, isolateQuietly } from '../../../platform/isolation.ts';
+import type { Clock, Meter, Timers } from '../../../platform/ports.ts';
+import type { SteadyJobClock } from '../../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { type BatchCache, ResponseBatches } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
 import { byOffset, NO_KEY, type Range, sizeOf, UNSCANNED } from '../range-list.ts';
 import { Picker, type Selection, type SelectionLimits } from '../selection.ts';
-import type { ShareHost, SharePartition } from '../share-partition.ts';
-import type { EventRecords } from '../window.ts';
+import type { StateWriter, Writable } from '../state-writer.ts';
+import type { EventRecords, ShareWindow } from '../window.ts';
 import { type IndexerReads, KeyIndexer } from './key-indexer.ts';
 import { KeyLedger, UNLIMITED } from './key-ledger.ts';
 import { type Allowance, KeyTurns } from './key-turns.ts';
@@ -44,12 +47,35 @@ export interface FairNode {
   readonly reads: IndexerReads;
 }
 
+interface FairHost {
+  readonly clock: Clock;
+  readonly jobClock: SteadyJobClock;
+  readonly timers: Timers;
+  readonly meter: Meter;
+  readonly writer: StateWriter;
+  readonly fairness: FairNode;
+  readonly limits: { readonly shareKeyIndexBytesMax: number; readonly shareLimitedKeysMax: number };
+  image(): MetadataImage;
+}
+
+/** The share partition whose records take turns. */
+interface ServedPartition extends Writable {
+  readonly groupId: string;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly window: ShareWindow;
+  readonly isolation: Isolation;
+  readonly isReady: boolean;
+  wake(): void;
+  warnOfLimit(limit: string, configKey: string, message: string): void;
+}
+
 export class FairPartition {
   readonly turns: KeyTurns;
   readonly indexer: KeyIndexer;
   readonly group: FairGroup;
-  readonly #host: ShareHost;
-  readonly #partition: SharePartition;
+  readonly #host: FairHost;
+  readonly #partition: ServedPartition;
   readonly #cache: BatchCache;
   /** The keys whose usage must be stored, with the number of their latest change. */
   readonly #unstored = new Map<number, number>();
@@ -57,8 +83,8 @@ export class FairPartition {
   #expiry: KeyUsageChanges['expiry'] = null;
   #chargedBytes = 0;
 
-  constructor(host: ShareHost, partition: SharePartition, cache: BatchCache) {
-    const { groupId, log, window } = partition;
+  constructor(host: FairHost, partition: ServedPartition, cache: BatchCache) {
+    const { groupId, window } = partition;
     this.#host = host;
     this.#partition = partition;
     this.#cache = cache;
@@ -71,7 +97,7 @@ export class FairPartition {
     this.group.ledger.catchUp();
     this.turns = new KeyTurns(window.ranges);
     this.indexer = new KeyIndexer(this.turns, {
-      log,
+      log: cache.log,
       rules: cache.rules,
       reads: host.fairness.reads,
       hasRoom: () => this.#hasRoom(),
