@@ -192,3 +192,10 @@ describe('obliterate', () => {
     }
   });
 });
+
+test('promoteJobs keeps job.delay', async () => {
+  const queue = bull.queue('promoted');
+  await queue.add('job', {}, { delay: HOUR_MS });
+  await queue.promoteJobs();
+  expect(await queue.getWaiting()).toMatchObject([{ delay: HOUR_MS }]);
+});

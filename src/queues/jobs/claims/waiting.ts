@@ -72,7 +72,8 @@ export function retryAll(store: ClaimStore, { state, limit, untilMs }: ChangeArg
   for (let count = 0; count < Math.max(1, limit) && !store.isSpent; count++) {
     const job = list.first;
     if (!job || job.rank > untilMs) return false;
-    if (state === 'delayed') promote(store, job);
+    // Unlike the promotion of one job, BullMQ's `promoteJobs` keeps `job.delay`.
+    if (state === 'delayed') enqueue(store, job, 'delayed');
     else retry(store, { id: job.id, state });
   }
   return true;
