@@ -1,5 +1,6 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Logger } from '../../platform/ports.ts';
+import { checkPeer } from '../../platform/process/peers.ts';
 
 /** The errors that stop a connector. */
 
@@ -40,6 +41,7 @@ export async function loadPeerDependency<Library>(
   name: string,
   load: () => Promise<Library>,
 ): Promise<Library> {
+  checkPeer(name);
   try {
     return await load();
   } catch (cause) {
