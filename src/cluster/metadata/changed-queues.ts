@@ -6,6 +6,7 @@ import { changedKeys, type PersistentMap } from './persistent-map.ts';
 type Field = keyof MetadataImage;
 
 const BY_GROUP: ReadonlySet<Field> = new Set([
+  'queueLimiters',
   'groups',
   'groupConfigs',
   'shareStates',

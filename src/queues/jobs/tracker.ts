@@ -7,6 +7,7 @@
  * queues. `claims/` has the jobs without tickets, which workers claim from their owner.
  */
 
+import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { type Isolation, isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
@@ -14,6 +15,7 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
 import { PageCache } from '../../storage/trees/page-cache.ts';
@@ -34,6 +36,8 @@ interface JobTrackerOptions extends Omit<JobPorts, 'meter'>, ReplicaOptions {
 export class JobTracker {
   readonly stores: StatusReplicas;
   readonly #host: JobHost & ReplicaOptions;
+  /** The ids of the status topics that also deliver to other queues, as flows do. */
+  readonly #spanning = new Set<string>();
   readonly #owners: LedTopics<QueueOwner>;
 
   constructor(options: JobTrackerOptions) {
@@ -76,6 +80,11 @@ export class JobTracker {
     for (const { topicId } of changed) {
       this.#owners.sync(topicId);
       this.stores.sync(topicId);
+      const topic = this.#host.image().topics.get(topicId);
+      const isOwn = (target: string) =>
+        queuesNamedBy(target).some((queue) => statusTopicOf(queue) === topic?.name);
+      if (topic?.config.jobs?.targets.every(isOwn) === false) this.#spanning.add(topicId);
+      else this.#spanning.delete(topicId);
     }
   }
 
@@ -87,7 +96,14 @@ export class JobTracker {
       before.topics === after.topics
     )
       return;
-    for (const owner of this.#owners.assigned.values()) owner?.replica.quietly(() => owner.onImage());
+    const { assigned } = this.#owners;
+    const changed = changedQueues(before, after)?.flatMap(
+      (queue) => after.topicIds.get(statusTopicOf(queue)) ?? [],
+    );
+    for (const topicId of changed ? new Set([...changed, ...this.#spanning]) : assigned.keys()) {
+      const owner = assigned.get(topicId);
+      owner?.replica.quietly(() => owner.onImage());
+    }
   }
 
   /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */

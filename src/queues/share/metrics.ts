@@ -31,7 +31,7 @@ export const SHARE_METRICS = {
     name: 'odradek_share_fetches_limited_total',
     type: 'counter',
     labels: ['limit'],
-    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit), attempts (a redelivery was shrunk, because its records approach share.delivery.count.limit), turn (a last attempt waited for the retries of other leaders), key (a key is postponed, or at its concurrency or rate limit), key_index (limits.shareKeyIndexBytesMax), limited_keys (limits.shareLimitedKeysMax)',
+    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit), attempts (a redelivery was shrunk, because its records approach share.delivery.count.limit), turn (a last attempt waited for the retries of other leaders), shareSessionsMax (limits.shareSessionsMax rejected a worker), key (a key is postponed, or at its concurrency or rate limit), key_index (limits.shareKeyIndexBytesMax), limited_keys (limits.shareLimitedKeysMax)',
     worry: 'window, key_index or limited_keys keeps growing',
   },
   writes: {
