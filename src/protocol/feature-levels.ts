@@ -118,6 +118,8 @@ export const FEATURE_LEVEL = {
   jobShortages: 23,
   /** The limits of a queue apply to the sum of its records and its claimable jobs. */
   queueLimiters: 23,
+  /** Large flows are cancelled, retried and removed in slices. */
+  jobCascades: 23, // An older leader would not finish them.
   /** Leaders find delayed jobs and dead letters by their id. */
   jobLookups: 23,
   /** A share group can serve its keys in turn, with limits per key. */

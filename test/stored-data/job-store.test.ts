@@ -40,6 +40,7 @@ test('a job store of version 1 has its jobs, and the index keys that they have t
   expect([done.result, claimable.logs.line(done.token, 0), claimable.events.count]).toEqual(['1', 'sent', 7]);
   expect(claimable.viewOf(large)).toMatchObject({ state: 'waiting', value: `"${'é'.repeat(150_000)}"` });
   // Each deletion asserts that the indexes have the job's keys.
+  tracked.rows.delete(tracked.rows.require(`${jobs[3]?.token}.0`));
   for (const job of jobs) tracked.rows.delete(job);
   for (const job of [done, large]) claimable.delete(job);
 });

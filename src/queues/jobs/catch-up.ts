@@ -42,15 +42,20 @@ export class CatchUp {
     this.#beforeCommands = beforeCommands;
   }
 
-  /** True if the store reflects the whole log, with its committed commands. */
+  /** True if the store reflects the whole log, with its committed commands and its cascades. */
   get isCurrent(): boolean {
-    return this.#replica.jobs.isOwned && this.#replica.isAtEnd && !this.#inbox.hasCommitted;
+    const { jobs, isAtEnd } = this.#replica;
+    return jobs.isOwned && isAtEnd && !this.#inbox.hasCommitted && !jobs.hasCascade;
   }
 
   /** Catches up in the background. */
   start(): void {
     if (this.#stepping || this.isCurrent || !this.#writer.isLeading) return;
-    this.untilCurrent().catch((error: unknown) => this.#replica.onFailure(error));
+    this.untilCurrent().catch((error: unknown) => {
+      // The next tick continues a cascade that could not be appended.
+      const { jobs, isAtEnd } = this.#replica;
+      if (!(error instanceof KafkaError && isAtEnd && jobs.hasCascade)) this.#replica.onFailure(error);
+    });
   }
 
   /** @throws KafkaError if this node no longer leads */
@@ -123,6 +128,7 @@ export class CatchUp {
     if (replica.closing) this.#writer.checkLeading();
     if (!replica.isAtEnd) return;
     this.#beforeCommands();
+    if (replica.jobs.hasCascade) return await this.#continueCascade();
     // The records of a large transaction must not pile up in memory while they cannot be appended.
     if (this.#inbox.hasCommitted && replica.jobs.tracked.store.unwrittenSteps > UNWRITTEN_STEPS_MAX)
       this.#writer.checkWritable();
@@ -131,6 +137,17 @@ export class CatchUp {
     // Workers may be waiting for the claimable jobs that the commands have added.
     if (hasCommands) this.#beforeCommands();
     if (this.#inbox.hasCommitted) await nextTurn(this.#host.timers);
+  }
+
+  /** Each slice waits until the previous one is replicated, so that their records do not pile up in memory. */
+  async #continueCascade(): Promise<void> {
+    await nextTurn(this.#host.timers);
+    this.#writer.checkWritable();
+    this.#replica.jobs.continueCascade();
+    this.#writer.committedOffset = Number.POSITIVE_INFINITY;
+    // This also wakes the calls that wait for the slice's events.
+    this.#beforeCommands();
+    await this.#writer.flush(true);
   }
 
   /**
@@ -160,6 +177,7 @@ export class CatchUp {
       // One batch holds the effects and the deletion, or the next owner could run the command again.
       steps.push([...store.takeGroups().flat(), ...receipts]);
       this.#writer.committedOffset = Number.POSITIVE_INFINITY;
+      if (jobs.hasCascade) break;
     }
     for (const step of steps) store.writeGroup(step);
     if (duplicates.length > 0) this.#reportDuplicates(duplicates);

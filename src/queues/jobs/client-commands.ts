@@ -10,11 +10,16 @@ import {
   type JobCommand,
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
+import type { Key } from '../../storage/trees/keys.ts';
+import type { Entry } from '../../storage/trees/tree.ts';
 import { parseOptions } from './job-format.ts';
 import type { JobMachine } from './job-machine.ts';
 import { replaceContent, supplyContent } from './ticket-commands.ts';
 import { copyOf, isFinal, type JobState, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 import { APPLIED, IGNORED, rejection, verdict } from './verdicts.ts';
+
+/** The number of finished jobs that one slice of `clean` skips because they must stay. */
+const SKIPPED_MAX = 2_000;
 
 const invalid = (message: string) => rejection(new KafkaError('INVALID_RECORD', message));
 const withoutContent = ({ id }: TrackedJob) =>
@@ -24,6 +29,8 @@ const withoutContent = ({ id }: TrackedJob) =>
 
 export class ClientCommands {
   readonly #machine: JobMachine;
+  /** How far each `clean` in progress has read its list. */
+  readonly #searches = new WeakMap<JobCommand, { readonly found: Entry[]; readonly next: Key }>();
 
   constructor(machine: JobMachine) {
     this.#machine = machine;
@@ -117,22 +124,40 @@ export class ClientCommands {
     return APPLIED;
   }
 
-  /** Deletes finished jobs, and cancels unfinished ones. A job that its parent needs stays. */
-  clean({ text: state, delayMs, request }: JobCommand): JobResult {
+  /** Returns the jobs of a `clean`, or undefined if it must be called again. A job that its parent needs stays. */
+  search(command: JobCommand, nowMs: number): TrackedJob[] | undefined {
+    const { store } = this.#machine;
+    const { text, delayMs } = command;
+    const [state, isHeld] = [text as JobState, text === HELD_JOBS];
+    const mustStay = (entry: Entry) =>
+      isFinal(state) && (store.isNeeded({ token: entry.value }) || store.jobOf(entry).unsent !== undefined);
+    const earlier = this.#searches.get(command);
+    const found =
+      earlier?.found.filter((entry) => store.indexes[state].has(entry.key) && !mustStay(entry)) ?? [];
+    let skipped = 0;
+    for (const list of isHeld ? (['behind', 'held'] as const) : [state])
+      for (const entry of store.indexes[list].walk(earlier?.next)) {
+        const sinceMs = isHeld ? store.jobOf(entry).listedAtMs : (entry.key[0] as number);
+        if (found.length === JOBS_CLEANED_MAX || (delayMs > 0 && sinceMs > nowMs - delayMs)) break;
+        if (!mustStay(entry)) found.push(entry);
+        else if (skipped++ === SKIPPED_MAX) {
+          this.#searches.set(command, { found, next: entry.key });
+          return undefined;
+        }
+      }
+    return found.map(store.jobOf);
+  }
+
+  /** Deletes finished jobs, and cancels unfinished ones. */
+  clean(command: JobCommand): JobResult {
     const machine = this.#machine;
     const { store, nowMs } = machine;
+    const { text: state, request } = command;
     if (store.requests.has(request)) return { ...APPLIED, number: 0 };
     const isHeld = state === HELD_JOBS;
-    const jobs: TrackedJob[] = [];
-    const isFinished = !isHeld && isFinal(state as JobState);
-    for (const list of isHeld ? (['behind', 'held'] as const) : [state as JobState])
-      for (const entry of store.indexes[list].walk()) {
-        const sinceMs = isHeld ? store.jobOf(entry).listedAtMs : (entry.key[0] as number);
-        if (jobs.length === JOBS_CLEANED_MAX || (delayMs > 0 && sinceMs > nowMs - delayMs)) break;
-        if (isFinished && store.isNeeded({ token: entry.value })) continue;
-        const job = store.jobOf(entry);
-        if (!(isFinished && job.unsent)) jobs.push(job);
-      }
+    const isFinished = isFinal(state as JobState);
+    let jobs: TrackedJob[] | undefined;
+    while (!jobs) jobs = this.search(command, nowMs);
     for (const job of jobs) {
       store.beginGroup();
       if (!isFinished && !job.isFinished) {

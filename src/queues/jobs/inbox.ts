@@ -104,19 +104,17 @@ export class Inbox {
     return transaction === undefined ? undefined : Number(transaction);
   }
 
-  /** Removes and returns the first committed commands, in the order of their commits. */
-  take(): Entry[] {
-    const entries: Entry[] = [];
-    for (let bytes = 0; this.hasCommitted && entries.length < SLICE.count && bytes < SLICE.bytes; ) {
+  /** Removes and yields the first committed commands, in the order of their commits. */
+  *take(): Generator<Entry> {
+    for (let count = 0, bytes = 0; this.hasCommitted && count < SLICE.count && bytes < SLICE.bytes; count++) {
       const transaction = this.#committed.at(0)?.key.slice(1) as Key;
       const [key, value] = this.#recordAt(
         this.#commands.at(this.#commands.rank(transaction), 'keys')?.key as Key,
       );
       this.#deleteCommitted(key);
-      entries.push([key, commandOf(value)]);
+      yield [key, commandOf(value)];
       bytes += value.length;
     }
-    return entries;
   }
 
   /** Deletes some of what ended transactions have left. */

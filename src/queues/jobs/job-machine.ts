@@ -14,18 +14,24 @@ import { assert } from '../../platform/assert.ts';
 import type { Trees } from '../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { PriorityLine } from './priority-line.ts';
-import { type FinalState, isFinal, type TicketPlace, type TrackedJob } from './tracked-job.ts';
-import { TrackedStore } from './tracked-store.ts';
+import { type FinalState, isFinal, type TicketPlace, type TrackedJob, WITH_FLOW } from './tracked-job.ts';
+import { type Cascade, TrackedStore } from './tracked-store.ts';
 
 export const ERROR_CHARS_MAX = 4_000;
-/** The reasons of jobs that were cancelled only along with their flow. They run again if their parent does. */
-const WITH_FLOW = { cancelled: 'its parent was cancelled', failed: 'its flow has failed' };
 
 /** Something unusual that happens to a job. */
 export type JobEvent = 'lease_lost' | 'outcome_rejected' | 'unreported' | 'removed';
 
+/** A *cascade* is a change that spreads through a flow. What exceeds one slice is stored, and continues in later turns. */
+export interface CascadeRules {
+  /** The number of jobs that cascades may change between two appends. */
+  readonly sliceJobs: number;
+  /** True once the cluster has the feature level of stored cascades. Until then, a slice has no limit. */
+  hasCascades(): boolean;
+}
+
 /** What the state machine needs to know of the world. */
-export interface JobRules {
+export interface JobRules extends CascadeRules {
   /** The start of the status topic's id. */
   readonly incarnation: string;
   /** True once the cluster has the feature level of job records. */
@@ -56,6 +62,8 @@ export class JobMachine {
   nowMs = 0;
   readonly #rules: JobRules;
   #hasIssued = false;
+  /** The jobs that cascades have changed in the current slice. */
+  #cascaded = 0;
   #withdrawn: TicketPlace[] = [];
 
   constructor(trees: Trees, rules: JobRules) {
@@ -81,6 +89,8 @@ export class JobMachine {
     const effects = { groups: this.store.takeGroups(), issuedOrder, withdrawn: this.#withdrawn };
     this.#hasIssued = false;
     this.#withdrawn = [];
+    // A new cascade must not overtake a stored one.
+    this.#cascaded = this.store.hasCascade ? this.#rules.sliceJobs : 0;
     return effects;
   }
 
@@ -102,7 +112,9 @@ export class JobMachine {
 
   /** Counts the children that a parent must wait for. A failed one can be redriven. */
   pendingOf(parent: TrackedJob): number {
-    return this.store.countAwaited(parent, parent.options.onChildFailure !== 'ignore');
+    const { store } = this;
+    const failed = parent.options.onChildFailure === 'ignore' ? 0 : store.countChildren(parent, 'failed');
+    return failed + store.countChildren(parent, 'unfinished') + store.countChildren(parent, 'restartable');
   }
 
   /** Takes a job without a ticket as far as it can go. It waits for its id, then for its children, then in its queue. */
@@ -209,7 +221,7 @@ export class JobMachine {
     this.revoke(job, true);
     this.admit(job);
     if (job.state !== 'waiting-children' || job.options.onChildFailure === 'ignore') return;
-    const failed = this.store.firstFailedChild(job);
+    const failed = this.store.firstChild(job.token, 'failed');
     if (failed) this.#failWith(job, failed);
   }
 
@@ -243,38 +255,60 @@ export class JobMachine {
 
   /** Cancels an unfinished job and its unfinished descendants. */
   cancel(job: TrackedJob, reason: string | undefined): void {
-    if (this.#canWithdraw(job)) this.withdraw(job);
-    job.unsent = undefined;
-    job.error = reason?.slice(0, ERROR_CHARS_MAX);
-    this.#finish(job, 'cancelled');
+    this.#cancelOne(job, this.store.isBeingCancelled(job) ? this.#reasonInFlow(job) : reason);
     this.cancelDescendants(job);
   }
 
   /** Returns true if there were unfinished descendants. Those below a failed child may be running too. */
-  cancelDescendants(parent: TrackedJob): boolean {
-    let hadAny = false;
-    for (const child of this.store.childrenOf(parent)) {
-      if (child.isFinished) hadAny = this.cancelDescendants(child) || hadAny;
-      else {
-        this.cancel(child, parent.state === 'failed' ? WITH_FLOW.failed : WITH_FLOW.cancelled);
-        hadAny = true;
-      }
-    }
-    return hadAny;
+  cancelDescendants({ token, children }: TrackedJob): boolean {
+    if (children === 0 || !this.store.firstUnfinishedBelow(token)) return false;
+    this.#cascade(token, 'cancel');
+    return true;
   }
 
-  /** Starts a finished job over. `ticket` is the position of its redriven dead letter. */
+  /** Starts a finished job over, with the children that were cancelled along with it. `ticket` is its redriven dead letter. */
   reopen(job: TrackedJob, ticket?: TicketPlace): void {
-    for (const child of this.store.childrenOf(job))
-      if (
-        child.state === 'cancelled' &&
-        child.hasContent &&
-        Object.values(WITH_FLOW).includes(child.error ?? '')
-      )
-        this.reopen(child);
+    this.#reopenOne(job, ticket);
+    if (job.children > 0) this.#cascade(job.token, 'reopen');
+  }
+
+  /** Runs the next slice of the stored cascades. */
+  continueCascade(): void {
+    const { store } = this;
+    this.#cascaded = 0;
+    for (let next = store.nextCascade(); next && this.#cascade(...next); next = store.nextCascade())
+      store.deleteCascade(next[0]);
+  }
+
+  /** Returns false if it has stored the rest. It needs no cursor, because each change takes a job out of the index. */
+  #cascade(token: string, cascade: Cascade): boolean {
+    const { store } = this;
+    for (;;) {
+      const job =
+        cascade === 'cancel' ? store.firstUnfinishedBelow(token) : store.firstChild(token, 'restartable');
+      if (!job) return true;
+      if (this.#cascaded++ >= this.#rules.sliceJobs && this.#rules.hasCascades()) break;
+      if (cascade === 'cancel') this.#cancelOne(job, this.#reasonInFlow(job));
+      else this.reopen(job);
+    }
+    store.saveCascade(token, cascade);
+    return false;
+  }
+
+  #reasonInFlow(job: TrackedJob): string {
+    return this.store.parentOf(job)?.state === 'failed' ? WITH_FLOW.failed : WITH_FLOW.cancelled;
+  }
+
+  #cancelOne(job: TrackedJob, reason: string | undefined): void {
+    if (this.#canWithdraw(job)) this.withdraw(job);
+    job.unsent = undefined;
+    job.error = reason?.slice(0, ERROR_CHARS_MAX);
+    this.#finish(job, 'cancelled');
+  }
+
+  #reopenOne(job: TrackedJob, ticket: TicketPlace | undefined): void {
     const holder = this.store.holderOf(job.id);
-    const pendingChildren = this.pendingOf(job);
-    const mayRun = ticket && (!holder || holder === job) && pendingChildren === 0 && !job.isOpen;
+    const mayRun = ticket && (!holder || holder === job) && this.pendingOf(job) === 0 && !job.isOpen;
     job.attempts = 0;
     if (!mayRun) this.revoke(job, true);
     job.state = 'waiting';
@@ -284,7 +318,9 @@ export class JobMachine {
     job.isDead = false;
     if (!mayRun) {
       if (ticket) this.withdraw(ticket);
-      this.admit(job, pendingChildren);
+      // Taking the id can remove a cancelled child that has it, so `admit` must count after that.
+      this.store.claimId(job);
+      this.admit(job);
       return;
     }
     this.store.claimId(job);
@@ -324,7 +360,7 @@ export class JobMachine {
     const next = job.hasId && this.store.nextFor(job.id);
     if (next) this.admit(next);
     const parent = this.store.parentOf(job);
-    if (parent?.state !== 'waiting-children') return;
+    if (parent?.state !== 'waiting-children' || this.store.isBeingCancelled(parent)) return;
     if (state !== 'completed' && parent.options.onChildFailure !== 'ignore') this.#failWith(parent, job);
     else this.resume(parent);
   }

@@ -57,6 +57,18 @@ export class JobTable {
     return this.#machine.takeEffects();
   }
 
+  /** Runs the next slice of the stored cascades. No command may run while there is one. */
+  continueCascade(): void {
+    this.#machine.step(() => this.#machine.continueCascade());
+  }
+
+  /** Does a slice of the reading that a command requires. Returns false if the shell should repeat that in a later turn. */
+  prepare(command: JobCommand): boolean {
+    return (
+      command.type !== JOB_COMMAND.clean || this.#clients.search(command, this.#rules.nowMs()) !== undefined
+    );
+  }
+
   /** Runs a command that `checkCommand` has accepted. `isCommitted` means that a transaction has written it. */
   execute(command: JobCommand, isCommitted: boolean): JobResult {
     const { type, token } = command;

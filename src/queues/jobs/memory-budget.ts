@@ -14,6 +14,8 @@ export interface JobMemory {
   /** The job objects that one queue caches, and those of all queues above which only pinned ones are kept. */
   readonly queueObjectBytes: number;
   readonly objectBytes: number;
+  /** The jobs of a flow that one turn of the event loop changes. 250 of them cost about 25 ms. */
+  readonly sliceJobs: number;
 }
 
 export const divideMemory = (bytesMax: number): JobMemory => ({
@@ -22,6 +24,7 @@ export const divideMemory = (bytesMax: number): JobMemory => ({
   unwrittenBytes: Math.max(MIB / 4, bytesMax / 6),
   queueObjectBytes: Math.min(bytesMax / 32, MIB),
   objectBytes: bytesMax / 4,
+  sliceJobs: Math.min(Math.floor(bytesMax / 2 ** 16) || 1, 250),
 });
 
 /**

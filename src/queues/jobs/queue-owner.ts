@@ -12,6 +12,7 @@ import {
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
+import { nextTurn } from '../scheduler/log-follower.ts';
 import { CatchUp } from './catch-up.ts';
 import { ClaimService } from './claims/claim-service.ts';
 import { checkCommand, checkTargets, isAdding } from './command-checks.ts';
@@ -73,6 +74,7 @@ export class QueueOwner {
       host,
       partition.assignment.leaderEpoch,
       this.#deadlines,
+      () => this.#untilCascaded(),
     );
     this.catchUp = new CatchUp(host, replica, this.writer, () => {
       if (!this.#watch) this.#takeOver();
@@ -95,6 +97,21 @@ export class QueueOwner {
    * @throws KafkaError if the outcome is unknown
    */
   async update(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
+    let updated = await this.#updateSome(commands);
+    while (updated.results.length < commands.length) {
+      await nextTurn(this.#host.timers);
+      const { results, hasPlaced } = await this.#updateSome(commands.slice(updated.results.length));
+      updated = {
+        offset: updated.offset,
+        results: [...updated.results, ...results],
+        hasPlaced: updated.hasPlaced || hasPlaced,
+      };
+    }
+    return updated;
+  }
+
+  /** Runs as many of the commands as one turn allows. */
+  async #updateSome(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
     const { writer, catchUp } = this;
     const placements = this.#placements;
     const { inbox, tracked } = this.#jobs;
@@ -111,6 +128,10 @@ export class QueueOwner {
     const unplaced = placements.unstored(starting);
     const results = this.#run(commands);
     const updated = { results, offset, hasPlaced: unplaced.length > 0 };
+    if (results.length === 0 && commands.length > 0) {
+      this.replica.maintain();
+      return updated;
+    }
     // A job may start before that is durable, because the worker repeats the command while the job runs.
     // The worker of an updated job looks up its content first, and a lookup returns only what is durable.
     const mayRun = (at: number) =>
@@ -125,8 +146,10 @@ export class QueueOwner {
       if (placements.areDurable(starting) && writer.isLeading) return updated;
     }
     this.claims.wake();
+    const { hasCascade } = this.#jobs;
     await writer.append(true);
-    await this.#untilRelayed(commands);
+    if (hasCascade) await this.#untilCascaded();
+    await this.#untilRelayed(commands.slice(0, results.length));
     return updated;
   }
 
@@ -141,7 +164,8 @@ export class QueueOwner {
   tick(): void {
     const { log } = this.replica;
     this.catchUp.start();
-    if (!this.writer.isWritable || log.highWatermark < this.#tickOffset) this.#jobs.claimable.onOutage();
+    if (!this.writer.isWritable || this.#jobs.hasCascade || log.highWatermark < this.#tickOffset)
+      this.#jobs.claimable.onOutage();
     this.#tickOffset = log.logEndOffset;
     this.#runSlice();
   }
@@ -165,23 +189,27 @@ export class QueueOwner {
     const image = this.#host.image();
     const moving = jobs.inbox.movingTokens();
     const full = commands.some(isAdding) ? this.#host.shortageOf(topic.id)?.error : undefined;
-    return commands.map((command) => {
+    const results: JobResult[] = [];
+    for (const command of commands) {
+      if (jobs.hasCascade) break;
       const { type, token } = command;
       const problem =
         checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??
         (isAdding(command) ? full : undefined) ??
         (isAdding(command) || type === JOB_COMMAND.update ? checkTargets(command, topic, image) : undefined);
-      if (problem) return jobs.reject(problem);
+      if (!problem && !jobs.tracked.prepare(command)) break;
       const isMoving =
         moving && (type === JOB_COMMAND.flush || (type === JOB_COMMAND.start && moving.has(token)));
-      return isMoving ? BUSY : jobs.execute(command, false);
-    });
+      if (problem) results.push(jobs.reject(problem));
+      else results.push(isMoving ? BUSY : jobs.execute(command, false));
+    }
+    return results;
   }
 
   #runSlice(): void {
     const { writer } = this;
     const { tracked, claimable, inbox, rules, topic } = this.#jobs;
-    if (!writer.isWritable) return;
+    if (!writer.isWritable || this.#jobs.hasCascade) return;
     const hasSweepsLeft = claimable.sweep();
     writer.add(claimable.store.takeRecords());
     const expired = tracked.expire(rules.nowMs() - (topic.config.jobs?.retentionMs ?? 0), EXPIRED_MAX);
@@ -198,6 +226,11 @@ export class QueueOwner {
       this.#hasNextSlice = false;
       this.#runSlice();
     });
+  }
+
+  async #untilCascaded(): Promise<void> {
+    await this.catchUp.untilCurrent();
+    await this.writer.untilDurable();
   }
 
   #later(delayMs: number, run: () => void): void {

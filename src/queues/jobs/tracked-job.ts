@@ -36,6 +36,9 @@ export type TicketPlace = Readonly<
   }
 >;
 
+/** The reasons of jobs that were cancelled only along with their flow. They run again if their parent does. */
+export const WITH_FLOW = { cancelled: 'its parent was cancelled', failed: 'its flow has failed' } as const;
+
 export const NO_OPTIONS: StoredJobOptions = {};
 /** About the heap of a job without its texts and content. */
 const JOB_BYTES = 1_200;

@@ -8,7 +8,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { ASIDE_KEY_PREFIX, CONTENT_KEY_PREFIX, childIdOf, textBytes } from '../../protocol/job-tracking.ts';
+import { ASIDE_KEY_PREFIX, CONTENT_KEY_PREFIX, textBytes } from '../../protocol/job-tracking.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
@@ -16,14 +16,18 @@ import { END } from '../../storage/trees/keys.ts';
 import type { Entry, Tree } from '../../storage/trees/tree.ts';
 import type { Trees } from '../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
-import { contentRecord, jobIn, parseOptions, statusRecord } from './job-format.ts';
+import { contentRecord, jobIn, parseJson, parseOptions, statusRecord } from './job-format.ts';
 import { RecentMap } from './store/recent-map.ts';
 import { Rows } from './store/rows.ts';
-import { TRACKED_ROWS, type TrackedRows } from './store/tracked-rows.ts';
+import { type Awaited, TRACKED_ROWS, type TrackedRows } from './store/tracked-rows.ts';
 import { type JobState, NO_OPTIONS, parentTokenOf, type TrackedJob } from './tracked-job.ts';
 
 /** Below the feature level of job records, a failed job waits under this key until its dead letter is written. */
 const DEAD_KEY_PREFIX = 'odradek.dead:';
+const CASCADE_KEY_PREFIX = 'odradek.cascade:';
+
+/** What has yet to happen to the descendants of a job. */
+export type Cascade = 'cancel' | 'reopen';
 
 export interface JobPage {
   readonly keys: string[];
@@ -43,6 +47,8 @@ export class TrackedStore {
   readonly #removed: RecentMap<Uint8Array>;
   /** The options in the content records that have no status, by token. */
   readonly #unowned: Tree;
+  /** By the token of the job, which may have been removed. */
+  readonly #cascades: Tree;
   #groups: RecordContent[][] = [];
   #group: RecordContent[] | undefined;
 
@@ -53,6 +59,7 @@ export class TrackedStore {
     this.requests = new RecentMap(trees, 'requests');
     this.#removed = new RecentMap(trees, 'removed');
     this.#unowned = trees.tree('unowned');
+    this.#cascades = trees.tree('cascades');
     this.#trees = trees;
     this.#hasRecords = hasRecords;
   }
@@ -121,22 +128,50 @@ export class TrackedStore {
     return parent === undefined ? undefined : this.byToken(parent);
   }
 
-  childrenOf({ token, children }: TrackedJob): TrackedJob[] {
-    const found: TrackedJob[] = [];
-    for (let index = 0; index < children; index++) {
-      const child = this.byToken(childIdOf(token, index));
-      if (child) found.push(child);
-    }
-    return found;
+  countChildren({ token, children }: TrackedJob, kind: Awaited): number {
+    return children === 0 ? 0 : this.indexes.awaited.count([kind, token]);
   }
 
-  /** Counts the children that are unfinished, and optionally those that have failed. */
-  countAwaited({ token, children }: TrackedJob, withFailed: boolean): number {
-    return children === 0 ? 0 : this.indexes.awaited.count(withFailed ? [token] : [token, 'unfinished']);
+  firstChild(token: string, kind: Awaited): TrackedJob | undefined {
+    return this.#firstIn(this.indexes.awaited, kind, token);
   }
 
-  firstFailedChild({ token }: TrackedJob): TrackedJob | undefined {
-    return this.#firstIn(this.indexes.awaited, token, 'failed');
+  /** Returns an unfinished descendant that has no unfinished ancestor below the job. */
+  firstUnfinishedBelow(token: string): TrackedJob | undefined {
+    const child = this.firstChild(token, 'unfinished');
+    if (child) return child;
+    // The slash follows the dot in ASCII.
+    const [entry] = this.indexes.awaited.walk(['unfinished', `${token}.`], ['unfinished', `${token}/`]);
+    return entry && this.jobOf(entry);
+  }
+
+  get hasCascade(): boolean {
+    return this.#cascades.size > 0;
+  }
+
+  /** The cascade of a descendant comes before those of its ancestors. */
+  nextCascade(): [token: string, cascade: Cascade] | undefined {
+    const entry = this.#cascades.at(this.#cascades.size - 1);
+    return entry && [entry.key[0] as string, entry.value as Cascade];
+  }
+
+  /** True if a stored cascade is going to cancel the job. */
+  isBeingCancelled(job: TrackedJob): boolean {
+    if (!this.hasCascade) return false;
+    for (let token = parentTokenOf(job.token); token !== undefined; token = parentTokenOf(token))
+      if (this.#cascades.get([token]) === 'cancel') return true;
+    return false;
+  }
+
+  saveCascade(token: string, cascade: Cascade): void {
+    if (this.#cascades.get([token]) === cascade) return;
+    this.#cascades.set([token], cascade);
+    this.#write({ key: textBytes(CASCADE_KEY_PREFIX + token), value: textBytes(JSON.stringify(cascade)) });
+  }
+
+  deleteCascade(token: string): void {
+    this.#cascades.delete([token]);
+    this.deleteKey(CASCADE_KEY_PREFIX + token);
   }
 
   /** True if the job's parent may yet run, and then needs to know how the job has ended. */
@@ -257,6 +292,13 @@ export class TrackedStore {
   load(key: string, record: Pick<RecordData, 'value' | 'headers' | 'timestamp'>): void {
     if (key.startsWith(CONTENT_KEY_PREFIX)) {
       this.#loadContent(key.slice(CONTENT_KEY_PREFIX.length), record.value && readUtf8(record.value));
+      return;
+    }
+    if (key.startsWith(CASCADE_KEY_PREFIX)) {
+      const place = [key.slice(CASCADE_KEY_PREFIX.length)];
+      const cascade = record.value && parseJson(readUtf8(record.value));
+      if (cascade === 'cancel' || cascade === 'reopen') this.#cascades.set(place, cascade);
+      else this.#cascades.delete(place);
       return;
     }
     const isAside = key.startsWith(ASIDE_KEY_PREFIX) || key.startsWith(DEAD_KEY_PREFIX);

@@ -8,32 +8,10 @@ import { Rows } from '../../../src/queues/jobs/store/rows.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
 import { DelayIndex } from '../../../src/queues/scheduler/delay-index.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
-import { claimableQueue, idsOf, storeOf } from './support.ts';
+import { claimableQueue, countCalls, idsOf, storeOf } from './support.ts';
 
 const JOBS = 6_000;
 const PER_TURN_MAX = 2_500;
-
-/** Counts the calls of a method from now on: in total, and the most in one turn of the event loop. */
-function countCalls<Name extends string>(
-  { prototype }: { prototype: Record<Name, (...args: never[]) => unknown> },
-  name: Name,
-  onCall = (_total: number) => {},
-) {
-  const original = prototype[name];
-  const calls = { total: 0, inTurn: 0, perTurnMax: 0 };
-  prototype[name] = function (this: unknown, ...args) {
-    // A tick that a microtask schedules runs after all microtasks of the turn.
-    if (calls.inTurn++ === 0)
-      queueMicrotask(() => process.nextTick(() => Object.assign(calls, { inTurn: 0 })));
-    calls.perTurnMax = Math.max(calls.perTurnMax, calls.inTurn);
-    onCall(++calls.total);
-    return original.apply(this, args);
-  };
-  onTestFinished(() => {
-    prototype[name] = original;
-  });
-  return calls;
-}
 
 function expectSliced(...counted: ReturnType<typeof countCalls>[]): void {
   for (const { total, perTurnMax } of counted) {

@@ -1,5 +1,6 @@
 /** Queues of claimable jobs on a simulated node, beside the queue `jobs` of `simulatedQueue`. */
 
+import { onTestFinished } from 'vitest';
 import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
 import type { NewJob } from '../../../src/protocol/job-calls.ts';
 import type { simulatedQueue } from '../../client/queue/simulated-queue.ts';
@@ -30,6 +31,28 @@ export function claimableQueue({ client, run }: Awaited<ReturnType<typeof simula
 
 export const idsOf = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, at) => `${prefix}${at}`);
+
+/** Counts the calls of a method from now on: in total, and the most in one turn of the event loop. */
+export function countCalls<Name extends string>(
+  { prototype }: { prototype: Record<Name, (...args: never[]) => unknown> },
+  name: Name,
+  onCall = (_total: number) => {},
+) {
+  const original = prototype[name];
+  const calls = { total: 0, inTurn: 0, perTurnMax: 0 };
+  prototype[name] = function (this: unknown, ...args) {
+    // A tick that a microtask schedules runs after all microtasks of the turn.
+    if (calls.inTurn++ === 0)
+      queueMicrotask(() => process.nextTick(() => Object.assign(calls, { inTurn: 0 })));
+    calls.perTurnMax = Math.max(calls.perTurnMax, calls.inTurn);
+    onCall(++calls.total);
+    return original.apply(this, args);
+  };
+  onTestFinished(() => {
+    prototype[name] = original;
+  });
+  return calls;
+}
 
 /** Returns the job store of a queue on a node. */
 export function storeOf(

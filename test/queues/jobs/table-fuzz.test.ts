@@ -115,7 +115,9 @@ class Fuzzer {
       const broken = {
         'is in the wrong list': job.listedAs !== job.state || store.byToken(job.token) !== job,
         'waits for no child':
-          job.state === 'waiting-children' && !job.isOpen && !store.childrenOf(job).some(isAwaited),
+          job.state === 'waiting-children' &&
+          !job.isOpen &&
+          !jobs.some((each) => store.parentOf(each) === job && isAwaited(each)),
         'waits for a free id': !job.isFinished && !store.holderOf(job.id),
       };
       return Object.entries(broken).flatMap(([what, is]) => (is ? `${job.token} ${what}` : []));

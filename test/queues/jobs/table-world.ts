@@ -88,6 +88,7 @@ export class TableWorld {
     const result = change();
     const { groups, issuedOrder } = this.table.takeEffects();
     this.#appended.push({ records: groups.flat(), issuedOrder, jobs: this.#described() });
+    if (this.table.store.hasCascade) this.step(() => this.table.continueCascade());
     return result;
   }
 
@@ -126,8 +127,10 @@ export class TableWorld {
     for (const { key, value, headers = [] } of isCompacted ? this.compacted.values() : this.#durable)
       this.table.store.load(readUtf8(key as Uint8Array), { value, headers: [...headers], timestamp: 0 });
     this.evict();
-    this.step(() => this.table.takeOver());
-    expect(this.#described()).toEqual(this.#durableJobs);
+    this.step(() => {
+      this.table.takeOver();
+      expect(this.#described()).toEqual(this.#durableJobs);
+    });
   }
 
   /** Empties the cache, and checks that the rows have the same jobs. */
@@ -161,6 +164,8 @@ export class TableWorld {
   #newTable(): JobTable {
     return new JobTable(newTrees(), {
       incarnation: 'i',
+      sliceJobs: 1,
+      hasCascades: () => this.hasRecords,
       hasRecords: () => this.hasRecords,
       nowMs: () => this.nowMs,
       monotonicMs: () => this.nowMs,

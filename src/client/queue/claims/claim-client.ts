@@ -26,6 +26,8 @@ import { JobOwner } from './job-owner.ts';
 
 /** A worker has its next job already, so it waits only this long for another queue to learn of the last one. */
 const RELAY_WAIT_MS = 1_000;
+/** These calls wait for the other queues without that limit, because a large flow needs longer. */
+const FLOW_REMOVALS = ['remove', 'removeIdleChildren'];
 const RELAY_TIMEOUT_MS = 30_000;
 /** A session with more calls in progress uses a second lane, so that it prepares one batch while the node runs another. */
 const OVERLAP_CALLS_MIN = 16;
@@ -208,6 +210,7 @@ export class ClaimSession {
   change<Name extends JobChange>(name: Name, args: ChangeArgs<Name>): Promise<JobChangeResults[Name]> {
     return this.#send(this.#laneFor(name), name, args, true).then(({ value, outboxes }: CallResult) => {
       if (outboxes.length === 0) return value as never;
+      if (FLOW_REMOVALS.includes(name)) return this.relay(outboxes).then(() => value as never);
       const { timers } = this.#client.cluster.runtime;
       return atMost(timers, RELAY_WAIT_MS, this.relay(outboxes)).then(() => value as never);
     });

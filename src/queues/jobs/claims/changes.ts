@@ -17,7 +17,7 @@ import {
 } from './attempts.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import { deliver, leaveParent } from './flows.ts';
-import { clean, drain, obliterate, remove, tellChildren } from './removal.ts';
+import { clean, drain, obliterate, remove } from './removal.ts';
 import { advanceSchedule, removeSchedule, setSchedule } from './schedules.ts';
 import { promote, reprioritize, reschedule, retry, retryAll } from './waiting.ts';
 
@@ -102,14 +102,16 @@ export const CHANGES: Changes = {
     if (token === undefined) throw new JobConflict('missing');
     store.checkSize('a log line', line);
     store.logs.add(token, line);
-    if (keep) store.logs.trim(token, keep);
-    return store.logs.count(token);
+    const count = store.logs.count(token);
+    if (!keep || count <= keep) return count;
+    store.cascades.add({ type: 'trimLog', token, keep });
+    return Math.floor(keep);
   },
-  trimLog: (store, { id, keep }) => store.logs.trim(tokenOf(store, id) ?? '', keep),
+  trimLog: (store, { id, keep }) =>
+    store.cascades.add({ type: 'trimLog', token: tokenOf(store, id) ?? '', keep }),
   remove,
   removeIdleChildren(store, { id }) {
-    const job = store.get(id);
-    if (job) tellChildren(store, job, 'idle');
+    if (store.get(id)) store.cascades.add({ type: 'idle', id, skipped: 0 });
   },
   leaveParent: (store, { id }) => leaveParent(store, store.require(id)),
   drain,

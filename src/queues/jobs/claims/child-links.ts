@@ -27,6 +27,24 @@ export class ChildLinks {
     return this.map.places.count(state ? [token, state] : [token]);
   }
 
+  /** Counts the children in one queue. It can miss those with very long keys. */
+  countIn({ token }: Parent, queue: string): number {
+    return this.map.rankOf(`${token} ${queue};`) - this.map.rankOf(`${token} ${queue}:`);
+  }
+
+  /** Returns some keys of the children, in an order that does not depend on their states. */
+  sorted(parent: Parent, start: number, countMax: number): string[] {
+    const first = this.map.rankOf(`${parent.token} `);
+    return this.map
+      .sortedKeys(first + start, first + Math.min(start + countMax, this.count(parent)))
+      .map((key) => key.slice(parent.token.length + 1));
+  }
+
+  keyAt({ token }: Parent, state: ChildState, index: number): string {
+    const { map } = this;
+    return map.keyAt(map.placeAt(map.places.rank([token, state]) + index) as Key).slice(token.length + 1);
+  }
+
   /** Yields the keys of the children in one state. */
   *keys({ token }: Parent, state: ChildState): Generator<string> {
     for (const key of this.map.keys([token, state], [token, state, END])) yield key.slice(token.length + 1);

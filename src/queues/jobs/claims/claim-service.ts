@@ -47,12 +47,21 @@ export class ClaimService {
   readonly #clock: Clock;
   readonly #deadlines: Deadlines;
   readonly #limits: SharedLimits;
+  readonly #untilCascaded: () => Promise<void>;
   readonly #waiters = new Set<Waiter>();
   /** Those that have attended last come last. */
   readonly #clients = new Map<string, { name: string; isWorker: boolean; atMs: number }>();
   #hasCron = false;
 
-  constructor(table: ClaimTable, log: ClaimHost, host: JobHost, leaderEpoch: number, deadlines: Deadlines) {
+  constructor(
+    table: ClaimTable,
+    log: ClaimHost,
+    host: JobHost,
+    leaderEpoch: number,
+    deadlines: Deadlines,
+    untilCascaded: () => Promise<void>,
+  ) {
+    this.#untilCascaded = untilCascaded;
     this.table = table;
     this.#log = log;
     this.#clock = host.clock;
@@ -75,10 +84,12 @@ export class ClaimService {
       await loadCron();
       this.#hasCron = true;
     }
+    while (store.cascades.isPending) await this.#untilCascaded();
     this.#log.checkWritable();
     const granted = this.#limits.before(batches);
     if (granted) {
       await granted;
+      while (store.cascades.isPending) await this.#untilCascaded();
       this.#log.checkWritable();
     }
     store.maps.cost = 0;
@@ -86,6 +97,7 @@ export class ClaimService {
     const results = batches.map((batch) => ({ results: this.table.change(batch, checkQueue) }));
     const outboxes = [...store.outbox.touched];
     const published = this.#limits.after(batches);
+    const hasCascade = store.cascades.isPending;
     const committed = this.#log.commit(store.takeRecords());
     // A wake-up is only a hint, so it need not wait for the disk.
     try {
@@ -94,7 +106,9 @@ export class ClaimService {
       await committed;
     }
     if (published) await published;
-    return { batches: results, outboxes };
+    if (!hasCascade) return { batches: results, outboxes };
+    await this.#untilCascaded();
+    return { batches: results, outboxes: store.outbox.receivers(false) };
   }
 
   /** `onWait` gets a function that ends the wait early. */

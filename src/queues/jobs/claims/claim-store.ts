@@ -32,8 +32,10 @@ import type { Tree } from '../../../storage/trees/tree.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import { pooledBytes } from '../job-format.ts';
+import type { CascadeRules } from '../job-machine.ts';
 import { CLAIMABLE_ROWS, type ClaimableRows, tokenKey } from '../store/claimable-rows.ts';
 import { Rows } from '../store/rows.ts';
+import { Cascades } from './cascades.ts';
 import { ChildLinks } from './child-links.ts';
 import {
   ClaimableJob,
@@ -63,7 +65,7 @@ const STATUS_BYTES = [...textBytes(STATUS_START)];
 const CONTENT_START = CONTENT_KEY_PREFIX + CLAIMABLE_TOKEN_PREFIX;
 
 /** What the claimable jobs of a queue need to know of the world. */
-export interface ClaimRules {
+export interface ClaimRules extends CascadeRules {
   readonly queue: string;
   readonly topicId: string;
   /** The job time of the owner. */
@@ -149,6 +151,7 @@ export class ClaimStore {
   readonly logs: JobLogs;
   readonly children: ChildLinks;
   readonly outbox: Outbox;
+  readonly cascades: Cascades;
   /** The messages to this queue itself, which the current call has yet to apply. */
   readonly inbox: FlowMessage[] = [];
   /** Set while this node is the owner. */
@@ -198,6 +201,7 @@ export class ClaimStore {
       map,
       scan: new Scan(map.places, 'keys'),
     }));
+    this.cascades = new Cascades(maps);
     this.outbox = new Outbox(maps, rules.monotonicMs);
     this.counters = { topicId, id: 0, sequence: 0, stamp: 0, starts: 0, throttledUntilMs: 0 };
   }
@@ -348,7 +352,7 @@ export class ClaimStore {
   }
 
   /** Deletes a job. What the request cannot afford to delete of its log and links is left to `sweep`. */
-  delete(job: ClaimableJob): void {
+  delete(job: ClaimableJob, keepsLinks = false): void {
     const isChanged = this.#changed.delete(job);
     job.isRemoved = true;
     this.rows.delete(job);
@@ -358,11 +362,13 @@ export class ClaimStore {
       this.#removals.push(tombstone(job.id));
       this.#deleteContent(job.token);
     }
-    this.#detach(job.token);
+    this.#detach(job.token, keepsLinks);
   }
 
   /** Deletes some of the contents, logs and links that belong to no job. Returns true if many may be left. */
   sweep(): boolean {
+    // A cascade finds the children of a removed job through its links.
+    if (this.cascades.isPending) return false;
     const { tokens } = this.rows.indexes;
     let count = 0;
     if (this.#contents.size > tokens.size)
@@ -397,6 +403,7 @@ export class ClaimStore {
   takeRecords(): RecordContent[] {
     const { maps } = this;
     maps.cost = 0;
+    this.cascades.steps = 0;
     if (!this.hasChanges) return [];
     this.events.seal(this.eventsMax);
     this.saveCounters();
@@ -449,9 +456,11 @@ export class ClaimStore {
     this.#removals.push(tombstone(CONTENT_KEY_PREFIX + token));
   }
 
-  #detach(token: string): void {
+  #detach(token: string, keepsLinks = false): void {
     for (const { map } of this.#attached)
-      for (const key of map.size === 0 ? [] : map.keys([token], [token, END])) {
+      for (const key of map.size === 0 || (keepsLinks && map === this.children.map)
+        ? []
+        : map.keys([token], [token, END])) {
         if (this.isSpent) return;
         map.delete(key);
       }

@@ -92,7 +92,7 @@ export class ClaimTable {
     const results: string[] = [];
     const remembered: Remembered[] = [];
     for (const call of calls) {
-      if (store.isSpent) break;
+      if (store.isSpent || store.cascades.isPending) break;
       const { text, claimed } = this.#change(call, checkQueue);
       store.maps.cost += CALL_COST + text.length;
       results.push(text);
@@ -104,6 +104,14 @@ export class ClaimTable {
     if (store.hasChanges) this.#sessions.setLater(id, entry);
     else this.#sessions.remember(id, entry);
     return results;
+  }
+
+  /** Runs the next slice of the stored cascades. */
+  continueCascade(): void {
+    const { store } = this;
+    store.maps.cost = 0;
+    store.callMs = store.rules.nowMs() - store.rules.advanceMs();
+    settle(store);
   }
 
   query<Name extends StoreQuery>(name: Name, args: QueryArgs<Name>): ReturnType<(typeof QUERIES)[Name]> {

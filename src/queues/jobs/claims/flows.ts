@@ -1,11 +1,11 @@
-/** Applies the messages between the jobs of a flow. Those within one queue take the same path as those between queues. */
+/** Applies the messages between the jobs of a flow. Those to a parent take the same path within a queue as between queues. */
 
 import type { AddResult, ChangeArgs, FlowMessage } from '../../../protocol/job-calls.ts';
-import { jobKeyOf } from '../../../protocol/job-tracking.ts';
+import { jobKeyOf, parseJobKey } from '../../../protocol/job-tracking.ts';
 import { addJobs } from './adding.ts';
+import { CascadeSlice } from './cascade-slice.ts';
 import type { ClaimStore } from './claim-store.ts';
 import type { ClaimableJob } from './claimable-job.ts';
-import { removeJob } from './removal.ts';
 import { delay, enqueue } from './waiting.ts';
 
 type Message<Type> = Extract<FlowMessage, { type: Type }>;
@@ -13,8 +13,19 @@ type Message<Type> = Extract<FlowMessage, { type: Type }>;
 export const hasPendingChildren = (store: ClaimStore, job: ClaimableJob): boolean =>
   job.missingChildren > 0 || store.children.count(job, 'pending') > 0;
 
-/** Applies the messages that this queue has sent to itself, and those that they cause. */
+/** Applies the messages that this queue has sent to itself, and as much of its cascades as the slice allows. */
 export function settle(store: ClaimStore): void {
+  receiveOwn(store);
+  if (!store.cascades.isPending) return;
+  const slice = new CascadeSlice(store);
+  while (slice.hasNext) {
+    slice.step();
+    receiveOwn(store);
+  }
+  slice.end();
+}
+
+function receiveOwn(store: ClaimStore): void {
   if (store.inbox.length === 0) return;
   for (const message of store.inbox) receive(store, message);
   store.inbox.length = 0;
@@ -38,7 +49,7 @@ export function deliver(store: ClaimStore, { from, messages }: ChangeArgs<'deliv
 function receive(store: ClaimStore, message: FlowMessage): AddResult[] {
   if (message.type === 'add') return addJobs(store, message.jobs);
   if (message.type === 'child') onChild(store, message);
-  else onParent(store, message);
+  else store.cascades.add(message);
   return [];
 }
 
@@ -56,8 +67,11 @@ function onChild(store: ClaimStore, { id, child, change, text, onFailure }: Mess
   // A parent must not run as if a child that it never got had completed.
   if (parent.state !== 'waiting-children' || change === 'rejected') return;
   if (hasPendingChildren(store, parent) && !(change === 'failed' && onFailure === 'continue')) return;
-  if (change === 'discarded') removeJob(store, parent, { change });
-  else resume(store, parent);
+  if (change !== 'discarded') resume(store, parent);
+  else if (parseJobKey(child).queue === store.rules.queue) store.cascades.add({ type: 'discard', id });
+  else if (parent.delayMs > 0) resume(store, parent);
+  // BullMQ emits no event for a parent that `clean`, `drain` or `obliterate` releases.
+  else store.move(parent, 'waiting', parent.priority === 0);
 }
 
 function resume(store: ClaimStore, parent: ClaimableJob): void {
@@ -74,19 +88,6 @@ function failWith(store: ClaimStore, parent: ClaimableJob, child: string): void 
   store.save(parent);
   if (state === 'delayed') parent.delayMs = 0;
   if (state === 'delayed' || state === 'waiting-children') resume(store, parent);
-}
-
-function onParent(store: ClaimStore, { parent, ids, change }: Message<'parent'>): void {
-  for (const id of ids) {
-    const job = store.get(id);
-    if (!job?.parent || jobKeyOf(job.parent) !== parent) continue;
-    if (change === 'orphaned') {
-      job.isOrphan = true;
-      store.save(job);
-    } else if (change === 'removed') removeJob(store, job, { children: change, hasEvent: true });
-    else if (!store.isLocked(job) && !job.isFinished)
-      removeJob(store, job, { change: 'removed', children: change, hasEvent: true });
-  }
 }
 
 /** Takes a job out of its flow. */

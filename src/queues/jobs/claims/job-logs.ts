@@ -32,13 +32,10 @@ export class JobLogs {
     lines.set(`${token} ${owner === token ? Number(number) + 1 : 0}`, line);
   }
 
-  /** Deletes all but the last `keep` lines. */
-  trim(token: string, keep: number): void {
-    let excess = this.count(token) - keep;
-    if (excess <= 0) return;
-    for (const key of this.lines.keys([token])) {
-      this.lines.delete(key);
-      if (--excess <= 0) return;
-    }
+  /** Deletes the first line unless it is among the last `keep`. Returns true if there are more such lines. */
+  trimOne(token: string, keep: number): boolean {
+    const excess = this.count(token) - keep;
+    if (excess > 0) this.lines.delete(this.lines.keys([token]).next().value);
+    return excess > 1;
   }
 }

@@ -69,10 +69,18 @@ export class Outbox {
     }
     const page: [number, FlowMessage][] = [];
     let bytes = 0;
+    let hasRemovals = false;
+    const orphans = new Set<string | undefined>();
     for (const { key } of this.#messages.places.walk([to, line.delivered, END], [to, END], 'keys')) {
       const message = this.#messages.valueAt(key) as FlowMessage;
       bytes += JSON.stringify(message).length;
       if (page.length === PAGE.count || (bytes > PAGE.bytes && page.length > 0)) break;
+      // The receiver may need several slices for a removal, and a new job with the same id must not overtake that.
+      if (message.type === 'add' && (hasRemovals || message.jobs.some(({ id }) => orphans.has(id)))) break;
+      if (message.type === 'parent') {
+        if (message.change === 'orphaned') for (const id of message.ids) orphans.add(id);
+        else hasRemovals = true;
+      }
       page.push([key[1] as number, message]);
     }
     return { messages: page, lastStamp };

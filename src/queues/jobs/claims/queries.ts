@@ -15,9 +15,9 @@ import { deduplicationOf } from './adding.ts';
 import { tokenOf } from './changes.ts';
 import type { ClaimStore } from './claim-store.ts';
 import { listOf } from './claimable-job.ts';
+import { findLocks } from './flow-locks.ts';
 import { isFull, mayStart, rateLimitOf, settingsOf, throttledMs } from './limits.ts';
 import type { Ranked } from './ranked-list.ts';
-import { findLocks } from './removal.ts';
 import { firstDueAt } from './waiting.ts';
 
 const PAGE = { count: 2_500, bytes: 2 ** 20 };

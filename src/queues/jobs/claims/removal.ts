@@ -1,22 +1,15 @@
 /** Removes claimable jobs, and tells their parents and children. */
 
-import {
-  CHILD_STATES,
-  type ChangeArgs,
-  type JobListName,
-  type KeepRule,
-} from '../../../protocol/job-calls.ts';
-import { parseJobKey } from '../../../protocol/job-tracking.ts';
+import type { ChangeArgs, JobListName, KeepRule } from '../../../protocol/job-calls.ts';
 import { END } from '../../../storage/trees/keys.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import { type ClaimableJob, listOf } from './claimable-job.ts';
+import { hasLocks } from './flow-locks.ts';
 
 /** The number of jobs that one finished job removes by their age, unless its rule has a limit. */
 const AGED_MAX = 1_000;
 /** This many of the oldest jobs are cleaned in the order of their list, as BullMQ does. */
 const SORTED_MAX = 1_000;
-/** The number of ids in one message. */
-const MESSAGE_IDS_MAX = 1_000;
 /** The names of the states in events. */
 const EVENT_STATES: Partial<Record<JobListName, string>> = { waiting: 'wait', running: 'active' };
 
@@ -30,85 +23,42 @@ export interface Removal {
   readonly isExpiry?: boolean;
 }
 
+/** Removes the job at once. `settle` applies the effects on its flow. */
 export function removeJob(store: ClaimStore, job: ClaimableJob, removal: Removal): void {
-  const { id, parent, state, deduplicationId } = job;
+  const { id, token, parent, state, deduplicationId } = job;
   const { change, children = 'orphaned' } = removal;
   const isAwaited = state !== 'completed' && !(state === 'failed' && parent?.onFailure);
-  if (parent && change && isAwaited && !job.isOrphan)
+  const tellsParent = parent && change && isAwaited && !job.isOrphan;
+  if (tellsParent)
     store.send(parent.queue, {
       type: 'child',
       id: parent.id,
       child: store.keyOf(job),
-      change: parent.queue === store.rules.queue ? change : 'removed',
+      // An earlier release would remove the parent in another queue too.
+      change: parent.queue === store.rules.queue || store.rules.hasCascades() ? change : 'removed',
     });
-  if (store.children.count(job) > 0) {
-    if (children === 'idle') tellChildren(store, job, 'idle');
-    tellChildren(store, job, children === 'removed' ? children : 'orphaned');
-  }
   if (deduplicationId && !removal.isExpiry && store.deduplications.get(deduplicationId)?.jobId === id)
     store.deduplications.delete(deduplicationId);
-  if (removal.hasEvent) store.events.add(['removed', id, 'prev', EVENT_STATES[listOf(job)] ?? listOf(job)]);
-  store.delete(job);
-}
-
-export function tellChildren(
-  store: ClaimStore,
-  job: ClaimableJob,
-  change: NonNullable<Removal['children']>,
-): void {
-  const states = change === 'idle' ? (['pending'] as const) : CHILD_STATES;
-  const keys = states.flatMap((state) => [...store.children.keys(job, state)]);
-  for (const [queue, ids] of idsByQueue(keys)) {
-    // A child in this queue sees for itself whether its parent exists.
-    if (change === 'orphaned' && queue === store.rules.queue) continue;
-    while (ids.length > 0)
-      store.send(queue, {
-        type: 'parent',
-        parent: store.keyOf(job),
-        ids: ids.splice(0, MESSAGE_IDS_MAX),
-        change,
-      });
-  }
-}
-
-function idsByQueue(keys: readonly string[]): Map<string, string[]> {
-  const groups = new Map<string, string[]>();
-  for (const { queue, id } of keys.map(parseJobKey)) {
-    if (!groups.has(queue)) groups.set(queue, []);
-    groups.get(queue)?.push(id);
-  }
-  return groups;
+  const prev = removal.hasEvent ? (EVENT_STATES[listOf(job)] ?? listOf(job)) : undefined;
+  const count = store.children.count(job);
+  const affectsChildren =
+    count > 0 && (children !== 'orphaned' || store.children.countIn(job, store.rules.queue) < count);
+  // The job's event follows those of its parent and its children.
+  if (affectsChildren || (prev && tellsParent))
+    store.cascades.add({ type: 'children', id, token, change: children, prev });
+  else if (prev) store.events.add(['removed', id, 'prev', prev]);
+  store.delete(job, affectsChildren);
 }
 
 /** True for the latest job of a schedule, which must stay or the schedule would end. */
 export const isScheduled = (store: ClaimStore, { tick }: ClaimableJob): boolean =>
   tick !== undefined && store.schedules.get(tick.id)?.nextAt === tick.atMs;
 
-/** Tells whether jobs or their unfinished descendants in this queue are locked, and names those in other queues. */
-export function findLocks(
-  store: ClaimStore,
-  ids: readonly string[],
-): { isLocked: boolean; others: string[] } {
-  const others: string[] = [];
-  const own = new Set(ids);
-  for (const id of own) {
-    const job = store.get(id);
-    if (job && store.isLocked(job)) return { isLocked: true, others: [] };
-    for (const key of job ? store.children.keys(job, 'pending') : []) {
-      const child = parseJobKey(key);
-      if (child.queue === store.rules.queue) own.add(child.id);
-      else others.push(key);
-    }
-  }
-  store.maps.cost += 100 * own.size;
-  return { isLocked: false, others };
-}
-
 export function remove(store: ClaimStore, { id, withChildren }: ChangeArgs<'remove'>): boolean {
   const job = store.get(id);
   if (!job) return true;
   if (isScheduled(store, job)) throw new JobConflict('scheduled');
-  if (withChildren ? findLocks(store, [id]).isLocked : store.isLocked(job)) return false;
+  if (withChildren ? hasLocks(store, job) : store.isLocked(job)) return false;
   removeJob(store, job, {
     change: 'removed',
     children: withChildren ? 'removed' : 'orphaned',
@@ -201,7 +151,7 @@ export function obliterate(store: ClaimStore, { withRunning, limit }: ChangeArgs
       removeJob(store, job, { change: 'discarded' });
     }
   // Finish later: removing the parents of these jobs still emits events.
-  if (store.inbox.length > 0) return true;
+  if (store.inbox.length > 0 || store.cascades.isPending) return true;
   for (const map of [store.schedules, store.deduplications, store.settings, store.minutes])
     for (const key of map.keys()) {
       if (store.isSpent) return true;

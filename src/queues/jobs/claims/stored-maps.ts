@@ -120,6 +120,18 @@ export class StoredMap<Value> {
     for (const { key } of this.places.walk(from, before, 'keys')) yield this.keyAt(key);
   }
 
+  /** Counts the keys of an ordered map that sort before this text. */
+  rankOf(key: string): number {
+    return this.#orders.rank([key]);
+  }
+
+  /** Returns the keys of an ordered map between two results of `rankOf`. */
+  sortedKeys(start: number, end: number): string[] {
+    return this.#orders
+      .slice(start, end, 'keys')
+      .map(({ key }) => this.keyAt([...(this.orderOf(key[0] as string) as Key), ...key]));
+  }
+
   *entries(): Generator<[string, Value]> {
     for (const key of this.keys()) yield [key, this.get(key) as Value];
   }

@@ -17,7 +17,7 @@ import { execute } from '../claims/tracked-commands.ts';
 import { mayReopen, whyForbidden } from '../command-checks.ts';
 import type { JobHost } from '../host.ts';
 import { Inbox } from '../inbox.ts';
-import type { JobEvent, JobRules } from '../job-machine.ts';
+import type { CascadeRules, JobEvent, JobRules } from '../job-machine.ts';
 import { JobTable } from '../job-table.ts';
 import { JOB_METRICS } from '../metrics.ts';
 import type { TrackedJob } from '../tracked-job.ts';
@@ -54,7 +54,12 @@ export class JobStore {
     this.#host = host;
     this.#topic = topic;
     this.queue = queue;
+    const cascades: CascadeRules = {
+      sliceJobs: host.memory.sliceJobs,
+      hasCascades: () => image().featureLevel >= FEATURE_LEVEL.jobCascades,
+    };
     this.rules = {
+      ...cascades,
       incarnation: topic.id.slice(0, 8),
       hasRecords: () => image().featureLevel >= FEATURE_LEVEL.jobRecords,
       nowMs,
@@ -66,6 +71,7 @@ export class JobStore {
     this.tracked = new JobTable(trees, this.rules);
     this.inbox = new Inbox(trees);
     const rules: ClaimRules = {
+      ...cascades,
       queue,
       topicId: topic.id,
       nowMs,
@@ -91,6 +97,11 @@ export class JobStore {
   /** True if the trees have changes whose records are not in the log yet. */
   get hasChanges(): boolean {
     return this.tracked.store.unwrittenSteps > 0 || this.claimable.store.hasChanges;
+  }
+
+  /** True while a change of a flow is incomplete. Nothing else may read or change the jobs until then. */
+  get hasCascade(): boolean {
+    return this.tracked.store.hasCascade || this.claimable.store.cascades.isPending;
   }
 
   get runningBytes(): number {
@@ -130,6 +141,14 @@ export class JobStore {
     const result = execute(this.tracked, this.claimable.store, command, isCommitted);
     if (result.errorCode !== ERROR_CODE.NONE) this.#onRejected(result.text);
     return result;
+  }
+
+  /** Runs the next slice of an incomplete change. */
+  continueCascade(): void {
+    const { tracked, claimable } = this;
+    if (tracked.store.hasCascade) tracked.continueCascade();
+    else claimable.continueCascade();
+    tracked.store.writeGroup(claimable.store.takeRecords());
   }
 
   reject(error: KafkaError): JobResult {

@@ -3,7 +3,7 @@
 import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
 import type { Key } from '../../../storage/trees/keys.ts';
 import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
-import { type JobState, NO_OPTIONS, parentTokenOf, TrackedJob } from '../tracked-job.ts';
+import { type JobState, NO_OPTIONS, parentTokenOf, TrackedJob, WITH_FLOW } from '../tracked-job.ts';
 import type { RowKind, Rows } from './rows.ts';
 
 type KeyOf = (job: TrackedJob) => Key | undefined;
@@ -25,21 +25,27 @@ const LISTS = Object.fromEntries(
   ]),
 ) as Record<JobState, KeyOf>;
 
+/** Why a parent may have to wait for a child. A `restartable` one was cancelled only along with its flow. */
+export type Awaited = 'unfinished' | 'failed' | 'restartable';
+
+function awaitedAs({ isFinished, state, error, hasContent }: TrackedJob): Awaited | undefined {
+  if (!isFinished) return 'unfinished';
+  if (state === 'failed') return state;
+  const isWithFlow = error === WITH_FLOW.cancelled || error === WITH_FLOW.failed;
+  return state === 'cancelled' && isWithFlow && hasContent ? 'restartable' : undefined;
+}
+
 const INDEXES = {
   ...LISTS,
   ids: (job) => (job.hasId ? [job.id] : undefined),
   /** The jobs that wait for their id. */
   behind: (job) => (job.behindOrder > 0 ? [job.id, job.behindOrder] : undefined),
-  /** The children that a parent may have to wait for. */
+  /** The children that a parent may have to wait for. The deeper descendants of a job are adjacent, parents first. */
   awaited(job) {
-    const parent = job.isFinished && job.state !== 'failed' ? undefined : parentTokenOf(job.token);
+    const parent = parentTokenOf(job.token);
     if (parent === undefined) return undefined;
-    return [
-      parent,
-      job.isFinished ? 'failed' : 'unfinished',
-      job.token.length,
-      job.token.slice(parent.length),
-    ];
+    const kind = awaitedAs(job);
+    return kind && [kind, parent, job.token.length, job.token.slice(parent.length)];
   },
   /** The unfinished jobs of each schedule. */
   ticks: (job) =>

@@ -6,7 +6,9 @@ import {
   type ChangeArgs,
   CLAIMABLE_STATES,
   type JobChange,
+  type NewJob,
 } from '../../../../src/protocol/job-calls.ts';
+import { parseJobKey } from '../../../../src/protocol/job-tracking.ts';
 import type { CallBatch } from '../../../../src/protocol/messages/job-calls.ts';
 import type { ClaimRules, ClaimStore } from '../../../../src/queues/jobs/claims/claim-store.ts';
 import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
@@ -24,6 +26,9 @@ export class ClaimWorld {
   readonly history: [string, StoredRecord][] = [];
   isPaused = false;
   isFull = false;
+  hasCascades = true;
+  /** Applies from the next `load` on. */
+  sliceJobs = 250;
   table: ClaimTable;
 
   constructor(queue: string, time = { nowMs: 1_800_000_000_000 }) {
@@ -37,6 +42,8 @@ export class ClaimWorld {
     const rules: ClaimRules = {
       queue: this.queue,
       topicId: 'topic',
+      sliceJobs: this.sliceJobs,
+      hasCascades: () => this.hasCascades,
       nowMs: () => this.time.nowMs,
       monotonicMs: () => this.time.nowMs,
       advanceMs: () => 0,
@@ -84,6 +91,19 @@ export class ClaimWorld {
     return results;
   }
 }
+
+/** Returns a job and its children, which are given by their keys. */
+export const flowOf = (key: string, children: readonly string[], parent?: string): NewJob[] => [
+  {
+    ...parseJobKey(key),
+    name: 'n',
+    value: '1',
+    addedAt: 0,
+    children: children.length,
+    ...(parent && { parent: parseJobKey(parent), route: 'parent' }),
+  },
+  ...children.flatMap((child) => flowOf(child, [], key)),
+];
 
 /** Returns everything that a failover must preserve, except for the outbox and the counters. */
 export function stateOf({ store }: ClaimTable): unknown {

@@ -26,14 +26,14 @@ function worldsOf(): ClaimWorld[] {
 /** Carries a page of messages. Without `isConfirmed`, the courier dies before the sender learns of that. */
 function carry(from: ClaimWorld, to: ClaimWorld, isConfirmed: boolean): void {
   const [page = ''] = from.run(['outbox', { to: to.queue, delivered: 0 }]);
-  const { messages, lastStamp }: JobChangeResults['outbox'] = JSON.parse(page);
+  const { messages }: JobChangeResults['outbox'] = JSON.parse(page);
   if (messages.length === 0) return;
   const deliver = () => to.run(['deliver', { from: from.queue, messages }]);
   expect(deliver()[0], 'a receiver accepts every message').toMatch(/^\[/);
   const once = stateOf(to.table);
   deliver();
   expectSame(stateOf(to.table), once, 'a message takes effect once');
-  if (isConfirmed) from.run(['outbox', { to: to.queue, delivered: lastStamp }]);
+  if (isConfirmed) from.run(['outbox', { to: to.queue, delivered: messages.at(-1)?.[0] ?? 0 }]);
 }
 
 /** The counters may advance in memory alone, so they are equal only after a write. */
@@ -45,7 +45,7 @@ function expectStored(world: ClaimWorld, hasWritten: boolean): ClaimTable {
   for (const to of QUEUES) {
     // A new owner also offers the messages that were delivered recently.
     const { messages } = live.store.outbox.next(to, 0);
-    const stored = loaded.store.outbox.next(to, 0).messages.slice(-messages.length);
+    const stored = loaded.store.outbox.next(to, (messages[0]?.[0] ?? 1) - 1).messages;
     if (messages.length > 0) expectSame(stored, JSON.parse(JSON.stringify(messages)), 'messages are stored');
   }
   return loaded;
@@ -97,7 +97,8 @@ function removeEverything(worlds: ClaimWorld[]): void {
       world.isPaused = true;
       world.run(['clean', { list: 'waiting-children', untilMs: 2 ** 53, limit: 1_000 }]);
       world.run(['obliterate', { withRunning: true, limit: 1_000 }]);
-      for (const other of worlds) if (other !== world) carry(world, other, true);
+      for (const other of worlds)
+        while (world.table.store.outbox.receivers(false).includes(other.queue)) carry(world, other, true);
       world.time.nowMs += HOUR_MS;
       world.table.sweep();
       world.flush();

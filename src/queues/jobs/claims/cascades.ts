@@ -1,0 +1,77 @@
+/**
+ * The work that a removal has left, as a stack of tasks. It is stored only if it exceeds its request's slice. The
+ * owner then serves no other call until the stack is empty, so callers still see one atomic change.
+ */
+
+import * as z from 'zod';
+import { StoredMap, type StoredMaps } from './stored-maps.ts';
+
+const change = z.enum(['removed', 'orphaned', 'idle']);
+const task = z.discriminatedUnion('type', [
+  /** Applies a change to the children of a removed job, and deletes its links. With `prev`, its event follows. */
+  z.object({
+    type: z.literal('children'),
+    id: z.string(),
+    token: z.string(),
+    change,
+    prev: z.string().optional(),
+    hasKeptChild: z.boolean().optional(),
+  }),
+  /** Removes the idle children of a job that stays. The first `skipped` of its pending children are done. */
+  z.object({ type: z.literal('idle'), id: z.string(), skipped: z.int().min(0) }),
+  /** The rest of a message from a parent in another queue. */
+  z.object({ type: z.literal('parent'), parent: z.string(), ids: z.array(z.string()), change }),
+  /** Removes a parent whose last child was discarded. */
+  z.object({ type: z.literal('discard'), id: z.string() }),
+  z.object({ type: z.literal('trimLog'), token: z.string(), keep: z.number().min(0) }),
+]);
+export type Task<Type = string> = Extract<z.infer<typeof task>, { type: Type }>;
+
+export class Cascades {
+  /** The steps since the last records were taken. Each handles one job or log line. */
+  steps = 0;
+  /** The bottom of the stack, by height. */
+  readonly #stored: StoredMap<Task>;
+  readonly #top: Task[] = [];
+  readonly #added: Task[] = [];
+
+  constructor(maps: StoredMaps) {
+    this.#stored = new StoredMap(maps, 'cascade', task, {
+      orderOf: (key) => (/^\d{1,15}$/.test(key) ? [Number(key)] : undefined),
+    });
+  }
+
+  get isPending(): boolean {
+    return this.#added.length + this.#top.length + this.#stored.size > 0;
+  }
+
+  /** The tasks that one step adds run in that order, and before all earlier ones. */
+  add(task: Task): void {
+    this.#added.push(task);
+  }
+
+  /** Requires `isPending`. */
+  take(): Task {
+    this.steps++;
+    this.#stack();
+    const top = this.#top.pop();
+    if (top) return top;
+    const stored = this.#stored;
+    const place = stored.placeAt(stored.size - 1) ?? [];
+    const task = stored.valueAt(place) as Task;
+    stored.delete(stored.keyAt(place));
+    return task;
+  }
+
+  /** Writes the remaining tasks, in the batch of the changes that have caused them. */
+  save(): void {
+    const stored = this.#stored;
+    let height = Number(stored.placeAt(stored.size - 1)?.[0] ?? 0);
+    this.#stack();
+    for (const task of this.#top.splice(0)) stored.set(`${++height}`, task);
+  }
+
+  #stack(): void {
+    for (let task = this.#added.pop(); task; task = this.#added.pop()) this.#top.push(task);
+  }
+}
