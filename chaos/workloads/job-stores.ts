@@ -10,8 +10,10 @@ import { JOB_STATES } from '../../src/protocol/messages/list-jobs.ts';
 import type { StatusReplica } from '../../src/queues/jobs/store/status-replica.ts';
 import { StoreClosedError } from '../../src/storage/trees/page-file.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
+import { startCascades } from './cascades.ts';
 import type { WorkloadContext, WorkloadKind } from './workload.ts';
 
+/** It also limits each slice of a cascade to one job. */
 export const TINY_JOB_MEMORY = { trackedJobsBytesMax: 2 ** 16 };
 const COMPARISONS = { count: 20, pauseMs: 100 };
 
@@ -26,12 +28,14 @@ export const jobStores: WorkloadKind = {
         timer = damageLater();
       });
     let timer = damageLater();
+    const cascades = startCascades(context);
     return {
       stop() {
+        cascades.stop();
         timers.clear(timer);
         for (const { machine } of context.cluster.nodes) machine.disk.mend('/jobs.');
       },
-      waitingFor: () => [],
+      waitingFor: cascades.waitingFor,
       async finalCheck() {
         const seen = new Map<string, string[]>();
         for (let count = 0; count < COMPARISONS.count; count++) {

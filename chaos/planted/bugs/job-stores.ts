@@ -1,6 +1,7 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
 const TREES = 'test/storage/trees/tree-store.test.ts';
+const CASCADES = 'test/queues/jobs/cascades.test.ts';
 const CHECKPOINTS = 'test/queues/jobs/checkpoints.test.ts';
 
 /** Bugs in the store that keeps jobs on disk. */
@@ -52,5 +53,25 @@ export const JOB_STORE_BUGS: readonly PlantedBug[] = [
     scenario: 'jobStores',
     seedsMax: 500,
     test: { file: CHECKPOINTS, title: 'removed jobs stay removed' },
+  },
+  {
+    name: 'job store forgets a cascade in a failover',
+    row: 'a new owner finishes the cancellation of a flow',
+    file: 'src/queues/jobs/tracked-store.ts',
+    replace: 'this.#cascades.set(place, cascade);',
+    by: ';',
+    scenario: 'jobStores',
+    seedsMax: 40,
+    test: { file: CASCADES, title: 'ends the whole flow despite a failover' },
+  },
+  {
+    name: 'job store keeps a cascade of removals only in memory',
+    row: 'a new owner finishes the removal of a flow',
+    file: 'src/queues/jobs/claims/cascade-slice.ts',
+    replace: 'this.#store.cascades.save();',
+    by: ';',
+    scenario: 'claimableJobStores',
+    seedsMax: 40,
+    test: { file: CASCADES, title: 'removing a claimable flow' },
   },
 ];
