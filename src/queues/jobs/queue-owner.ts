@@ -30,6 +30,8 @@ import { BUSY } from './verdicts.ts';
 const EXPIRED_MAX = 1_000;
 /** The pause between two such slices while work is left. */
 const SLICE_PAUSE_MS = 20;
+/** A request continues in a later turn after this long. Until V8 has optimized the code, 1,000 adds cost over 200 ms. */
+const TURN_MS = 50;
 
 export interface UpdatedJobs {
   readonly results: JobResult[];
@@ -190,8 +192,9 @@ export class QueueOwner {
     const moving = jobs.inbox.movingTokens();
     const full = commands.some(isAdding) ? this.#host.shortageOf(topic.id)?.error : undefined;
     const results: JobResult[] = [];
+    const endMs = this.#host.clock.monotonicMs() + TURN_MS;
     for (const command of commands) {
-      if (jobs.hasCascade) break;
+      if (jobs.hasCascade || (results.length > 0 && this.#host.clock.monotonicMs() >= endMs)) break;
       const { type, token } = command;
       const problem =
         checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??

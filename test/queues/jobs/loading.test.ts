@@ -83,6 +83,17 @@ test('the jobs of a large transaction are added in slices', async () => {
   expectSliced(added);
 });
 
+test('a request whose commands are slow continues in later turns', async () => {
+  const { queue, run, cluster } = await simulatedQueue();
+  const { clock } = cluster.member(1).machine.platform;
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  const added = countCalls(JobTable, 'execute');
+  using _slow = vi.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs() + added.total);
+  await run(queue.addMany(idsOf('job', 200).map((jobId) => ({ value: 1, jobId }))));
+  expect(added.total).toBe(200);
+  expect(added.perTurnMax).toBeLessThan(60);
+});
+
 test('delayed jobs are indexed in slices', async () => {
   const { queue, run, restart, addJobs } = await setUp();
   await addJobs(() => ({ value: 'x'.repeat(100), delayMs: 3_600_000 }));
