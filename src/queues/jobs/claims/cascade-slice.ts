@@ -10,7 +10,6 @@ type Change = Task<'parent'>['change'];
 
 /** The number of ids in one message. */
 const MESSAGE_IDS_MAX = 1_000;
-const REMOVAL_ORDER = ['completed', 'ignored', 'failed', 'pending'] as const;
 
 export class CascadeSlice {
   readonly #store: ClaimStore;
@@ -63,12 +62,12 @@ export class CascadeSlice {
   #nextChild(task: Task<'children'>): boolean {
     const store = this.#store;
     const { children, events } = store;
-    const state = REMOVAL_ORDER.find((each) => children.count(task, each) > 0);
-    if (!state) {
+    const first = children.first(task);
+    if (!first) {
       if (task.prev) events.add(['removed', task.id, 'prev', task.prev]);
       return false;
     }
-    const key = children.keyAt(task, state, 0);
+    const [key, state] = first;
     const { queue, id } = parseJobKey(key);
     const parent = store.keyOf(task);
     const isOwn = queue === store.rules.queue;
@@ -78,7 +77,7 @@ export class CascadeSlice {
     if (state === 'pending' && task.prev === 'waiting-children') {
       if (!removes || (task.change === 'idle' && isOwn && !child)) task.hasKeptChild = true;
       // BullMQ releases a parent along with its last child, and only then removes it.
-      if (!task.hasKeptChild && children.count(task) === 0) {
+      if (!task.hasKeptChild && !children.first(task)) {
         events.add(['waiting', task.id, 'prev', task.prev]);
         task.prev = 'wait';
       }

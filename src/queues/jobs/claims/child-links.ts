@@ -40,6 +40,17 @@ export class ChildLinks {
       .map((key) => key.slice(parent.token.length + 1));
   }
 
+  /** Returns the next child in the order in which BullMQ removes them: completed, ignored, failed, pending. */
+  first(parent: Parent): [key: string, state: ChildState] | undefined {
+    const { map } = this;
+    const place = map.placeAt(map.places.rank([parent.token]));
+    if (place?.[0] !== parent.token) return undefined;
+    // The places are in alphabetical order.
+    if (place[1] === 'failed' && this.count(parent, 'ignored') > 0)
+      return [this.keyAt(parent, 'ignored', 0), 'ignored'];
+    return [map.keyAt(place).slice(parent.token.length + 1), place[1] as ChildState];
+  }
+
   keyAt({ token }: Parent, state: ChildState, index: number): string {
     const { map } = this;
     return map.keyAt(map.placeAt(map.places.rank([token, state]) + index) as Key).slice(token.length + 1);
