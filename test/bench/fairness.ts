@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Odradek, type Queue } from '../../src/client/node.ts';
+import { json, Odradek, type Queue } from '../../src/client/node.ts';
 import { cpuSeconds } from './compare/contender.ts';
 import { figureText } from './compare/table.ts';
 import { startOdradek } from './queues/systems.ts';
@@ -66,7 +66,7 @@ await using client = new Odradek({
 for (const [layout, tenantOf] of Object.entries(LAYOUTS)) {
   if (values.parts && !values.parts.includes(layout)) continue;
   for (const fairness of ['none', 'key'] as const) {
-    const queue = client.queue(`${layout}-${fairness}`);
+    const queue = client.queue(`${layout}-${fairness}`, { value: json() });
     await fill(queue, tenantOf);
     if (fairness === 'key') {
       const [firstMs = 0, ...laterMs] = await newcomerWaitsMs(queue);

@@ -74,9 +74,9 @@ export function bitsOf(ranges: readonly Finished[], span: Finished): string | nu
     const [first, last] = [digitOf(firstOffset) - base, digitOf(lastOffset) - base];
     isFull &&= firstOffset === nextOffset;
     nextOffset = lastOffset + 1;
+    const [firstMask, lastMask] = [63 << (firstOffset % 6), 63 >> (5 - (lastOffset % 6))];
     for (let at = first; at <= last; at++) {
-      const mask =
-        (at === first ? 63 << (firstOffset % 6) : 63) & (at === last ? 63 >> (5 - (lastOffset % 6)) : 63);
+      const mask = (at === first ? firstMask : 63) & (at === last ? lastMask : 63);
       const value = finishedBits ? valueAt(finishedBits, at - first) & mask : mask;
       isFull &&= value === mask;
       values[at] = (values[at] as number) | value;

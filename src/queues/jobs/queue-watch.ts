@@ -12,13 +12,13 @@ import {
   RANGE_STATE,
   type ShareProgress,
 } from '../../cluster/metadata/share-ranges.ts';
+import { firstIndex } from '../../platform/binary-search.ts';
 import { LruMap } from '../../platform/lru-map.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
 import { END, type Key } from '../../storage/trees/keys.ts';
 import { Scan } from '../../storage/trees/scan.ts';
 import type { Entry } from '../../storage/trees/tree.ts';
-import { indexAt } from '../share/range-list.ts';
 import type { MovingTokens } from './inbox.ts';
 import type { JobRules } from './job-machine.ts';
 import type { JobTable } from './job-table.ts';
@@ -149,7 +149,9 @@ export class QueueWatch {
       const progress = progressOf(image, position);
       if (!progress) return [...entry.key.slice(0, 3), END];
       if (position.offset >= progress.startOffset) {
-        const next = progress.ranges[indexAt(progress.ranges, position.offset)]?.firstOffset;
+        const { ranges } = progress;
+        const next =
+          ranges[firstIndex(ranges, ({ lastOffset }) => lastOffset >= position.offset)]?.firstOffset;
         if (next === undefined || next > position.offset) return [...entry.key.slice(0, 3), next ?? END];
       }
       if (!isFinished(progress, position.offset) || moving?.has(entry.value)) return undefined;

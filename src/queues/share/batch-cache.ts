@@ -107,7 +107,9 @@ export class BatchCache {
     const failure = this.#failure;
     this.#failure = undefined;
     if (failure) throw failure;
-    const bytesMax = offset >= this.#readEndOffset ? SEQUENTIAL_READ_BYTES : RANDOM_READ_BYTES;
+    // A key at the end of the log can have its turn while the backlog before it is read in order.
+    const earlierBytes = (this.rules.isFair && this.#cached(offset - 1) ? 8 : 1) * RANDOM_READ_BYTES;
+    const bytesMax = offset >= this.#readEndOffset ? SEQUENTIAL_READ_BYTES : earlierBytes;
     const read = readBatches(this.log, offset, bytesMax, this.rules, this.#grow);
     if (read instanceof Promise) void this.#load(read);
     else this.#add(read);

@@ -90,6 +90,7 @@ class Partition {
     };
     if (!this.turns) return select(this.window.ranges, this, limits);
     this.turns.lookUp(this);
+    this.turns.preview(this, this.keys.length, limits);
     return this.turns.select(this, limits, (key) =>
       key === this.blockedKey ? { records: 0, untilMs: 0 } : UNLIMITED,
     );
@@ -237,7 +238,7 @@ test('any history delivers every record, none after it has finished, and ordered
         }
       };
       for (const [kind, n] of history) {
-        if (kind === 'fetch') fetch(1 + (n % 40));
+        if (kind === 'fetch') fetch(n > 70 ? 200 : 1 + (n % 40));
         else if (kind === 'offer' || kind === 'index') p[kind](n);
         else if (kind === 'flush') p.flush();
         else if (kind === 'switch') p.setFair(n % 2 === 0);
@@ -269,3 +270,16 @@ test('any history delivers every record, none after it has finished, and ordered
     { numRuns: 150 },
   );
 });
+
+test.each([false, true])(
+  'a new leader serves a new key before it has read the backlog, unless ordered is true (%s)',
+  (isOrdered) => {
+    const p = new Partition([...times(60_000, (i) => Math.floor(i / 100)), 9999]);
+    p.isOrdered = isOrdered;
+    p.offer(1);
+    p.index(20);
+    expect(p.fetch(2).includes(60_000)).toBe(!isOrdered);
+    p.index();
+    expect(p.window.ranges.parked.size + p.window.lockedRecords).toBe(60_001);
+  },
+);

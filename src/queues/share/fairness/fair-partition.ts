@@ -12,7 +12,7 @@ import { type Isolation, isolateQuietly } from '../../../platform/isolation.ts';
 import type { Clock, Meter, Timers } from '../../../platform/ports.ts';
 import type { SteadyJobClock } from '../../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { type BatchCache, ResponseBatches } from '../batch-cache.ts';
+import { type BatchCache, ResponseBatches, readableEndOf } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
 import { byOffset, NO_KEY, type Range, sizeOf, UNSCANNED } from '../range-list.ts';
 import { Picker, type Selection, type SelectionLimits } from '../selection.ts';
@@ -130,6 +130,7 @@ export class FairPartition {
     const held = this.#hasAllPriorities() && this.turns.lookUp(batches) ? this.#heldByKey() : undefined;
     if (!held || this.#unstored.size >= UNSTORED_KEYS_MAX)
       return new Picker(this.#partition.window.ranges, batches, limits).selection;
+    this.turns.preview(batches, readableEndOf(this.#cache.log, this.#cache.rules), limits);
     const pending = new Map<number, number>();
     for (const { ranges } of offered) for (const range of ranges) countIn(pending, range);
     const { concurrencyLimit, rateLimit } = this.#config;

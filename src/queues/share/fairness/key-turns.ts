@@ -21,10 +21,16 @@ import type { KeyLine } from './key-line.ts';
 import { Rotation } from './rotation.ts';
 
 /**
- * A key may take this share of a fetch in one turn if its records are consecutive, and then sits out as many turns.
- * Short jobs are fetched in hundreds, and would otherwise each be read from another batch.
+ * A key may get this share of a fetch ahead of the others, and then sits out as many turns. Short jobs are fetched in
+ * hundreds, and would otherwise each be read from another batch. See docs/internals/tuning.md.
  */
 const TURN_SHARE = 1 / 16;
+/** A fetch whose turns are at least this large continues in the order of the log, once it has this many records. */
+const SWEEP_AFTER = 8;
+
+/** While the index is this many offsets behind, the newest `PREVIEW_OFFSETS` are searched for new keys. */
+const PREVIEW_LAG = 50_000;
+const PREVIEW_OFFSETS = 1_000;
 
 /** What the limits of a key allow at present. */
 export interface Allowance {
@@ -50,6 +56,7 @@ export class KeyTurns {
   readonly #list: RangeList;
   /** Invariant: each parked record below this offset is in the line of its key. */
   #indexedOffset = 0;
+  #previewedOffset = 0;
 
   constructor(list: RangeList) {
     this.#list = list;
@@ -86,6 +93,27 @@ export class KeyTurns {
     return true;
   }
 
+  /**
+   * Gives unknown keys at the end of the log a turn, so that a new tenant need not wait until a new leader has read the
+   * backlog. The backlog may have older records with such a key, so key order forbids this.
+   */
+  preview(source: RecordSource, endOffset: number, { isOrdered, windowRecordsMax }: SelectionLimits): void {
+    if (isOrdered || endOffset - this.nextOffset() < PREVIEW_LAG) return;
+    const list = this.#list;
+    while (this.#previewedOffset < endOffset && list.items.length < windowRecordsMax / 4) {
+      const offset = Math.max(this.#previewedOffset, endOffset - PREVIEW_OFFSETS);
+      const run = source.runAt(offset);
+      if (!run) return;
+      this.#previewedOffset = run.lastOffset + 1;
+      if (!run.hasRecords || this.rotation.lines.has(run.key)) continue;
+      const first = { firstOffset: offset, lastOffset: offset };
+      list.include(first);
+      if (list.isolate(first).length === 0) continue;
+      scan(list, indexAt(list.items, offset), source, 1);
+      this.rotation.lineOf(run.key);
+    }
+  }
+
   /** Frees the lines once no record is left. A paused queue has no selection that would delete them. */
   clearIfDrained(): void {
     const { items, parked } = this.#list;
@@ -109,7 +137,7 @@ export class KeyTurns {
       this.headOf(line) === Number.POSITIVE_INFINITY && !shares.get(line.key)?.due.length;
     rotation.settle(limits.jobTimeMs, isEmpty);
     const turnSize = Math.max(1, Math.floor(picker.room * TURN_SHARE));
-    rotation.call((line) => {
+    const serve = (line: KeyLine): number => {
       if (picker.room <= 0) return -1;
       if (isEmpty(line)) return 0;
       const share = shareIn(shares, line.key);
@@ -120,8 +148,29 @@ export class KeyTurns {
       }
       const count = Math.min(turnSize, picker.room, share.allowed - share.picked);
       return count > 0 ? this.#serve(line, share, count, picker, source, limits) : 0;
+    };
+    let maySweep = turnSize >= SWEEP_AFTER;
+    rotation.call((line) => {
+      if (maySweep && picker.selection.count >= SWEEP_AFTER) {
+        maySweep = false;
+        const turnMax = rotation.virtualTime + turnSize;
+        this.#sweep(
+          source,
+          (each) => each.turn + shareIn(shares, each.key).picked < turnMax && serve(each) > 0,
+        );
+      }
+      return serve(line);
     });
     return picker.selection;
+  }
+
+  /** Serves the key of the oldest parked record, for as long as that succeeds. */
+  #sweep(source: RecordSource, serve: (line: KeyLine) => boolean): void {
+    const { parked } = this.#list;
+    for (let offset = parked.next(0); offset < this.#indexedOffset; offset = parked.next(offset)) {
+      const line = this.rotation.lines.get(source.runAt(offset)?.key ?? UNSCANNED);
+      if (!line || !serve(line)) return;
+    }
   }
 
   /** Gives a line one turn. The result is that of the callback of `Rotation.call`. */
@@ -164,7 +213,10 @@ export class KeyTurns {
       if (!range || range.firstOffset > share.oldestOffset) return 0;
       const { lastOffset } = range;
       const outcome = picker.pick(range, count);
-      if (outcome === 'stop') return -1;
+      if (outcome === 'stop') {
+        share.due.push(range);
+        return -1;
+      }
       if (outcome === 'picked') {
         if (range.lastOffset < lastOffset)
           share.due.push(list.items[indexAt(list.items, lastOffset)] as Range);
@@ -181,7 +233,7 @@ export class KeyTurns {
     const { items } = this.#list;
     for (let index = items.length - 1; index >= 0; index--) {
       const range = items[index] as Range;
-      if (range.firstOffset >= this.#indexedOffset) continue;
+      if (range.firstOffset >= this.#indexedOffset && (isOrdered || range.key === UNSCANNED)) continue;
       if (isOrdered && range.key !== NO_KEY) shareIn(shares, range.key).oldestOffset = range.firstOffset;
       if (!picker.isDue(range)) continue;
       const { wakeAtMs } = this.rotation.lineOf(range.key);
@@ -221,7 +273,12 @@ export class KeyTurns {
       else range.firstOffset = lastOffset + 1;
       list.parked.add(firstOffset, lastOffset);
     }
-    this.rotation.append(run.key, firstOffset, lastOffset);
+    this.rotation.append(
+      run.key,
+      firstOffset,
+      lastOffset,
+      lastOffset >= this.#previewedOffset - PREVIEW_OFFSETS,
+    );
     return lastOffset;
   }
 }

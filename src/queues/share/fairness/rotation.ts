@@ -24,7 +24,8 @@ export class Rotation {
   #newcomers: KeyLine[] = [];
   readonly #unserved = new Set<KeyLine>();
   #wasNewcomerLast = false;
-  #virtualTime = 0;
+  /** The turn of the key that was furthest behind in the latest selection. */
+  virtualTime = 0;
 
   /** No sleeping line wakes before this job time. */
   get wakeAtMs(): number {
@@ -32,22 +33,22 @@ export class Rotation {
   }
 
   /** Returns the line of a key, and adds it if necessary. */
-  lineOf(key: number): KeyLine {
+  lineOf(key: number, isNew = true): KeyLine {
     const known = this.lines.get(key);
     if (known) return known;
     // At the present virtual time, a stream of new keys would starve the others.
-    const line = new KeyLine(key, this.#virtualTime + 1);
+    const line = new KeyLine(key, this.virtualTime + 1);
     this.lines.set(key, line);
     this.bytes += line.bytes;
     this.#waiting.push(line, line.turn);
-    this.#welcome(line);
+    if (isNew) this.#welcome(line);
     return line;
   }
 
-  /** Appends offsets to the line of their key. */
-  append(key: number, firstOffset: number, lastOffset: number): void {
-    const line = this.lineOf(key);
-    if (line.size === 0) this.#welcome(line);
+  /** Appends offsets to the line of their key. Unless they are new, the key does not become a newcomer. */
+  append(key: number, firstOffset: number, lastOffset: number, isNew: boolean): void {
+    const line = this.lineOf(key, isNew);
+    if (isNew && line.size === 0) this.#welcome(line);
     this.bytes -= line.bytes;
     for (let offset = firstOffset; offset <= lastOffset; offset++) line.push(offset);
     this.bytes += line.bytes;
@@ -68,7 +69,7 @@ export class Rotation {
     }
     for (const line of this.#called) {
       // A key that its limits have held back gets no credit for that time.
-      line.turn = Math.max(line.turn, this.#virtualTime);
+      line.turn = Math.max(line.turn, this.virtualTime);
       if (isEmpty(line)) {
         this.lines.delete(line.key);
         this.#unserved.delete(line);
@@ -87,6 +88,7 @@ export class Rotation {
     if (this.#unserved.size < this.#newcomers.length)
       this.#newcomers = this.#newcomers.filter((line) => this.#unserved.has(line));
     const again = new RankHeap<KeyLine>();
+    let hasServed = false;
     let newcomers = this.#newcomers.length;
     for (let wasNewcomer = this.#wasNewcomerLast, count = 0; count >= 0; ) {
       if (!wasNewcomer && newcomers > 0) {
@@ -96,12 +98,20 @@ export class Rotation {
         wasNewcomer = count > 0;
         continue;
       }
-      const isFirstCall = this.#waiting.firstRank <= again.firstRank;
+      const rank = this.#waiting.firstRank;
+      const isFirstCall = rank <= again.firstRank;
       const line = isFirstCall ? this.#waiting.pop() : again.pop();
       if (!line) return;
+      // The line has been served out of turn.
+      if (isFirstCall && line.turn > rank) {
+        this.#waiting.push(line, line.turn);
+        continue;
+      }
       if (isFirstCall) this.#called.push(line);
       count = serve(line);
       if (count <= 0) continue;
+      if (!hasServed) this.virtualTime = Math.max(this.virtualTime, line.turn);
+      hasServed = true;
       again.push(line, line.turn + count);
       wasNewcomer = false;
     }
@@ -112,15 +122,13 @@ export class Rotation {
     const line = this.lineOf(key);
     this.#wasNewcomerLast = !this.#wasNewcomerLast && this.#unserved.has(line);
     this.#unserved.delete(line);
-    if (!this.#wasNewcomerLast)
-      this.#virtualTime = Math.max(this.#virtualTime, Math.min(line.turn, this.#waiting.firstRank));
     line.turn += count;
   }
 
   /** Takes back the turns of records that were returned unprocessed. */
   refund(key: number, count: number): void {
     const line = this.lineOf(key);
-    line.turn = Math.max(this.#virtualTime, line.turn - count);
+    line.turn = Math.max(this.virtualTime, line.turn - count);
     if (line.size === 0) this.#welcome(line);
   }
 
