@@ -14,7 +14,6 @@ const DEFAULTS = {
   group: { autoOffsetReset: 'earliest' },
   schemas: { strict: true, logicalTypes: true, rawBytes: true },
   streams: { views: true },
-  bullmq: { deleteOnObliterate: true },
   nest: { inbox: true, failFast: true },
   outbox: { requireTransaction: true, requireSource: true },
   capture: { guard: true, jsonNull: 'allow' },

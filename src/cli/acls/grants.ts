@@ -122,7 +122,8 @@ function withRoleOptions<T>(command: Argv<T>): Argv<T> {
 const withQueueNames = <Given extends Grant>(given: Given, convert: (name: string) => string): Given => ({
   ...given,
   ...(ROLES[given.role].of === 'queue' && { name: convert(given.name) }),
-  ...(given.queue && { queue: given.queue.map(convert) }),
+  // The queues of the role nest are patterns, which have their own mapping.
+  ...(given.queue && given.role !== 'nest' && { queue: given.queue.map(convert) }),
   ...(given.parent && { parent: given.parent.map(convert) }),
 });
 

@@ -13,7 +13,6 @@ import { type OnLoss, stringifyExact } from '../exact-json.ts';
 import { shown } from '../option-rules.ts';
 import { errorText } from '../share/delivery.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
-import { logLineOf } from './claims/job-feeds.ts';
 import { checkValue } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
 import { checkOptions } from './options.ts';
@@ -98,7 +97,7 @@ class LazyContext<V, R> implements WorkerJobContext {
   }
 
   get log(): WorkerJobContext['log'] {
-    return (line) => this.#attempt.reporter.log(logLineOf(line));
+    return (line) => this.#attempt.reporter.log(line);
   }
 
   get postpone(): JobContext['postpone'] {

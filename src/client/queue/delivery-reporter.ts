@@ -21,6 +21,7 @@ import {
   type Postponement,
   type Reporter,
 } from './attempt.ts';
+import { logLineOf } from './claims/job-feeds.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
 import type { JobStatus } from './job-status.ts';
 import { PRIORITIES } from './names.ts';
@@ -159,7 +160,7 @@ export class DeliveryReporter<V, R> implements Reporter<V, R> {
   }
 
   log(line: string): Promise<void> {
-    const logged = this.#tracked?.log(line);
+    const logged = this.#tracked?.log(logLineOf(line));
     if (logged) this.#host.hold(logged);
     else
       this.#host.warn('The log of a job is stored only if it has a jobId, or its queue has the option track');

@@ -322,10 +322,10 @@ function withTargetLists(config: unknown): unknown {
   };
 }
 
-/** Translates a name that only BullMQ allows, such as `{mail}` or `prefix:mail`. */
+/** Translates a name that only BullMQ allows, such as `{mail}` or `prefix:mail`. A mistyped list or a wildcard stays invalid. */
 function ownQueueName(name: unknown): unknown {
   try {
-    return typeof name === 'string' && /[^\w.-]/.test(name) ? queueOf(name) : name;
+    return typeof name === 'string' && /[^\w.,*\s-]/.test(name) ? queueOf(name) : name;
   } catch (error) {
     throw invalid([`outbox: ${asError(error).message}`]);
   }

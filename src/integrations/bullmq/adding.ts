@@ -116,7 +116,7 @@ export class Adding {
     const added = checked.then(() => this.#addParts(queue, partsOf(jobs)));
     // One job has its place in the session's order as soon as it is checked.
     if (jobs.length === 1) link.order.hold(checked, addsChild);
-    else link.order.hold(added);
+    else link.order.hold(added, () => false);
     return added;
   }
 

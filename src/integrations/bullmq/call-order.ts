@@ -39,8 +39,9 @@ export class CallOrder {
     operation.then(
       () => this.#release(),
       (error) => {
-        // After an outage, the waiting operations would each spend the same time on the same failure.
-        if (isRetriable(error)) while (this.#first) this.#take(this.#first).reject(error);
+        // After an outage, the waiting operations would each spend the same time on the same failure. An operation
+        // that others may overlap involves a second queue, whose outage need not concern them.
+        if (!mayOverlap && isRetriable(error)) while (this.#first) this.#take(this.#first).reject(error);
         this.#release();
       },
     );

@@ -181,8 +181,12 @@ export class Changing {
     const args = { withRunning: Boolean(force), limit: clamped(count) };
     if (await this.#scope.session.change('obliterate', args).catch(failing({ command: 'obliterate' })))
       return 1;
-    const isDeleted = this.#scope.link.deletesOnObliterate && (await deleteIfUnused(this.#scope));
-    if (!isDeleted) await this.#setPaused(false);
+    let isDeleted = false;
+    try {
+      isDeleted = this.#scope.link.deletesOnObliterate && (await deleteIfUnused(this.#scope));
+    } finally {
+      if (!isDeleted) await this.#setPaused(false);
+    }
     return 0;
   }
 

@@ -4,7 +4,6 @@ import type { BackendFactory } from 'bullmq';
 import type { OdradekClient } from '../../client/index.ts';
 import { Odradek, type OdradekOptions } from '../../client/node.ts';
 import { check, integer, object, ofType } from '../../client/option-rules.ts';
-import { withEdition } from '../../platform/editions.ts';
 import { LruMap } from '../../platform/lru-map.ts';
 import { createBackend } from './backend.ts';
 import { Connection, type SharedClient } from './connection.ts';
@@ -24,7 +23,7 @@ export interface BullMqBackendOptions {
   readonly replicationFactor?: number;
   /**
    * Makes `obliterate` also delete the queue's topics and settings, unless it still has jobs, workers or `QueueEvents`.
-   * Requires the role `operator`. Default true with the client's edition 2027, and otherwise false.
+   * Requires the role `operator`. Default false, because a job that is added during the call can be deleted too.
    */
   readonly deleteOnObliterate?: boolean;
 }
@@ -58,7 +57,7 @@ export function odradekBackend(
     // An invalid name must fail before the client has another user.
     const queue = name && queueNameOf(name, prefixOf(opts));
     const connection = new Connection(shared, role, {
-      ...withEdition(client.edition, 'bullmq', options),
+      ...options,
       timeoutMs: options.timeoutMs ?? timeoutOf(opts),
     });
     const server = serverOf(opts);

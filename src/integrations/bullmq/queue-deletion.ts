@@ -13,6 +13,7 @@ const USES = [
   'delayed',
   'schedules',
   'dead',
+  'completed',
   'workers',
   'waitingChildren',
 ] as const;
@@ -40,7 +41,15 @@ export async function deleteIfUnused({ link, queue, session }: QueueScope): Prom
     return true;
   } catch (error) {
     if (isUnknownTopic(error)) return true;
-    if (hasCode(error, ['NON_EMPTY_GROUP', 'GROUP_AUTHORIZATION_FAILED'])) return false;
+    if (
+      hasCode(error, [
+        'NON_EMPTY_GROUP',
+        'GROUP_AUTHORIZATION_FAILED',
+        'TOPIC_AUTHORIZATION_FAILED',
+        'TOPIC_DELETION_DISABLED',
+      ])
+    )
+      return false;
     throw error;
   }
 }

@@ -5,7 +5,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { bullMqOn, HOUR_MS, useCluster } from './support.ts';
 
 const bull = useCluster();
-const current = bullMqOn(() => ({ bootstrap: bull.cluster().bootstrap, edition: 2027 }));
+const current = bullMqOn(() => ({ bootstrap: bull.cluster().bootstrap, edition: 2027 }), {
+  deleteOnObliterate: true,
+});
 const topicsOf = async (queue: string) =>
   (await bull.cluster().client().admin().listTopics()).filter(({ name }) => name.includes(queue));
 
@@ -114,14 +116,12 @@ describe('a flow across queues', () => {
     vi.useFakeTimers({ toFake: ['Date'], now: 1_000_000 });
     onTestFinished(() => void vi.useRealTimers());
     const delayed = once(bull.events('late'), 'delayed');
-    await bull
-      .flows()
-      .add({
-        name: 'parent',
-        queueName: 'late',
-        opts: { delay: 500 },
-        children: [{ name: 'child', queueName: 'early' }],
-      });
+    await bull.flows().add({
+      name: 'parent',
+      queueName: 'late',
+      opts: { delay: 500 },
+      children: [{ name: 'child', queueName: 'early' }],
+    });
     bull.worker('early', async () => {});
     expect(Number((await delayed)[0].delay)).toBe(1_000_500);
   });
@@ -168,7 +168,7 @@ test('an unknown queue reads like an empty one, and only a write creates it', as
 });
 
 describe('obliterate', () => {
-  test('deletes the topics with the edition, and the name can be used again', async () => {
+  test('deletes the topics with deleteOnObliterate, and the name can be used again', async () => {
     await bull.queue('temporary').obliterate();
     expect(await topicsOf('temporary')).not.toEqual([]);
     const queue = current.queue('temporary');

@@ -17,8 +17,8 @@ export const HOUR_MS = 3_600_000;
 export const OPTIONS = { connection: {} };
 
 /** Any `error` event of these objects fails the test. */
-export function bullMqOn(client: () => OdradekOptions) {
-  const backend = () => odradekBackend(client());
+export function bullMqOn(client: () => OdradekOptions, settings = {}) {
+  const backend = () => odradekBackend(client(), settings);
   const own = <T extends { close(): Promise<void> }>(object: T): T => {
     const errors: Error[] = [];
     (object as unknown as Queue).on('error', (error) => errors.push(error));

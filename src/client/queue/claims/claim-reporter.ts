@@ -24,7 +24,7 @@ import type { TrackedJobs } from '../tracked-jobs.ts';
 import type { Job, JobHandler } from '../types.ts';
 import { JobConflictError } from './call-lane.ts';
 import type { ClaimSession } from './claim-client.ts';
-import { childStatusesOf } from './job-feeds.ts';
+import { childStatusesOf, logLineOf } from './job-feeds.ts';
 
 const STACKS = { count: 10, chars: 10_000 };
 const BACKOFF_MS_MAX = 2 ** 47;
@@ -98,7 +98,21 @@ export class ClaimReporter<V, R> implements Reporter<V, R> {
             ? 'the job has lost its worker too often'
             : `the child ${failsFor} has failed`,
         );
-      if (!this.#attempt.hasEnded) this.#attempt.run(handler, timeoutMs);
+      // Handlers of these jobs may spread their context, which would drop its getters.
+      const withPlainContext: JobHandler<V, R> = (job, context) => {
+        const { signal, transaction, progress, log, postpone, update, waitForChildren, children } = context;
+        return handler(job, {
+          signal,
+          transaction,
+          progress,
+          log,
+          postpone,
+          update,
+          waitForChildren,
+          children,
+        });
+      };
+      if (!this.#attempt.hasEnded) this.#attempt.run(withPlainContext, timeoutMs);
     } catch (thrown) {
       this.#attempt.end(undefined, errorOf(thrown));
     }
@@ -137,7 +151,7 @@ export class ClaimReporter<V, R> implements Reporter<V, R> {
 
   log(line: string): Promise<void> {
     return this.#quietly(
-      this.#session.change('log', { id: this.id, line, keep: this.#view.options.keepLogs }),
+      this.#session.change('log', { id: this.id, line: logLineOf(line), keep: this.#view.options.keepLogs }),
     );
   }
 
