@@ -57,14 +57,14 @@ export class Permits {
   }
 
   /** Applies a response. The coordinator measured the remaining time between `sentMs` and `nowMs`. */
-  grant({ granted, remainingMs }: PermitGrant, sentMs: number, nowMs: number): void {
+  grant({ granted, remainingMs, retryMs }: PermitGrant, sentMs: number, nowMs: number): void {
     if (nowMs >= this.#validUntilMs) {
       this.#count = 0;
       this.#validFromMs = nowMs;
     }
     this.#count += granted;
     this.#validUntilMs = sentMs + remainingMs;
-    if (granted < this.requested) this.exhaustedUntilMs = nowMs + remainingMs;
+    if (granted < this.requested) this.exhaustedUntilMs = nowMs + (retryMs || remainingMs);
     this.requested = 0;
     this.#onGranted();
   }

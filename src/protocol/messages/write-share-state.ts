@@ -67,7 +67,12 @@ export const ownerState = {
   isAlone: bool(),
 };
 
-const permitGrant = struct({ granted: int32(), remainingMs: int32() });
+const permitGrant = struct({
+  granted: int32(),
+  remainingMs: int32(),
+  /** If not 0, further permits may be free after this time, because they are reserved for another kind of job. */
+  retryMs: int32().optional().sinceProtocol(FEATURE_LEVEL.queueLimiters, { ignorable: true }),
+});
 
 /**
  * A node stores the changes of all share partitions that it leads in the metadata log. This API replaces

@@ -141,13 +141,18 @@ export class CatchUp {
 
   /** Each slice waits until the previous one is replicated, so that their records do not pile up in memory. */
   async #continueCascade(): Promise<void> {
+    const startMs = this.#host.clock.monotonicMs();
     await nextTurn(this.#host.timers);
     this.#writer.checkWritable();
     this.#replica.jobs.continueCascade();
     this.#writer.committedOffset = Number.POSITIVE_INFINITY;
     // This also wakes the calls that wait for the slice's events.
     this.#beforeCommands();
-    await this.#writer.flush(true);
+    const { jobs } = this.#replica;
+    const flushed = this.#writer.flush(true);
+    // Withdrawing tickets is optional, and can take a second for each slice while their topic is offline.
+    await (jobs.hasCascade ? this.#writer.untilDurable().catch(() => {}) : flushed);
+    jobs.claimable.store.postponeLocks(startMs);
   }
 
   /**

@@ -166,8 +166,7 @@ export class QueueOwner {
   tick(): void {
     const { log } = this.replica;
     this.catchUp.start();
-    if (!this.writer.isWritable || this.#jobs.hasCascade || log.highWatermark < this.#tickOffset)
-      this.#jobs.claimable.onOutage();
+    if (!this.writer.isWritable || log.highWatermark < this.#tickOffset) this.#jobs.claimable.onOutage();
     this.#tickOffset = log.logEndOffset;
     this.#runSlice();
   }

@@ -9,6 +9,7 @@
 
 import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { changedKeys } from '../../cluster/metadata/persistent-map.ts';
 import { type Isolation, isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
@@ -140,8 +141,9 @@ export class JobTracker {
   }
 
   /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */
-  async claims(topicId: string, changedJobs = 0): Promise<ClaimService> {
-    const { catchUp, claims } = await this.#ownerOf(topicId, changedJobs);
+  async claims(topicId: string, changedJobs = 0, isRenewal = false): Promise<ClaimService> {
+    const { catchUp, claims, replica } = await this.#ownerOf(topicId, changedJobs);
+    if (isRenewal && replica.jobs.isOwned && replica.jobs.hasCascade) return claims;
     await this.isolated(topicId, () => catchUp.untilCurrent());
     return claims;
   }
@@ -161,14 +163,14 @@ export class JobTracker {
   /** Tells the owners of limited queues that their share partitions may have returned slots. */
   #followLimits(before: MetadataImage, after: MetadataImage): void {
     if (before.shareStates === after.shareStates && before.queueLimiters === after.queueLimiters) return;
-    for (const [queue, limiter] of after.queueLimiters) {
-      const owner = this.#owners.assigned.get(limiter.topicId);
-      if (
-        owner &&
-        (limiter !== before.queueLimiters.get(queue) ||
-          before.shareStates.get(queue) !== after.shareStates.get(queue))
-      )
-        owner.replica.quietly(() => owner.onImage());
+    if (after.queueLimiters.size === 0) return;
+    const queues = new Set([
+      ...changedKeys(before.queueLimiters, after.queueLimiters),
+      ...changedKeys(before.shareStates, after.shareStates),
+    ]);
+    for (const queue of [...queues].sort()) {
+      const owner = this.#owners.assigned.get(after.queueLimiters.get(queue)?.topicId ?? '');
+      owner?.replica.quietly(() => owner.onImage());
     }
   }
 

@@ -152,3 +152,20 @@ test('below feature level 23, each kind of job counts alone', async () => {
   await until(() => seen.kinds.length === 16);
   expect(seen.runningMax).toBe(2);
 });
+
+test('a topic with job targets and a similar name does not touch the limits of a queue', async () => {
+  const { set, fill, start, seen, until, run, client, wait } = await mixedQueue();
+  await set({ concurrency: 1 });
+  await fill();
+  const configs = {
+    'cleanup.policy': 'compact',
+    'key.index.enable': 'true',
+    'delete.retention.ms': '60000',
+    'job.targets': 'jobs-eu',
+  };
+  await run(client.admin().createTopics([{ name: 'jobs-eu.abc', partitions: 1, configs }]));
+  await wait(3_000);
+  start();
+  await until(() => seen.kinds.length === 16);
+  expect(seen.runningMax).toBe(1);
+});

@@ -83,7 +83,8 @@ export class Limiter {
         granted < wanted ? remainingMs + TURN_MS.permits : 0,
       );
     if (granted > 0) this.#intervals.set(groupId, { startedMs, granted: before + granted });
-    return { granted, remainingMs };
+    const validMs = Math.min(startedMs + intervalMs - this.#nowMs, REMAINING_MS_MAX);
+    return { granted, remainingMs: validMs, ...(isReserved && { retryMs: remainingMs }) };
   }
 
   /** Stores what an owner reports, and grants what it wants. */

@@ -84,7 +84,8 @@ export class ClaimService {
       await loadCron();
       this.#hasCron = true;
     }
-    while (store.cascades.isPending) await this.#untilCascaded();
+    const awaitsCascades = !onlyRenews(batches);
+    while (awaitsCascades && store.cascades.isPending) await this.#untilCascaded();
     this.#log.checkWritable();
     const granted = this.#limits.before(batches);
     if (granted) {
@@ -97,7 +98,7 @@ export class ClaimService {
     const results = batches.map((batch) => ({ results: this.table.change(batch, checkQueue) }));
     const outboxes = [...store.outbox.touched];
     const published = this.#limits.after(batches);
-    const hasCascade = store.cascades.isPending;
+    const hasCascade = awaitsCascades && store.cascades.isPending;
     const committed = this.#log.commit(store.takeRecords());
     // A wake-up is only a hint, so it need not wait for the disk.
     try {
@@ -200,3 +201,7 @@ export class ClaimService {
     waiter.resolve();
   }
 }
+
+/** Such a request does not wait for a cascade, because its worker would give up the jobs that it runs. */
+export const onlyRenews = (batches: readonly CallBatch[]): boolean =>
+  batches.every(({ calls }) => calls.length === 1 && calls[0]?.name === 'renew');

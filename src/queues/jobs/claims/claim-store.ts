@@ -428,6 +428,14 @@ export class ClaimStore {
     return records;
   }
 
+  /** Adds the time since `sinceMs` to the locks that were valid then, because their workers could not report. */
+  postponeLocks(sinceMs: number): void {
+    const blockedMs = this.rules.monotonicMs() - sinceMs;
+    this.#reachableSinceMs += blockedMs;
+    for (const job of this.rows.cached())
+      if (job.lock !== undefined && job.lockedUntilMs > sinceMs) job.lockedUntilMs += blockedMs;
+  }
+
   #statusOf(job: ClaimableJob): RecordContent {
     return statusRecord(job, this.rules.queue, this.children.count(job), this.callMs);
   }

@@ -92,7 +92,7 @@ export class ClaimTable {
     const results: string[] = [];
     const remembered: Remembered[] = [];
     for (const call of calls) {
-      if (store.isSpent || store.cascades.isPending) break;
+      if (store.isSpent || (store.cascades.isPending && call.name !== 'renew')) break;
       const { text, claimed } = this.#change(call, checkQueue);
       store.maps.cost += CALL_COST + text.length;
       results.push(text);

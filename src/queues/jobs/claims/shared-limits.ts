@@ -22,6 +22,7 @@ import { atMost } from '../../../platform/time/retry.ts';
 import { ERROR_CODE } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type { Claimed, JobRateLimit } from '../../../protocol/job-calls.ts';
+import { statusTopicOf } from '../../../protocol/job-tracking.ts';
 import type { CallBatch } from '../../../protocol/messages/job-calls.ts';
 import type { OwnerWrite } from '../../../protocol/messages/write-share-state.ts';
 import type { JobHost } from '../host.ts';
@@ -126,7 +127,13 @@ export class SharedLimits implements OtherJobs {
       const throttledMs = Math.ceil(permits.exhaustedUntilMs - this.#nowMs);
       return throttledMs > 0 ? { throttledMs } : {};
     }
-    if (concurrencyLimit > 0 && this.#spareSlots <= 0) return {};
+    if (concurrencyLimit > 0 && this.#spareSlots <= 0) {
+      // No slot is requested without a permit, so the worker would otherwise ask again at once.
+      const held = rateLimit && !this.#limits.isWorkerRate ? this.#heldPermits : undefined;
+      const throttledMs =
+        held?.available(this.#nowMs) === 0 ? Math.ceil(held.exhaustedUntilMs - this.#nowMs) : 0;
+      return throttledMs > 0 ? { throttledMs } : {};
+    }
     permits?.use(1);
     this.#freshSlots = Math.max(0, this.#freshSlots - 1);
     return undefined;
@@ -292,7 +299,7 @@ export class SharedLimits implements OtherJobs {
         confirmed.slots !== this.#usedSlots ||
         (this.#isAlone && this.#hasPartitions)
       );
-    if (this.#sequence > 0 || this.#stored) return true;
+    if (this.#sequence > 0 || this.#stored?.topicId === this.#store.rules.topicId) return true;
     const hasNews = this.#limits !== NO_LIMITS || this.#throttledUntilMs !== 0 || this.#usedSlots > 0;
     return hasNews && this.#isSupported;
   }
@@ -330,9 +337,10 @@ export class SharedLimits implements OtherJobs {
     );
   }
 
-  /** A status topic must not limit an unrelated share group that has its queue's name. */
+  /** A status topic limits only its own queue, and no unrelated share group that has this name. */
   get #isSupported(): boolean {
     const image = this.#host.image();
+    if (image.topicIds.get(statusTopicOf(this.#queue)) !== this.#store.rules.topicId) return false;
     return image.featureLevel >= FEATURE_LEVEL.queueLimiters && isQueue(image, this.#queue);
   }
 

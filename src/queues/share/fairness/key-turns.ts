@@ -105,7 +105,7 @@ export class KeyTurns {
       const run = source.runAt(offset);
       if (!run) return;
       this.#previewedOffset = run.lastOffset + 1;
-      if (!run.hasRecords || this.rotation.lines.has(run.key)) continue;
+      if (!run.hasRecords || this.rotation.lines.has(run.key) || this.mayUnpark?.(offset) === false) continue;
       const first = { firstOffset: offset, lastOffset: offset };
       list.include(first);
       if (list.isolate(first).length === 0) continue;

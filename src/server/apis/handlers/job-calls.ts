@@ -4,7 +4,7 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { statusTopicOf as statusTopicName } from '../../../protocol/job-tracking.ts';
 import { callBytesOf, QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
-import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
+import { type ClaimService, onlyRenews } from '../../../queues/jobs/claims/claim-service.ts';
 import { deferredPermission, revocationOf } from '../auth/access-control.ts';
 import type { BrokerContext } from '../context.ts';
 import { closeCallbacks } from '../request-context.ts';
@@ -28,6 +28,7 @@ export const runJobCalls = serves(RunJobCalls, async (context, { topic, batches 
     topic,
     (claims) => claims.change(batches, checkQueue),
     callBytesOf({ batches }) / BYTES_PER_JOB,
+    onlyRenews(batches),
   );
 });
 
@@ -52,12 +53,13 @@ async function withClaims<T>(
   name: string,
   use: (claims: ClaimService) => Promise<T>,
   changedJobs = 0,
+  isRenewal = false,
 ): Promise<T> {
   // The client may just have created the topic, or have seen the level rise.
   if (!image().topicByName(name) || image().featureLevel < FEATURE_LEVEL.claimableJobs)
     await catchUp.confirm();
   requireLevel(image(), FEATURE_LEVEL.claimableJobs, 'BullMQ and the logs of jobs require');
   const { id } = statusTopicOf(image(), name);
-  const claims = await jobs.claims(id, changedJobs);
+  const claims = await jobs.claims(id, changedJobs, isRenewal);
   return await jobs.isolated(id, () => use(claims));
 }
