@@ -57,6 +57,7 @@ export { Admin } from './admin/admin.ts';
 export type * from './admin/operation-types.ts';
 export type { DrainedJobs, DrainOptions, FoundJob } from './admin/queues/job-control-types.ts';
 export type * from './admin/queues/job-types.ts';
+export type { ListQueueKeysOptions, QueueKey, QueueKeys } from './admin/queues/keys.ts';
 export type * from './admin/queues/types.ts';
 export type * from './admin/types.ts';
 export type { ClientEvents } from './client-events.ts';

@@ -11,6 +11,7 @@ import { addCommand } from '../queues/add.ts';
 import { deadLetterCommands } from '../queues/dead-letters.ts';
 import { delayCommands } from '../queues/delayed.ts';
 import { jobCommands } from '../queues/jobs.ts';
+import { keysCommand } from '../queues/keys.ts';
 import {
   ageText,
   durationOf,
@@ -78,9 +79,10 @@ export function queuesCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           ),
         remove,
       );
+    keysCommand(queues);
     return deadLetterCommands(trackedCommands(delayCommands(jobCommands(addCommand(queues))))).demandCommand(
       1,
-      'Specify a subcommand: list, describe, create, retention, adopt, delete, add, jobs, job, promote, retry, pause, resume, drain, delayed, cancel, tracked, clean, dead-letters, redrive or purge',
+      'Specify a subcommand: list, describe, create, retention, adopt, delete, keys, add, jobs, job, promote, retry, pause, resume, drain, delayed, cancel, tracked, clean, dead-letters, redrive or purge',
     );
   });
 }

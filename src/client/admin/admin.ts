@@ -29,6 +29,7 @@ import type {
 } from './operation-types.ts';
 import type { DrainedJobs, DrainOptions, FoundJob } from './queues/job-control-types.ts';
 import type { JobPage, ListJobsOptions } from './queues/job-types.ts';
+import type { ListQueueKeysOptions, QueueKeys } from './queues/keys.ts';
 import type {
   DeadLetterPage,
   DeadLetterSelection,
@@ -478,6 +479,14 @@ export class Admin {
   /** Describes all queues that `listQueues` returns. */
   async describeQueues(): Promise<QueueDescription[]> {
     return (await queues()).describeQueues(this.#calls);
+  }
+
+  /**
+   * Returns the keys with the most unfinished jobs in a queue. Requires feature level 23, and READ on its topics.
+   * @throws KafkaError `INVALID_CONFIG` unless the queue has the option `fairness: 'key'`
+   */
+  async listQueueKeys(queue: string, options: ListQueueKeysOptions = {}): Promise<QueueKeys> {
+    return (await import('./queues/keys.ts')).listQueueKeys(this.#calls, queue, options);
   }
 
   /**

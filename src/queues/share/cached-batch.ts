@@ -83,6 +83,11 @@ export class CachedBatch implements OffsetRange {
     return this.#header.maxTimestamp;
   }
 
+  /** Returns a cursor before the first record. */
+  cursor(): RecordCursor {
+    return new RecordCursor(this.#bytes, this.#header, decompress);
+  }
+
   /** Returns the run that starts at `offset`. */
   runAt(offset: number): Run {
     const hasHoles = this.#header.recordCount < sizeOf(this);

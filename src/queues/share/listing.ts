@@ -15,7 +15,11 @@ const WAITING = SHARE_RECORD_STATES.indexOf('waiting');
 const RUNNING = SHARE_RECORD_STATES.indexOf('running');
 const RETRYING = SHARE_RECORD_STATES.indexOf('retrying');
 
-function stateOf({ holder, transaction, state, retryAtMs }: Range, now: Now): number {
+/** Returns an index of `SHARE_RECORD_STATES`. */
+export function stateOf(
+  { holder, transaction, state, retryAtMs }: Range,
+  now: Pick<Now, 'jobTimeMs'>,
+): number {
   if (holder || transaction) return RUNNING;
   return state === 'archiving' || retryAtMs > now.jobTimeMs ? RETRYING : WAITING;
 }

@@ -28,6 +28,11 @@ import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { NO_LEADER } from '../../protocol/messages/leader-hints.ts';
 import {
+  LISTED_KEYS_MAX,
+  type ListShareKeysRequest,
+  type ListShareKeysResponse,
+} from '../../protocol/messages/list-share-keys.ts';
+import {
   LEASE_GRACE_MS,
   SHARE_SESSION_EPOCH,
   type ShareAcknowledgeRequest,
@@ -49,13 +54,14 @@ import type { Partition } from '../../storage/replication/partition.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import { parseAcknowledgements } from './acknowledgements.ts';
+import { listKeys } from './fairness/key-backlogs.ts';
 import { LedPartitions } from './led-partitions.ts';
 import { listRanges } from './listing.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { OutcomesPerMinute } from './outcome-rates.ts';
 import { RejectedWorkers } from './rejected-workers.ts';
 import { type ShareSession, ShareSessions } from './sessions.ts';
-import { readRulesOf, type ShareHost, TICK_MS } from './share-partition.ts';
+import { readRulesOf, type ShareHost, type SharePartition, TICK_MS } from './share-partition.ts';
 import { StateWriter } from './state-writer.ts';
 import { type Backlog, type ShareStatistics, sampleBacklogs, statisticsOf } from './statistics.ts';
 import { SubscribedGroups } from './subscribed-groups.ts';
@@ -284,12 +290,58 @@ export class ShareService {
     onlyBackoff = false,
     failed: FailedTicket | null = null,
   ): Promise<OffsetRange[]> {
-    const { clock, timers, image, writeState } = this.#options;
     if (!areAscending(ranges) || ranges.length > SHARE_RANGES_PER_REQUEST_MAX)
       throw new KafkaError(
         'INVALID_REQUEST',
         `give at most ${SHARE_RANGES_PER_REQUEST_MAX} ascending, disjoint ranges`,
       );
+    return await this.#withQueuePartition(groupId, topicId, partition, (opened) =>
+      failed
+        ? opened.reject(failed)
+        : isolate(opened.isolation, () =>
+            onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges),
+          ),
+    );
+  }
+
+  /**
+   * Lists the keys with the largest backlogs in a partition of a queue, even before its first worker has started.
+   * @throws KafkaError if this node does not lead the partition, or the queue has no fairness
+   */
+  async listKeys(topicId: string, request: ListShareKeysRequest): Promise<ListShareKeysResponse> {
+    const { groupId, partition, keysMax, hashes } = request;
+    if (keysMax < 1 || Math.max(keysMax, hashes.length) > LISTED_KEYS_MAX)
+      throw new KafkaError('INVALID_REQUEST', `request from 1 to ${LISTED_KEYS_MAX} keys`);
+    if (!shareConfigOf(this.#host.image(), groupId).fairness)
+      throw new KafkaError(
+        'INVALID_CONFIG',
+        `the queue ${groupId} does not count its jobs by key; set the option fairness: 'key' (the group config share.fairness=key)`,
+      );
+    return await this.#withQueuePartition(groupId, topicId, partition, (opened) =>
+      listKeys(this.#host, opened, request),
+    );
+  }
+
+  /** Stops serving. The records that members hold lose no attempt. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer) this.#host.timers.clear(this.#timer);
+    this.#graces.clear();
+    this.#polls.close();
+    this.#stopWatchingTime();
+    this.#host.writer.close();
+    this.#partitions.close();
+    this.sessions.close();
+  }
+
+  /** Calls `use` once a partition of a queue is ready, and creates its state if no worker has done so. */
+  async #withQueuePartition<T>(
+    groupId: string,
+    topicId: string,
+    partition: number,
+    use: (opened: SharePartition) => Promise<T> | T,
+  ): Promise<T> {
+    const { clock, timers, image, writeState } = this.#options;
     const replica = await this.#led(topicId, partition);
     if (!readRulesOf(image(), groupId, topicId).isQueue)
       throw new KafkaError(
@@ -311,26 +363,10 @@ export class ShareService {
     ) {
       await this.#partitions.start(groupId, replica);
       const opened = this.#partitions.open(groupId, replica);
-      if (opened?.isReady && failed) return opened.reject(failed);
-      if (opened?.isReady)
-        return isolate(opened.isolation, () =>
-          onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges),
-        );
+      if (opened?.isReady) return use(opened);
       await sleep(timers, OPEN_RETRY_MS);
     }
     throw new KafkaError('LEADER_NOT_AVAILABLE');
-  }
-
-  /** Stops serving. The records that members hold lose no attempt. */
-  close(): void {
-    this.#isClosed = true;
-    if (this.#timer) this.#host.timers.clear(this.#timer);
-    this.#graces.clear();
-    this.#polls.close();
-    this.#stopWatchingTime();
-    this.#host.writer.close();
-    this.#partitions.close();
-    this.sessions.close();
   }
 
   async #led(topicId: string, partition: number): Promise<Partition> {

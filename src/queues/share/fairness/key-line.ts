@@ -52,6 +52,18 @@ export class KeyLine {
     if (this.#deltas.length > 4 * (this.#writeAt - this.#readAt) + ARRAY_BYTES) this.#resize();
   }
 
+  /** Counts the offsets of the line that a set has. */
+  countIn(set: { has(offset: number): boolean }): number {
+    let count = this.size > 0 && set.has(this.head) ? 1 : 0;
+    for (let at = this.#readAt, offset = this.head, unit = 1; at < this.#writeAt; at++) {
+      const byte = this.#deltas[at] as number;
+      offset += (byte & 127) * unit;
+      unit = byte < 128 ? 1 : unit * 128;
+      if (byte < 128 && set.has(offset)) count++;
+    }
+    return count;
+  }
+
   #resize(): void {
     const unread = this.#deltas.subarray(this.#readAt, this.#writeAt);
     this.#deltas = new Uint8Array(2 * (unread.length + VARINT_BYTES_MAX));

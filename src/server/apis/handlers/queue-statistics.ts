@@ -8,6 +8,7 @@ import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
 import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
 import { FindDeadLetters } from '../../../protocol/messages/find-dead-letters.ts';
+import { ListShareKeys } from '../../../protocol/messages/list-share-keys.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
@@ -30,6 +31,10 @@ export const describeSharePartition = serves(
       ...context.shares.rejectedWorkers.of(groupId),
     };
   },
+);
+
+export const listShareKeys = serves(ListShareKeys, (context, request) =>
+  context.shares.listKeys(activeTopicOf(context, request.topic, request.partition).id, request),
 );
 
 export const countRecords = serves(CountRecords, (context, { topic, partition, fromOffset }) =>
