@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { recordOf } from '../../src/client/admin/roles.ts';
 import type { AclEntry } from '../../src/client/index.ts';
 import { aclRows, byPrincipal, operationsOf, searchRows } from '../../src/console/access/acl-rows.ts';
+import { resourceNamed } from '../../src/console/queues/names.ts';
 
 const entry = (change: Partial<AclEntry>): AclEntry => ({
   permission: 'allow',
@@ -47,4 +48,18 @@ test.each([
   ['worker', [5]],
 ])('the search "%s" finds the rows %j', (words, found) => {
   expect(searchRows(rows, words).map((row) => rows.indexOf(row))).toEqual(found);
+});
+
+test("the entries of a BullMQ queue are shown and found by BullMQ's name", () => {
+  const mapped = aclRows([
+    entry({ name: resourceNamed('dlq.{mail}.removed') }),
+    entry({ name: resourceNamed('mail--eu.status') }),
+    recordOf('User:mailer', { role: 'worker', name: '--7Bmail--7D' }),
+  ]);
+  expect(mapped.map(({ resource }) => resource)).toEqual([
+    'topic dlq.--7Bmail--7D.removed (queue {mail})',
+    'topic mail--eu.status',
+    'worker {mail}',
+  ]);
+  expect(searchRows(mapped, '{mail}')).toHaveLength(2);
 });

@@ -81,6 +81,33 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     await expectAccessible();
   });
 
+  test('shows the keys with the largest backlogs as text', async () => {
+    const queue = client.queue('reports');
+    await queue.configure({ fairness: 'key' });
+    await queue.addMany([MARKUP, 'a\u202eb', MARKUP, 'a\u202eb', MARKUP].map((key) => ({ key, value: 1 })));
+    await queue.add(1);
+    await open('queues/reports');
+    await column('Keys', 1).toEqual([MARKUP, 'a\\u202eb', 'no key']);
+    await column('Keys', 2).toEqual(['3', '2', '1']);
+    await expectAccessible();
+  });
+
+  test("accepts and shows BullMQ's names of queues", async () => {
+    const bull = new BullQueue('{mail}', { connection: {} }, odradekBackend(client));
+    await Promise.all([bull.add('welcome', 1), client.queue('mail').add(1)]);
+    await bull.close();
+    await open('queues?q={ma');
+    await column('Queues', 1).toEqual(['{mail}']);
+    await follow('{mail}');
+    await eventually(() => page.title()).toBe('{mail} · Queues · Odradek');
+    await click('Drain…');
+    await page.getByRole('dialog', { name: 'Drain {mail}' }).getByRole('textbox').fill('{mail}');
+    await click('Discard permanently');
+    await fact('Waiting').toBe('0');
+    await open('queues/--7Bmail--7D');
+    await page.getByRole('heading', { name: '{mail}' }).waitFor();
+  });
+
   /** Runs the jobs of a queue until `dead` of them have failed. Jobs with the value `fine` complete. */
   async function fail(queue: Queue, dead: number): Promise<void> {
     const worker = queue.work(({ value }) => {

@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks';
 import { deletionsOf, type Grant, grantIn, revocationOf } from '../../client/admin/roles.ts';
 import type { AclEntry, KafkaError } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { may } from '../permissions.ts';
@@ -201,14 +202,14 @@ function RevokeDialog({ principal, grant: { role, name }, close }: RevokeProps) 
     // A role that was granted since the last poll may need some of the entries.
     const revocation = revocationOf(await admin().listAcls({ principal }), role, name);
     for (const filter of deletionsOf(revocation)) await admin().deleteAcls(filter);
-    notify(`Revoked the role ${role} ${name}`);
+    notify(`Revoked the role ${role} ${displayQueueName(name)}`);
     close();
   };
   return (
     <Dialog title={`Revoke a role of ${principalName(principal)}`} close={close}>
       <Form submit={revoke} action="Revoke" isDanger>
         <p>
-          Revoking the role {role} {name}, with all its options, removes{' '}
+          Revoking the role {role} {displayQueueName(name)}, with all its options, removes{' '}
           {counted(removed.length, 'entry', 'entries')}.
           {kept.length > 0 && ` It keeps ${counted(kept.length, 'entry', 'entries')} for other roles.`}
         </p>

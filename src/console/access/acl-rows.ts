@@ -1,6 +1,8 @@
 /** Groups ACL entries by principal and resource, and searches them. */
 
 import type { AclEntry } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
+import { mappedQueueOf } from '../queues/names.ts';
 
 /** The entries that differ only in their operation. */
 export interface AclRow {
@@ -65,13 +67,18 @@ export const byPrincipal = (rows: readonly AclRow[]): Map<string, AclRow[]> =>
 function roleOf({ permission, operation, resource, name }: AclEntry): string | undefined {
   const isRecord = permission === 'deny' && operation === 'describe' && resource === 'transactionalId';
   if (!isRecord || !name.startsWith(ROLE_RECORD)) return undefined;
-  return Array.from(new URLSearchParams(name.slice(ROLE_RECORD.length)), (pair) => pair.join(' ')).join(', ');
+  return Array.from(
+    new URLSearchParams(name.slice(ROLE_RECORD.length)),
+    ([field, value]) => `${field} ${displayQueueName(value)}`,
+  ).join(', ');
 }
 
-const resourceOf = ({ resource, name, pattern, keys }: AclEntry): string =>
-  resource === 'cluster'
-    ? 'cluster'
-    : `${resource} ${name}${pattern === 'prefixed' ? '*' : ''}${keys ? `, keys ${keys}` : ''}`;
+function resourceOf({ resource, name, pattern, keys }: AclEntry): string {
+  if (resource === 'cluster') return 'cluster';
+  // The stored name stays visible, because a group could also be called `{mail}`.
+  const queue = mappedQueueOf(name);
+  return `${resource} ${name}${pattern === 'prefixed' ? '*' : ''}${queue ? ` (queue ${queue})` : ''}${keys ? `, keys ${keys}` : ''}`;
+}
 
 function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, [T, ...T[]]> {
   const groups = new Map<string, [T, ...T[]]>();

@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { AclEntry } from '../../client/index.ts';
 import { OPERATION, RESOURCE } from '../../protocol/access.ts';
+import { resourceNamed } from '../queues/names.ts';
 import { admin } from '../session.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
@@ -23,10 +24,14 @@ export function NewEntry({ topic, close }: { readonly topic: string; readonly cl
   const [keys, setKeys] = useState('');
   const isTopic = entry.resource === 'topic';
   const isCluster = entry.resource === 'cluster';
+  const storedName = resourceNamed(entry.name);
+  // No topic can have a name such as `{mail}`, but a group or a transactional id can.
+  const [isQueue = isTopic, setIsQueue] = useState<boolean>();
   const add = async () => {
     await admin().createAcls([
       {
         ...entry,
+        ...(isQueue && { name: storedName }),
         ...(isTopic && keys !== '' && { keys }),
         ...(isCluster && { name: CLUSTER, pattern: 'literal' }),
       },
@@ -67,6 +72,12 @@ export function NewEntry({ topic, close }: { readonly topic: string; readonly cl
             </Field>
             <Field label="Pattern type">{choice('pattern', ['literal', 'prefixed'])}</Field>
           </div>
+        )}
+        {!isCluster && storedName !== entry.name && (
+          <label class="check">
+            <input type="checkbox" checked={isQueue} onChange={() => setIsQueue(!isQueue)} />
+            This belongs to a BullMQ queue, and is stored as {storedName}
+          </label>
         )}
         {isTopic && (
           <Field label="Record keys" hint="Empty for all; {sub} or {sub}/* for each user's own">

@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { JobPriority } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { PRIORITIES } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
@@ -39,7 +40,7 @@ export function AddJob({ queue, jobs, close }: TabProps & { close(): void }) {
     close();
   };
   return (
-    <Dialog title={`Add a job to ${queue.name}`} close={close}>
+    <Dialog title={`Add a job to ${displayQueueName(queue.name)}`} close={close}>
       <Form submit={submit} action="Add">
         <Field label="Value">
           <textarea rows={6} autofocus spellcheck={false} {...bound('value')} />

@@ -1,8 +1,10 @@
 /** Formats a queue's figures, and finds the queues that need attention. */
 
 import type { QueueDescription } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import type { Problem } from '../cluster/problems.ts';
 import { count, counted, duration, shortCount } from '../text/format.ts';
+import { queuePath } from './names.ts';
 
 export type Figure = {
   [Field in keyof QueueDescription]-?: QueueDescription[Field] extends number | null ? Field : never;
@@ -66,9 +68,9 @@ function warning(
   next: string,
   ...tab: string[]
 ): Problem[] {
-  const names = queues.map(({ name }) => name);
-  if (names.length === 0) return [];
-  const at = names.length === 1 ? ['queues', ...names, ...tab] : ['queues'];
+  const names = queues.map(({ name }) => displayQueueName(name));
+  if (!queues[0]) return [];
+  const at = names.length === 1 ? queuePath(queues[0].name, ...tab) : ['queues'];
   const others = names.splice(NAMES_MAX).length;
   const more = others > 0 ? ` and ${count(others)} more` : '';
   return [{ level: 'warning', what: `${what}: ${names.join(', ')}${more}`, next, at }];

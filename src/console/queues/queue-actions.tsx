@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { QueueDescription } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { admin } from '../session.ts';
 import { counted } from '../text/format.ts';
 import { Dialog, Form, TypedName } from '../ui/dialog.tsx';
@@ -19,7 +20,7 @@ export function QueueActions(props: TabProps) {
   };
   const setPaused = async () => {
     await admin().setQueuePaused(queue.name, action === 'Pause');
-    notify(`${action}d ${queue.name}`);
+    notify(`${action}d ${displayQueueName(queue.name)}`);
     close();
   };
   return (
@@ -35,7 +36,7 @@ export function QueueActions(props: TabProps) {
       </button>
       {action === 'Add' && <AddJob {...props} close={close} />}
       {action && action !== 'Add' && (
-        <Dialog title={`${action} ${queue.name}`} close={close}>
+        <Dialog title={`${action} ${displayQueueName(queue.name)}`} close={close}>
           {action === 'Drain' ? (
             <Drain queue={queue} close={close} />
           ) : (
@@ -61,7 +62,12 @@ function Drain({ queue, close }: { readonly queue: QueueDescription; readonly cl
     close();
   };
   return (
-    <Form submit={submit} action="Discard permanently" isDanger isReady={typed === queue.name}>
+    <Form
+      submit={submit}
+      action="Discard permanently"
+      isDanger
+      isReady={typed === displayQueueName(queue.name)}
+    >
       <p>
         This permanently discards all waiting and retrying jobs
         {currently(queue, 'waiting', 'retrying')}. Running jobs and schedules stay.
@@ -70,7 +76,7 @@ function Drain({ queue, close }: { readonly queue: QueueDescription; readonly cl
         <input type="checkbox" checked={delayed} onChange={() => setDelayed(!delayed)} />
         Also discard delayed jobs{currently(queue, 'delayed')}
       </label>
-      <TypedName name={queue.name} value={typed} change={setTyped} />
+      <TypedName name={displayQueueName(queue.name)} value={typed} change={setTyped} />
     </Form>
   );
 }

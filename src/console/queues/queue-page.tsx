@@ -1,6 +1,7 @@
 import type { ComponentType } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { QueueDescription } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { checkQueueName } from '../../client/queue/names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
@@ -15,6 +16,8 @@ import { DelayedJobs, Schedules } from './delayed-jobs.tsx';
 import { type Figure, figureOf, figureText } from './figures.ts';
 import { JobDialog } from './job-dialog.tsx';
 import { Jobs } from './jobs.tsx';
+import { LargestKeys } from './largest-keys.tsx';
+import { queueNamed, queuePath } from './names.ts';
 import { type TabProps, useQueueAccess } from './queue-access.ts';
 import { QueueActions } from './queue-actions.tsx';
 import { Problems } from './queues-page.tsx';
@@ -50,7 +53,8 @@ const FIGURES: Readonly<Record<string, Figure>> = {
 export function QueuePage() {
   const { job, ...query } = route.value.query;
   // Links to a search of the dead letters used to have no tab.
-  const [, name = '', tabName = (query.q ?? query.from) && 'dead'] = route.value.path;
+  const [, given = '', tabName = (query.q ?? query.from) && 'dead'] = route.value.path;
+  const name = queueNamed(given);
   const feed = useMemo(() => new Feed(() => describe(name), 2_000), [name]);
   useFeeds(feed);
   const access = useQueueAccess(name);
@@ -63,7 +67,7 @@ export function QueuePage() {
         <a class="up" href={linkTo(['queues'])} aria-label="All queues">
           <Icon name="back" />
         </a>
-        <h1>{name}</h1>
+        <h1>{displayQueueName(name)}</h1>
         {queue?.paused && <span class="tag warning">paused</span>}
         {queue && figureOf(queue, 'workers') === 0 && (
           <span class={`tag ${queue.waiting > 0 ? 'warning' : ''}`}>no workers</span>
@@ -94,8 +98,9 @@ export function QueuePage() {
               (each) => ({ name: each.name, title: titleOf(each, props.queue) }),
             )}
             chosen={tab.name}
-            linkOf={(each) => linkTo(['queues', name, each])}
+            linkOf={(each) => linkTo(queuePath(name, each))}
           />
+          {tab === TABS[0] && <LargestKeys queue={name} />}
           <tab.View key={name} {...props} />
           {job && <JobDialog key={job} {...props} id={job} close={() => go(route.value.path, query)} />}
         </>

@@ -1,4 +1,5 @@
 import type { QueueDescription } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { may } from '../permissions.ts';
@@ -9,6 +10,7 @@ import { Failure } from '../ui/failure.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { type Figure, figureOf, figureText } from './figures.ts';
+import { queuePath } from './names.ts';
 
 /** The cost of describing a queue, in the unit of `pollIntervalFor`. The queues share their requests. */
 const QUEUE_COST = 50;
@@ -22,7 +24,9 @@ export function QueuesPage() {
   useFeeds(queues);
   const { q = '' } = route.value.query;
   const known = queues.value.value;
-  const rows = (known ?? []).filter(({ name }) => name.toLowerCase().includes(q.toLowerCase()));
+  const rows = (known ?? []).filter(
+    ({ name }) => name === q || displayQueueName(name).toLowerCase().includes(q.toLowerCase()),
+  );
   return (
     <>
       <header class="page-head">
@@ -43,7 +47,7 @@ export function QueuesPage() {
             columns={COLUMNS}
             rows={rows}
             keyOf={({ name }) => name}
-            linkOf={({ name }) => linkTo(['queues', name])}
+            linkOf={({ name }) => linkTo(queuePath(name))}
             order={{ column: 0, isDown: false }}
           >
             {known.length > 0 ? (
@@ -68,7 +72,7 @@ const PROBLEMS_SHOWN_MAX = 50;
 /** Shows all problems in one banner, because an unavailable node causes one in nearly every queue. */
 export function Problems({ queues: all }: { readonly queues: readonly QueueDescription[] }) {
   const [first, ...others] = all.flatMap(({ name, problems }) =>
-    problems.map((problem) => `${name}: ${problem}`),
+    problems.map((problem) => `${displayQueueName(name)}: ${problem}`),
   );
   if (first === undefined) return null;
   return (
@@ -108,8 +112,8 @@ const COLUMNS: readonly Column<QueueDescription>[] = [
     title: 'Queue',
     width: 2.8,
     narrowWidth: 2,
-    by: ({ name }) => name,
-    cell: ({ name, paused }) => (paused ? `${name} (paused)` : name),
+    by: ({ name }) => displayQueueName(name),
+    cell: ({ name, paused }) => displayQueueName(name) + (paused ? ' (paused)' : ''),
   },
   figure('Waiting', 'waiting', { isExtra: false }),
   figure('Running', 'running'),

@@ -1,5 +1,6 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { DeadLetter, QueueDescription } from '../../client/index.ts';
+import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { theClient } from '../session.ts';
 import { count, counted } from '../text/format.ts';
@@ -21,7 +22,7 @@ interface Props {
 }
 
 export function RemoveDialog({ queue: described, removal: { action, selected, search }, close }: Props) {
-  const queue = described.name;
+  const queue = displayQueueName(described.name);
   const [typed, setTyped] = useState('');
   const [done, onProgress] = useState(0);
   const closed = useMemo(() => new AbortController(), []);
@@ -35,9 +36,13 @@ export function RemoveDialog({ queue: described, removal: { action, selected, se
         : ['all' as const, `all dead letters${currently(described, 'dead')}`];
   const submit = async () => {
     const admin = theClient().admin({ signal: closed.signal });
-    const result = await admin[isPurge ? 'purgeDeadLetters' : 'redriveDeadLetters'](queue, selection, {
-      onProgress,
-    });
+    const result = await admin[isPurge ? 'purgeDeadLetters' : 'redriveDeadLetters'](
+      described.name,
+      selection,
+      {
+        onProgress,
+      },
+    );
     const skipped =
       result.skipped > 0 ? ` and skipped ${count(result.skipped)} that are too large or have no payload` : '';
     notify(`${isPurge ? 'Purged' : 'Redrove'} ${counted(result.count, 'dead letter')}${skipped}`);
