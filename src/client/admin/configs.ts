@@ -61,9 +61,13 @@ export async function alterConfigs(
  * Describes configs, without retrying. A request for one broker's configs or loggers must go to that broker. Any broker
  * can describe topics, groups and cluster-wide defaults.
  */
-export async function describeConfigs(cluster: Cluster, of: ConfigResource): Promise<ConfigDescription[]> {
+export async function describeConfigs(
+  cluster: Cluster,
+  of: ConfigResource,
+  includeDocumentation = true,
+): Promise<ConfigDescription[]> {
   const resource = { ...resourceOf(of), configurationKeys: null };
-  const request = { resources: [resource], includeSynonyms: false, includeDocumentation: true };
+  const request = { resources: [resource], includeSynonyms: false, includeDocumentation };
   const { broker, brokerLogger: node = broker } = of as Partial<BrokerConfigResource & BrokerLoggerResource>;
   const response = await (node === undefined || node === 'all'
     ? cluster.sendHedged(DescribeConfigs, request)

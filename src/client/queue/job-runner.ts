@@ -24,6 +24,7 @@ import { PRIORITIES } from './names.ts';
 import { Prefetch } from './prefetch.ts';
 import { headerText, type Reply, sendReply } from './replies.ts';
 import { configureQueue, readAttempts } from './settings.ts';
+import { StartTurns } from './start-turns.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
 import { TrackedRun, type TrackedRunHost, type Verdict } from './tracked-run.ts';
 import { TransactionPool } from './transaction-pool.ts';
@@ -247,23 +248,23 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
       if (this.#isConfigured) {
         // Only older nodes do not report the limit with each fetch.
         if (this.#member.deliveryCountLimit === 0) this.attemptsMax = await readAttempts(this.queue);
-      } else {
-        // A BullMQ worker has no options with which it could name the settings.
-        this.attemptsMax = await configureQueue(
-          this.queue,
-          this.#spec.options,
-          !unclaimingHandlers.has(this.#spec.handler),
-        );
-        if (this.#closing !== undefined) return;
-        this.#isConfigured = true;
-        this.#member.start();
-        this.wake();
-      }
+      } else await StartTurns.of(this.queue.cluster).run(() => this.#configure());
     } catch (error) {
       this.onFailure(asError(error));
     }
     const pauseMs = this.#isConfigured ? SETTINGS_REFRESH_MS : RETRY_MS;
     if (this.#closing === undefined) this.#settingsAlarm.set(this.time.clock.monotonicMs() + pauseMs);
+  }
+
+  async #configure(): Promise<void> {
+    if (this.#closing !== undefined) return;
+    const { options, handler } = this.#spec;
+    // A BullMQ worker has no options with which it could name the settings.
+    this.attemptsMax = await configureQueue(this.queue, options, !unclaimingHandlers.has(handler));
+    if (this.#closing !== undefined) return;
+    this.#isConfigured = true;
+    this.#member.start();
+    this.wake();
   }
 
   /** Reports the error of an operation that is going to be retried. */

@@ -22,21 +22,32 @@ export class ForeignTopicError extends ClientError {
 export const isForeign = (queue: string, owner: string | null | undefined): boolean =>
   (owner ?? queue) !== queue;
 
-/** Looks the topics up, and returns an error for each one that exists and does not belong to the queue. */
-export async function foreignTopics(
+/** Looks the topics up. Returns those that belong to the queue, and an error for each other one that exists. */
+export async function lookUpTopics(
   calls: AdminCalls,
   queue: string,
-  // Only a queue that tracks jobs needs the name of the status topic.
-  roles = Object.keys(queueTopicNames(queue)).filter((role) => role !== 'status') as readonly TopicRole[],
-): Promise<ForeignTopicError[]> {
+  roles: readonly TopicRole[],
+): Promise<{ owned: TopicRole[]; foreign: ForeignTopicError[] }> {
   const names = queueTopicNames(queue);
   const topics = roles.map((role) => ({ topicId: ZERO_UUID, name: names[role] }));
   const response = await calls.retry(() =>
     calls.cluster.sendHedged(Metadata, { topics, allowAutoTopicCreation: false }),
   );
-  return roles
-    .filter((role) => isForeign(queue, response.topics.find(({ name }) => name === names[role])?.queue))
-    .map((role) => new ForeignTopicError(queue, role));
+  const ownerOf = (role: TopicRole) => response.topics.find(({ name }) => name === names[role])?.queue;
+  return {
+    owned: roles.filter((role) => ownerOf(role) === queue),
+    foreign: roles
+      .filter((role) => isForeign(queue, ownerOf(role)))
+      .map((role) => new ForeignTopicError(queue, role)),
+  };
+}
+
+export async function foreignTopics(
+  calls: AdminCalls,
+  queue: string,
+  roles: readonly TopicRole[],
+): Promise<ForeignTopicError[]> {
+  return (await lookUpTopics(calls, queue, roles)).foreign;
 }
 
 /** @throws ForeignTopicError if the topic exists and does not belong to the queue */

@@ -3,9 +3,11 @@
 import { asError } from '../../platform/as-error.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AdminCalls } from '../admin/calls.ts';
+import { describeConfigs } from '../admin/configs.ts';
 import type { ConfigDescription } from '../admin/types.ts';
 import type { QueueContext } from './context.ts';
-import { ForeignTopicError, foreignTopics } from './ownership.ts';
+import type { QueueTopicNames } from './names.ts';
+import { ForeignTopicError, lookUpTopics } from './ownership.ts';
 import type { QueueSettings } from './types.ts';
 import { unsupported } from './unsupported.ts';
 
@@ -25,11 +27,21 @@ export async function configureQueue(
   warnsOfUnnamed = false,
 ): Promise<number> {
   const resource = { group: queue.name };
-  const [stored, foreign] = await Promise.all([
-    queue.admin.describeConfigs(resource),
-    foreignTopics(new AdminCalls(queue.cluster, {}), queue.name),
+  const { statusRetentionMs, deadLetterRetentionMs } = settings;
+  // Only a queue that tracks jobs needs the name of the status topic.
+  const usedRoles = (Object.keys(queue.topics) as (keyof QueueTopicNames)[]).filter(
+    (role) => role !== 'status' || queue.tracksAll || statusRetentionMs !== undefined,
+  );
+  const [stored, topics] = await Promise.all([
+    readConfigs(queue, resource),
+    lookUpTopics(new AdminCalls(queue.cluster, {}), queue.name, usedRoles),
   ]);
   const isNew = stored.every(({ source }) => source !== 'group');
+  const foreign = topics.foreign.filter(({ role }) => role !== 'status');
+  // A queue without settings may just have been deleted, and a node that lags would still list its topics.
+  const ensure = async (role: keyof QueueTopicNames) => {
+    if (isNew || !topics.owned.includes(role)) await queue.create(role);
+  };
   // The request to create a topic adopts it if a reader has created it, and otherwise fails.
   for (const { role } of foreign)
     await queue.create(role).catch((error: unknown) => {
@@ -41,19 +53,20 @@ export async function configureQueue(
   const roles = (['normal', 'dead', 'delayed'] as const).filter(
     (role) => !foreign.some((of) => of.role === role),
   );
-  await Promise.all(roles.map((role) => queue.create(role)));
-  const { statusRetentionMs, deadLetterRetentionMs } = settings;
-  if (deadLetterRetentionMs !== undefined)
+  await Promise.all(roles.map(ensure));
+  if (deadLetterRetentionMs !== undefined) {
+    // This fails for an unrelated topic that has the name of the queue's.
+    await ensure('dead');
     await setTopicConfig(queue, 'dead', 'retention.ms', deadLetterRetentionMs ?? -1);
-  if (statusRetentionMs !== undefined)
+  }
+  if (statusRetentionMs !== undefined) {
+    await ensure('status');
     await setTopicConfig(queue, 'status', 'job.status.retention.ms', statusRetentionMs);
-  // Workers do not need the topic before the first tracked job, and may lack the permission to create it.
-  else if (queue.tracksAll)
-    await queue
-      .create('status')
-      .catch((error) =>
-        queue.cluster.warnOnce(`${queue.topics.status} could not be created: ${asError(error).message}`),
-      );
+  } else if (queue.tracksAll)
+    // Workers do not need the topic before the first tracked job, and may lack the permission to create it.
+    await ensure('status').catch((error) =>
+      queue.cluster.warnOnce(`${queue.topics.status} could not be created: ${asError(error).message}`),
+    );
   const initial: Readonly<Record<string, string | number>> = {
     'share.auto.offset.reset': 'earliest',
     'share.isolation.level': 'read_committed',
@@ -86,7 +99,13 @@ export async function configureQueue(
   return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
 }
 
-/** Fails for an unrelated topic that has the name of the queue's. */
+/** Omits the documentation, which is most of a full description. */
+const readConfigs = (
+  { cluster }: QueueContext,
+  resource: { group: string } | { topic: string },
+): Promise<ConfigDescription[]> =>
+  new AdminCalls(cluster, {}).retry(() => describeConfigs(cluster, resource, false));
+
 async function setTopicConfig(
   queue: QueueContext,
   role: 'status' | 'dead',
@@ -94,15 +113,14 @@ async function setTopicConfig(
   value: number,
 ): Promise<void> {
   const resource = { topic: queue.topics[role] };
-  await queue.create(role);
-  const stored = await queue.admin.describeConfigs(resource);
+  const stored = await readConfigs(queue, resource);
   if (stored.find(({ name }) => name === config)?.value !== String(value))
     await queue.admin.alterConfigs(resource, { [config]: value });
 }
 
 /** Returns the queue's attempt limit, which another client may have changed. */
 export async function readAttempts(queue: QueueContext): Promise<number> {
-  return attemptsIn(await queue.admin.describeConfigs({ group: queue.name }));
+  return attemptsIn(await readConfigs(queue, { group: queue.name }));
 }
 
 const attemptsIn = (configs: readonly ConfigDescription[]): number =>
