@@ -278,8 +278,16 @@ export const JOB_QUERIES = {
   /** Lists a client for a while, or without a name ends that and its waits. */
   attend: z.object({ client: label, name: label.optional(), isWorker: flag }),
   clients: none,
-  /** Returns null unless a job can be claimed, or the first due time or `hasPlainJobs` is not the known one. */
-  work: z.object({ client: label, dueAt: instant.optional(), knowsPlainJobs: flag }),
+  /**
+   * Returns null unless a job can be claimed, or the first due time or `hasPlainJobs` is not the known one. A wait with
+   * `upkeep` lists its client under that name and always has a result. If `isIdle`, it ends once the queue is not.
+   */
+  work: z.object({
+    client: label,
+    dueAt: instant.optional(),
+    knowsPlainJobs: flag,
+    upkeep: z.object({ name: label, isIdle: flag }).optional(),
+  }),
   /** Returns null unless there are events after that id. Without an id, it returns only the newest id. */
   events: z.object({ after: count.optional() }),
 };
@@ -420,7 +428,12 @@ export interface JobQueryResults {
   attend: string[];
   clients: { readonly client: string; readonly name: string }[];
   /** `dueAt` is 0 if a job can be claimed now. `hasPlainJobs` means that the queue's topics may have records. */
-  work: { readonly dueAt?: number | undefined; readonly hasPlainJobs: boolean } | null;
+  work: {
+    readonly dueAt?: number | undefined;
+    readonly hasPlainJobs: boolean;
+    /** True if no job runs and no message is undelivered. Nodes before protocol version 23 omit it. */
+    readonly isIdle?: boolean;
+  } | null;
   events: { readonly lastId: number; readonly events: [id: number, event: QueueEvent][] } | null;
 }
 

@@ -54,6 +54,24 @@ describe('a worker', () => {
     expect(w.errors).toEqual([]);
   });
 
+  test('of an idle queue stays listed, and resumes its checks when another worker has a job', async () => {
+    const { run, wait, work, put, until, session, jobOf } = await claimableQueue();
+    await put('a');
+    const w = work();
+    await wait(55_000);
+    expect(await run(session.query('clients', {}))).toMatchObject([{ name: 'odradek' }]);
+    await wait(10_000);
+    // The calls share a request, so the worker never sees the job waiting.
+    const claim = { lock: 'lost', lockMs: 1_000 };
+    const [, { job }] = await run(
+      Promise.all([session.add({ jobs: [jobOf('b')] }), session.change('claim', claim)]),
+    );
+    expect(job?.id).toBe('b');
+    await until(() => w.completed.length === 2, 21_000);
+    await run(w.worker.close());
+    expect(await run(session.query('clients', {}))).toEqual([]);
+  });
+
   test("applies the job's attempts and backoff, and stores the stacks", async () => {
     const { run, work, put, until, session, world, deadLetters } = await claimableQueue();
     await put('once');

@@ -20,6 +20,7 @@ const RETRY_MS = 1_000;
 /** BullMQ's default: a job fails once it has lost its worker more often. */
 const STALLS_MAX = 1;
 const CLAIMS_MAX = 1_000;
+const CLIENT_NAME = 'odradek';
 
 export interface ClaimerHost<V, R> extends ClaimReporterHost<V, R> {
   /** False while the worker is paused or closing. */
@@ -54,6 +55,8 @@ export class Claimer<V, R> {
   #quietUntilMs = 0;
   #isRenewing = false;
   #isEnabled = true;
+  /** True while the queue needs no upkeep. The owner ends the wait when that changes. */
+  #isIdle = false;
 
   constructor(host: ClaimerHost<V, R>, handler: JobHandler<V, R>, options: WorkerOptions) {
     const { cluster, name } = host.queue;
@@ -171,10 +174,13 @@ export class Claimer<V, R> {
     const { clock } = this.#host.queue.cluster.runtime;
     const leftMs = () => (this.#dueAt ?? Number.POSITIVE_INFINITY) - clock.wallMs();
     const waitMs = Math.ceil(Math.min(JOB_CALL_LIMITS.waitMs, leftMs()));
-    const args = { client: this.#id, dueAt: this.#dueAt, knowsPlainJobs: true };
+    const upkeep = { name: CLIENT_NAME, isIdle: this.#isIdle };
+    const args = { client: this.#id, dueAt: this.#dueAt, knowsPlainJobs: true, upkeep };
     const work = waitMs > 0 && (await this.#session.wait('work', args, waitMs, this.#stop.signal));
     if (work) this.#dueAt = work.dueAt;
-    if (leftMs() > 0 || !this.#isEnabled) return;
+    const isDue = leftMs() <= 0;
+    this.#isIdle = !isDue && work !== false && work?.isIdle === true;
+    if (!isDue || !this.#isEnabled) return;
     this.#dueAt = undefined;
     this.#window = 1;
     // The owner wakes one worker per job. Any change makes it wake another, which may be idle.
@@ -217,10 +223,10 @@ export class Claimer<V, R> {
   async #keepUp(): Promise<void> {
     const session = this.#session;
     try {
-      if (this.#isEnabled) {
+      if (this.#isEnabled && !this.#isIdle) {
         // The share group already counts this worker, so it does not attend as one.
         const [overdue, { running }] = await Promise.all([
-          session.query('attend', { client: this.#id, name: 'odradek' }),
+          session.query('attend', { client: this.#id, name: CLIENT_NAME }),
           session.query('counts', {}),
         ]);
         if (overdue.length > 0) void session.relay(overdue);

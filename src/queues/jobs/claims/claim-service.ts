@@ -6,7 +6,7 @@
 import type { Clock } from '../../../platform/ports.ts';
 import type { Deadline, Deadlines } from '../../../platform/time/deadlines.ts';
 import type { ResponseOf } from '../../../protocol/api.ts';
-import type { QueryArgs } from '../../../protocol/job-calls.ts';
+import type { JobQueryResults, QueryArgs } from '../../../protocol/job-calls.ts';
 import {
   type CallBatch,
   type EncodedCall,
@@ -133,8 +133,8 @@ export class ClaimService {
       maps.cost += results.at(-1)?.length ?? 0;
     }
     if (query && waitMs > 0 && results.length === 1 && results[0] === 'null') {
-      await this.#wait(query, Math.min(waitMs, JOB_CALL_LIMITS.waitMs), onWait);
-      results[0] = JSON.stringify(this.#read(query));
+      if (!this.#owesUpkeep(query)) await this.#wait(query, Math.min(waitMs, JOB_CALL_LIMITS.waitMs), onWait);
+      results[0] = JSON.stringify(this.#read(query) ?? this.#upkeepResult(query));
     }
     if (query?.name !== 'work' || calls.length > 1) await this.#log.commit([]);
     return results;
@@ -151,7 +151,7 @@ export class ClaimService {
       const isReady = work
         ? work.dueAt !== 0 || work.hasPlainJobs || jobs-- > 0
         : name === 'events' && events.lastId > (args.after ?? 0);
-      if (isReady) this.#end(waiter);
+      if (isReady || this.#owesUpkeep(waiter.query)) this.#end(waiter);
     }
   }
 
@@ -166,13 +166,33 @@ export class ClaimService {
     return this.table.query(name, args);
   }
 
+  get #isIdle(): boolean {
+    const { lists, outbox } = this.table.store;
+    return lists.running.size === 0 && outbox.receivers(false).length === 0;
+  }
+
+  /** True if a worker has suspended its periodic checks, and must resume them. */
+  #owesUpkeep({ name, args }: ParsedQuery): boolean {
+    return name === 'work' && args.upkeep?.isIdle === true && !this.#isIdle;
+  }
+
+  /** Only the end of a wait reports an idle queue, so jobs that come and go wake each worker once per wait at most. */
+  #upkeepResult({ name, args }: ParsedQuery): JobQueryResults['work'] {
+    return name === 'work' && args.upkeep
+      ? { dueAt: args.dueAt, hasPlainJobs: false, isIdle: this.#isIdle }
+      : null;
+  }
+
+  #attendFor({ query: { name, args } }: Waiter): void {
+    if (name === 'work' && args.upkeep) this.#attend({ client: args.client, name: args.upkeep.name });
+  }
+
   #attend({ client, name, isWorker = false }: QueryArgs<'attend'>): string[] {
-    this.#clients.delete(client);
-    if (name === undefined) {
+    if (name === undefined)
       for (const waiter of this.#waiters)
         if (waiter.query.name === 'work' && waiter.query.args.client === client) this.#end(waiter);
-      return [];
-    }
+    this.#clients.delete(client);
+    if (name === undefined) return [];
     this.#clients.set(client, { name, isWorker, atMs: this.#clock.monotonicMs() });
     for (const [oldest, { atMs }] of this.#clients) {
       if (this.#clients.size <= CLIENTS_MAX && atMs + CLIENT_MS > this.#clock.monotonicMs()) break;
@@ -182,6 +202,7 @@ export class ClaimService {
   }
 
   #present() {
+    for (const waiter of this.#waiters) this.#attendFor(waiter);
     return [...this.#clients].filter(([, { atMs }]) => atMs + CLIENT_MS > this.#clock.monotonicMs());
   }
 
@@ -196,7 +217,8 @@ export class ClaimService {
   }
 
   #end(waiter: Waiter): void {
-    this.#waiters.delete(waiter);
+    // The client stays listed until its next wait arrives.
+    if (this.#waiters.delete(waiter)) this.#attendFor(waiter);
     this.#deadlines.cancel(waiter.deadline);
     waiter.resolve();
   }
