@@ -127,6 +127,12 @@ export class Cluster {
     return () => this.#resetListeners.delete(listener);
   }
 
+  /** Calls `listener` with the channel of each lost connection, until the returned function is called. */
+  onDisconnected(listener: (channel: string | undefined) => void): () => void {
+    this.#links.disconnectListeners.add(listener);
+    return () => this.#links.disconnectListeners.delete(listener);
+  }
+
   /** Notifies listeners if the last Metadata response revealed that the cluster was restored or replaced. */
   announceReset(): void {
     const reason = this.metadata.takeReset();
@@ -364,10 +370,11 @@ export class Cluster {
     api: Api<Request, Response>,
     request: Request,
     attempt: number,
+    options: Parameters<Cluster['send']>[3] = {},
   ): Promise<Response> {
     const candidates = this.#links.candidates(this.metadata.brokers);
     const url = candidates[attempt % candidates.length] as string;
-    return this.#unlessSuperseded(url, () => this.#sendTo(url, api, request, {}));
+    return this.#unlessSuperseded(url, () => this.#sendTo(url, api, request, options));
   }
 
   /** Calls `send`. After a quorum recovery, it first checks that `url` is not a node of the old quorum. */
@@ -442,6 +449,9 @@ export class Cluster {
     } = options;
     // Without a spread, all requests have options of one shape.
     const all = { timeoutMs, nodeId, oneWay, channel, push } satisfies Record<keyof SendOptions, unknown>;
-    return this.#links.send(url, api, request, all, { slowMs, onSlowOrFailed: () => this.requestUpdate() });
+    return this.#links.send(url, api, request, all, {
+      slowMs,
+      onSlowOrFailed: (hasFailed) => (hasFailed ? this.requestUpdate() : this.#refresh.onSlowRequest()),
+    });
   }
 }

@@ -54,6 +54,8 @@ const BLOCKED_MS_MIN = 1_000;
 const TOPICS_ALWAYS_REFRESHED_MAX = 32;
 /** A topic costs more than a partition, because it may have its own producer and worker, which check their routes. */
 const TOPICS_PER_PAUSE_MS = 10;
+/** The pause per topic between the full refreshes that slow requests cause. */
+const SLOW_PAUSE_MS_PER_TOPIC = 5;
 
 /** `updated` has the topics of a partial refresh. Without it, anything may have changed. */
 export type UpdateListener = (updated?: ReadonlySet<string>) => void;
@@ -121,6 +123,17 @@ export class MetadataRefresh {
     const sinceMs = runtime.clock.monotonicMs() - this.#lastRefreshMs;
     this.#consecutiveRefreshes = sinceMs > limits.retryBackoffMaxMs * 2 ? 0 : this.#consecutiveRefreshes + 1;
     this.#refreshAfterPause();
+  }
+
+  /**
+   * Checks whether a leader has moved. The node may merely be overloaded, and describing thousands of topics again and
+   * again would keep it so. A request that stays slow repeats this call.
+   */
+  onSlowRequest(): void {
+    const { runtime, limits } = this.#cluster;
+    const ageMs = runtime.clock.monotonicMs() - (this.#fullRefreshDueMs - limits.metadataMaxAgeMs);
+    const manyTopics = this.#interest.size - TOPICS_ALWAYS_REFRESHED_MAX;
+    if (manyTopics <= 0 || ageMs >= manyTopics * SLOW_PAUSE_MS_PER_TOPIC) this.request();
   }
 
   /**

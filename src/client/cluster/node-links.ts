@@ -29,12 +29,14 @@ import type { ClientStats } from './stats.ts';
 interface SlowRequestWatch {
   readonly slowMs: number;
   /** Called after `slowMs` without a response, then every `slowMs / 2`, and when the request fails. */
-  readonly onSlowOrFailed: () => void;
+  readonly onSlowOrFailed: (hasFailed: boolean) => void;
 }
 
 export class NodeLinks {
   /** True after a planned switch. The bootstrap addresses may then serve nothing but the redirect. */
   isRedirected = false;
+  /** Each gets the name of a lost connection, or undefined for a node's main connection. */
+  readonly disconnectListeners = new Set<(channel: string | undefined) => void>();
   readonly #bootstrap: readonly string[];
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
@@ -165,7 +167,7 @@ export class NodeLinks {
     const { clock } = this.#runtime;
     const watchOn = (watch: SlowRequestWatch, afterMs: number): Deadline =>
       this.#deadlines.set(afterMs, () => {
-        watch.onSlowOrFailed();
+        watch.onSlowOrFailed(false);
         slow = watchOn(watch, watch.slowMs / 2);
       });
     let slow = watch && watchOn(watch, watch.slowMs);
@@ -189,7 +191,7 @@ export class NodeLinks {
       this.#failedAtMs.set(url, clock.monotonicMs());
       this.#lastFailure = { error, atMs: clock.monotonicMs() };
       if (isNew) this.#onNewFailure();
-      watch?.onSlowOrFailed();
+      watch?.onSlowOrFailed(true);
       throw error;
     } finally {
       this.#stats.requestsInFlight--;
@@ -222,6 +224,8 @@ export class NodeLinks {
     this.#stats.disconnects++;
     if (this.#connected.delete(channel)) this.#stats.connections--;
     this.#events.emit('disconnected', { node: url, reason });
+    const name = channel === url ? undefined : channel.slice(url.length + 1);
+    for (const listener of [...this.disconnectListeners]) listener(name);
   }
 
   close(): void {

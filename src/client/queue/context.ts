@@ -17,6 +17,23 @@ import { explainUnknownConfig } from './unsupported.ts';
 
 type TopicRole = keyof QueueTopicNames;
 
+const missingTopicListeners = new WeakMap<Cluster, Set<(topic: string | undefined) => void>>();
+
+/**
+ * Calls `listener` when a write finds its topic missing. The queues of a client share one subscription, because
+ * during an outage every retry of every worker would otherwise visit every queue.
+ */
+function onMissingTopic(cluster: Cluster, listener: (topic: string | undefined) => void): () => void {
+  const listeners = missingTopicListeners.get(cluster) ?? new Set();
+  if (!missingTopicListeners.has(cluster))
+    cluster.events.on('retry', ({ what, topic, error }) => {
+      if (what === 'produce' && error instanceof KafkaError && error.code.startsWith('UNKNOWN_TOPIC'))
+        for (const each of listeners) each(topic);
+    });
+  missingTopicListeners.set(cluster, listeners.add(listener));
+  return () => listeners.delete(listener);
+}
+
 export class QueueContext<V = unknown, R = unknown> {
   readonly cluster: Cluster;
   readonly admin: Admin;
@@ -56,9 +73,7 @@ export class QueueContext<V = unknown, R = unknown> {
     this.producer = new Producer(cluster, { lingerMs: 0 });
     this.#options = options;
     // A write to a topic that was deleted since `ensure` last saw it would otherwise wait until it times out.
-    this.#stopListening = cluster.events.on('retry', ({ what, topic, error }) => {
-      if (what !== 'produce' || !(error instanceof KafkaError) || !error.code.startsWith('UNKNOWN_TOPIC'))
-        return;
+    this.#stopListening = onMissingTopic(cluster, (topic) => {
       const role = (Object.keys(this.topics) as TopicRole[]).find((each) => this.topics[each] === topic);
       // If the topic cannot be created, the write reports that it is missing.
       if (role !== undefined && this.#used.has(role)) this.create(role).catch(() => {});

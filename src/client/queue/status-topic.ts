@@ -459,10 +459,10 @@ export async function toLeader<Request, Response>(
   const leaderId = cluster.metadata.topic(topic)?.partitions[0]?.leaderId;
   try {
     return await (leaderId === undefined
-      ? cluster.sendAny(api, request, attempt)
+      ? cluster.sendAny(api, request, attempt, options)
       : cluster.send(leaderId, api, request, options));
   } catch (error) {
-    cluster.requestUpdate();
+    cluster.requestUpdate([topic]);
     throw error;
   }
 }

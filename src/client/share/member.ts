@@ -12,6 +12,7 @@ import { uuidFrom } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { closedError } from '../errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../waiting.ts';
+import { idleBackoffFactor, memberNumbersOf } from './crowd.ts';
 import { isSamePartition, type SharePartition } from './delivery.ts';
 import { DeliveryBuffer } from './delivery-buffer.ts';
 import { LEASE_RENEWAL_MS } from './locks.ts';
@@ -50,8 +51,6 @@ const MEMBERS_PER_CONNECTION = 16;
 const MEMBERS_PER_BURST = 4 * MEMBERS_PER_CONNECTION;
 /** The golden ratio spreads any number of bursts evenly over their period. */
 const BURST_PHASE = 0.618;
-/** The numbers of each client's open members, which select their connections. */
-const memberNumbers = new WeakMap<Cluster, Set<number>>();
 
 export class ShareMember {
   readonly buffer = new DeliveryBuffer();
@@ -82,10 +81,10 @@ export class ShareMember {
     this.#cluster = cluster;
     this.#options = options;
     const topics = [...options.topics.keys()];
-    const numbers = memberNumbers.get(cluster) ?? new Set();
+    const numbers = memberNumbersOf(cluster);
     let number = 0;
     while (numbers.has(number)) number++;
-    memberNumbers.set(cluster, numbers.add(number));
+    numbers.add(number);
     this.#suspects = options.renewsLocks ? Suspects.of(cluster.runtime.realTime.timers) : new Suspects();
     this.#suspects.members.add(this);
     this.#host = {
@@ -100,6 +99,8 @@ export class ShareMember {
         const phaseMs = Math.floor(number / MEMBERS_PER_BURST) * BURST_PHASE * pauseMs;
         return Math.ceil(pauseMs - ((cluster.runtime.realTime.clock.monotonicMs() + phaseMs) % pauseMs));
       },
+      backoffFactor: () =>
+        [...this.#sessions.values()].every(({ locks }) => locks.isEmpty) ? idleBackoffFactor(cluster) : 1,
       hasOtherWork: () => this.#suspects.members.size > 1 || this.#leaders().length > 1,
       exceededLimit: () => this.#leaders().find((each) => each.exceededLimit)?.exceededLimit,
       onMetadataStale: () => {
@@ -129,7 +130,9 @@ export class ShareMember {
         this.#membership.heartbeatSoon();
         this.wake();
       }),
-      cluster.events.on('disconnected', () => {
+      cluster.onDisconnected((channel) => {
+        // Otherwise each of a client's many connections would cost two requests for each of its members.
+        if (channel !== undefined && channel !== this.#host.channel) return;
         for (const { locks } of this.#sessions.values()) locks.verify();
         if (this.#host.hasLeases) this.#membership.heartbeatSoon();
       }),

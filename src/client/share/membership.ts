@@ -84,10 +84,11 @@ export class Membership {
       else pauseMs = this.#host.hasLeases ? this.#host.align(heartbeatIntervalMs) : heartbeatIntervalMs;
     } catch (error) {
       if (this.#isStopped) return;
-      pauseMs = retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
+      const factor = this.#host.backoffFactor();
+      pauseMs = factor * retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
       cluster.noteRetry('heartbeat', error, this.#failures);
       if (mustRejoin(error)) this.#epoch = MEMBER_EPOCH.join;
-      else if (isWorthReporting(asError(error), this.#failures)) this.#host.onError(asError(error));
+      else if (isWorthReporting(asError(error), this.#failures, factor)) this.#host.onError(asError(error));
     }
     this.#inFlight = undefined;
     if (!this.#isStopped) this.#alarm.set(cluster.runtime.realTime.clock.monotonicMs() + pauseMs);

@@ -37,6 +37,8 @@ export interface SessionHost {
   hasLeases: boolean;
   /** Shortens the pause before a periodic request, so that it ends together with those of the client's other members. */
   align(pauseMs: number): number;
+  /** Multiplies the backoff. It is 1 while the member holds locks, which a late retry could lose. */
+  backoffFactor(): number;
   /** Returns the limit with which a leader rejects the member, if one does. */
   exceededLimit?(): string | undefined;
   /** See `ShareAcknowledge`. */
@@ -336,12 +338,13 @@ export class ShareSession {
   #reportLater(error: Error): void {
     if (this.reportAtMs < Number.POSITIVE_INFINITY) return;
     const { cluster } = this.#host;
+    const factor = this.#host.backoffFactor();
     this.reportAtMs =
-      this.#nowMs() + retryDelayMs(cluster.limits, ++this.#reportFailures, cluster.runtime.random);
+      this.#nowMs() + factor * retryDelayMs(cluster.limits, ++this.#reportFailures, cluster.runtime.random);
     this.#host.wake();
     if (cluster.closed) return;
     cluster.noteRetry('fetch', error, this.#reportFailures);
-    if (isWorthReporting(error, this.#reportFailures)) this.#host.onError(error);
+    if (isWorthReporting(error, this.#reportFailures, factor)) this.#host.onError(error);
   }
 
   async #send<Request, Response extends ShareFetchResponse | ShareAcknowledgeResponse>(
@@ -392,8 +395,10 @@ export class ShareSession {
 }
 
 /** With the default backoff, this many consecutive failures take about 10 s, which is longer than a failover. */
-const QUIET_FAILURES_MAX = 14;
+const QUIET_FAILURES = { whileBackoffGrows: 4, atFullBackoff: 10 };
 
 /** Returns true if the application should learn of a request's error, because retrying does not seem to help. */
-export const isWorthReporting = (error: Error, failures: number): boolean =>
-  !isRetriable(error) || failures > QUIET_FAILURES_MAX || workerLimitIn(error.message) !== undefined;
+export const isWorthReporting = (error: Error, failures: number, backoffFactor = 1): boolean =>
+  !isRetriable(error) ||
+  failures > QUIET_FAILURES.whileBackoffGrows + QUIET_FAILURES.atFullBackoff / backoffFactor ||
+  workerLimitIn(error.message) !== undefined;

@@ -3,6 +3,7 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { NodeLinks } from '../../../src/client/cluster/node-links.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import { memberNumbersOf } from '../../../src/client/share/crowd.ts';
 import { ShareMember } from '../../../src/client/share/member.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
 import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts';
@@ -122,6 +123,93 @@ describe('a client with many queues', () => {
     const { run, program } = await withWorkers(10);
     const queue = program('other').client.queue('q3');
     expect(await run(queue.request(0, { priority: 'high', timeoutMs: 2_000 }))).toBe('done');
+  });
+});
+
+describe('a further instance', () => {
+  async function withTenants(count: number) {
+    const sim = await simulatedQueue();
+    const names = range(count).map((n) => `q${n}`);
+    await sim.run(Promise.all(names.map((name) => sim.client.queue(name, { track: true }).configure({}))));
+    await sim.run(sim.client.close());
+    const { client } = sim.program('instance');
+    const sent = vi.spyOn(NodeLinks.prototype, 'send');
+    const countOf = (api: string) => sent.mock.calls.filter(([, { name }]) => name === api).length;
+    const start = () =>
+      Promise.all(
+        names.map((name) =>
+          client
+            .queue(name, { track: true })
+            .work(() => 'done')
+            .ready(),
+        ),
+      );
+    return { ...sim, names, client, sent, countOf, start };
+  }
+
+  test('creates nothing, and keeps long polls off the connection of its other requests', async () => {
+    const { run, start, sent, countOf } = await withTenants(10);
+    await run(start());
+    expect(['CreateTopics', 'IncrementalAlterConfigs', 'DescribeConfigs'].map(countOf)).toEqual([0, 0, 10]);
+    expect(countOf('Metadata')).toBeLessThanOrEqual(15);
+    const waits = sent.mock.calls.filter(([, , request]) => (request as { waitMs?: number }).waitMs);
+    expect(waits.map(([, , , { channel }]) => channel)).toEqual(range(10).map(() => 'waits 0'));
+  });
+
+  test('sends nine requests per idle worker and minute', async () => {
+    const { run, wait, start, sent, countOf } = await withTenants(4);
+    await run(start());
+    await wait(65_000);
+    sent.mockClear();
+    await wait(60_000);
+    expect(['QueryJobs', 'ShareFetch', 'ShareGroupHeartbeat'].map((api) => countOf(api) / 4)).toEqual([
+      2, 3, 4,
+    ]);
+    expect(sent).toHaveBeenCalledTimes(4 * 9);
+  });
+
+  test('retries less often the more idle workers it has, and recovers from a restart', async () => {
+    const { run, wait, start, sent, countOf, cluster, client } = await withTenants(4);
+    await run(start());
+    await wait(35_000);
+    for (const number of range(1_000)) memberNumbersOf(client.internalCluster()).add(number);
+    cluster.hold(cluster.member(1), 'process');
+    await wait(20_000);
+    const before = client.metrics().retries;
+    await wait(10_000);
+    // Each worker retries a heartbeat, a report and a wait, and the client its metadata.
+    expect(client.metrics().retries - before).toBeLessThanOrEqual(4 * 10 + 12);
+    sent.mockClear();
+    cluster.release(cluster.member(1));
+    await wait(15_000);
+    expect(await run(client.queue('q3').request(0, { jobId: 'a', timeoutMs: 2_000 }))).toBe('done');
+    expect(countOf('DescribeConfigs')).toBe(0);
+  });
+
+  test('starts 16 workers at a time, and skips those that are closed meanwhile', async () => {
+    const { run, wait, start, countOf, cluster, client } = await withTenants(20);
+    cluster.member(1).machine.pause();
+    const ready = start();
+    const closed = client.queue('closed').work(() => {});
+    await wait(1_000);
+    expect(countOf('DescribeConfigs')).toBe(16);
+    await run(closed.close());
+    cluster.member(1).machine.resume();
+    await run(ready);
+    expect(countOf('DescribeConfigs')).toBe(20);
+  });
+
+  test('reports an outage to the waiting workers too, and starts them afterwards', async () => {
+    const { run, wait, cluster, client } = await withTenants(1);
+    cluster.member(1).machine.pause();
+    const workers = range(50).map(() => client.queue('q0').work(() => {}));
+    const onError = vi.fn();
+    for (const worker of workers) worker.ready().catch(onError);
+    await wait(46_000);
+    expect(onError).toHaveBeenCalledTimes(50);
+    cluster.member(1).machine.resume();
+    await wait(20_000);
+    await run(Promise.all(workers.map((worker) => worker.ready())));
   });
 });
 

@@ -103,6 +103,7 @@ export class CallLane {
       {
         timeoutMs: this.#options.timeoutMs,
         signal: stop,
+        isWait: waitMs > 0,
         mayCreate: () => this.#options.mayCreate !== false,
       },
     );

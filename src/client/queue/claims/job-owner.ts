@@ -14,6 +14,7 @@ import { isUnknownTopic } from '../../admin/retry.ts';
 import { retryDelayMs } from '../../cluster/backoff.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { closedError, isRetriable } from '../../errors.ts';
+import { idleBackoffFactor } from '../../share/crowd.ts';
 import { QueueContext, withRoleAdvice } from '../context.ts';
 import { toLeader } from '../status-topic.ts';
 import { unsupported } from '../unsupported.ts';
@@ -42,6 +43,8 @@ interface Submitted {
 interface RetryLimits {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  /** True for the long poll of an idle worker or listener. */
+  readonly isWait?: boolean;
   mayCreate(): boolean;
 }
 
@@ -109,7 +112,7 @@ export class JobOwner {
   /** Repeats `attempt` while it fails retriably, and creates the queue if that is missing. */
   retry<T>(
     attempt: (number: number) => Promise<T>,
-    { timeoutMs, signal, mayCreate }: RetryLimits,
+    { timeoutMs, signal, mayCreate, isWait }: RetryLimits,
   ): Promise<T> {
     const { cluster } = this;
     const { clock, timers, random } = cluster.runtime;
@@ -125,7 +128,8 @@ export class JobOwner {
       (error, failures) => {
         const isKnown = isMissing;
         isMissing = isUnknownTopic(error);
-        const delayMs = isMissing && !isKnown ? 0 : retryDelayMs(cluster.limits, failures, random);
+        const factor = isWait ? idleBackoffFactor(cluster) : 1;
+        const delayMs = isMissing && !isKnown ? 0 : factor * retryDelayMs(cluster.limits, failures, random);
         const isFinal = isMissing ? !mayCreate() : !isRetriable(error);
         if (isFinal || clock.monotonicMs() + delayMs >= deadlineMs) throw this.#explain(error);
         if (!isMissing) cluster.noteRetry('call', error, failures, { topic: this.#topic });
