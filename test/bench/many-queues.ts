@@ -1,6 +1,7 @@
 /**
  * A queue per tenant on one node with the defaults of edition 2027: what a new queue costs as their number grows, whether every
- * worker of every client instance gets a job, and what the idle workers and a list of all queues cost.
+ * worker of every client instance gets a job, what the idle workers and a list of all queues cost, and whether all
+ * workers recover from a crash of the node.
  *
  * make bench ONLY=many-queues QUEUES=1000 INSTANCES=20
  */
@@ -11,10 +12,13 @@ import { clusterOf, countRequests, cpuSeconds, memoryBytes } from './node-costs.
 const [queueCount = 1_000, instanceCount = 20] = process.argv.slice(2).map(Number);
 const STEPS = 5;
 const QUEUES_AT_ONCE = 10;
-const IDLE_SECONDS = 20;
+const RESTART_MS_MAX = 300_000;
+const IDLE_SECONDS = 30;
 
 process.env.ODRADEK_EDITION = '2027';
-const { cluster, pids } = await clusterOf('.', 1);
+const { cluster } = await clusterOf('.', 1);
+const nodePid = () => cluster.node(1).pid as number;
+const memory = (field: 'VmRSS' | 'VmHWM') => [nodePid(), process.pid].map((pid) => memoryBytes(pid, field));
 const connect = () => new Odradek({ bootstrap: cluster.nodes.map(({ url }) => url) });
 const names = Array.from({ length: queueCount }, (_, n) => `tenant-${n}`);
 /** Called by each worker of a queue when it gets a job. */
@@ -40,14 +44,16 @@ async function forEach(all: readonly string[], act: (name: string) => Promise<un
 
 async function measure(title: string, per: number, work: () => Promise<unknown>): Promise<void> {
   const requests = await countRequests(cluster);
-  const cpu = () => [cpuSeconds(pids), cpuSeconds([process.pid])];
+  const cpu = () => [cpuSeconds([nodePid()]), cpuSeconds([process.pid])];
   const before = cpu();
+  const startMs = performance.now();
   await work();
+  const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
   const [node, clients] = cpu().map((seconds, at) =>
     ((1000 * (seconds - (before[at] ?? 0))) / per).toFixed(1),
   );
   console.log(
-    `${title}: ${node} ms of CPU on the node, ${clients} ms in the clients\n  ${await requests(per)}`,
+    `${title}: ${node} ms of CPU on the node, ${clients} ms in the clients (${seconds} s in all)\n  ${await requests(per)}`,
   );
 }
 
@@ -67,16 +73,20 @@ await measure('Describing all queues', 1, async () => {
   console.log(`${complete.length} complete descriptions in ${observer.metrics().requests} requests`);
 });
 
-await measure('A further worker', Math.max(1, queueCount * (instanceCount - 1)), async () => {
+const furtherWorkers = Math.max(1, queueCount * (instanceCount - 1));
+const memoryBefore = memory('VmRSS');
+await measure('A further worker', furtherWorkers, async () => {
   for (let instance = 2; instance <= instanceCount; instance++) {
-    const client = connect();
+    const [client, startMs] = [connect(), performance.now()];
     await Promise.all(names.map((name) => startWorker(client, name)));
-    console.log(`${instance * queueCount} workers are ready`);
+    console.log(
+      `${instance * queueCount} workers are ready, the last instance in ${Math.round(performance.now() - startMs)} ms`,
+    );
   }
 });
 
 // Each handler holds its job until all workers of the queue have one.
-await measure('A job for every worker', queueCount * instanceCount, () =>
+const runJobs = () =>
   forEach(names, async (name) => {
     let waiting = instanceCount;
     const all: Promise<void> = new Promise((resolve) =>
@@ -88,13 +98,27 @@ await measure('A job for every worker', queueCount * instanceCount, () =>
     await using queue = observer.queue(name);
     await queue.addMany(Array.from({ length: instanceCount }, (_, value) => ({ value })));
     await all;
-  }),
-);
+  });
+await measure('A job for every worker', queueCount * instanceCount, runJobs);
 
-// The long polls of idle workers take this long to reach their full length.
-await sleep(12_000);
+// The long polls of idle workers take this long to reach their full length, and to report that their queues are idle.
+await sleep(30_000);
 await measure('An idle second', IDLE_SECONDS, () => sleep(1000 * IDLE_SECONDS));
-const [nodeMb, clientsMb] = [...pids, process.pid].map((pid) => Math.round(memoryBytes(pid, 'VmHWM') / 1e6));
+const [nodeKb, clientsKb] = memory('VmRSS').map((bytes, at) =>
+  Math.round((bytes - (memoryBefore[at] ?? 0)) / furtherWorkers / 1e3),
+);
+console.log(`Resident memory of a further worker: node ${nodeKb} kB, clients ${clientsKb} kB`);
+const [nodeMb, clientsMb] = memory('VmHWM').map((bytes) => Math.round(bytes / 1e6));
 console.log(`Peak memory: node ${nodeMb} MB, clients ${clientsMb} MB. Errors of workers: ${errors}`);
+// Workers are expected to report an outage that lasts longer than a failover.
+const hasFailed = errors > 0;
+
+const killedAtMs = performance.now();
+await cluster.node(1).end('kill');
+await cluster.node(1).spawn();
+await cluster.node(1).untilReady(Date.now() + RESTART_MS_MAX);
+console.log(`The node has restarted in ${Math.round(performance.now() - killedAtMs)} ms`);
+await measure('A job for every worker after the restart', queueCount * instanceCount, runJobs);
+console.log(`Errors of workers: ${errors}`);
 await cluster.down();
-process.exit(errors > 0 ? 1 : 0);
+process.exit(hasFailed ? 1 : 0);
