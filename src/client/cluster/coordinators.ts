@@ -18,7 +18,7 @@ interface Nodes {
     nodeId: number,
     api: Api<Request, Response>,
     request: Request,
-    options: { readonly timeoutMs: number },
+    options: { readonly timeoutMs: number; readonly channel: string | undefined },
   ): Promise<Response>;
 }
 
@@ -45,6 +45,7 @@ export class Coordinators {
     errorOf: (response: Response) => number,
     timeoutMs = this.#nodes.limits.requestTimeoutMs,
     onFound?: () => void,
+    channel?: string,
   ): Promise<Response> {
     const { resets } = this.#nodes.metadata.history;
     const nodeId = await this.#nodeIdOf(groupId);
@@ -53,7 +54,7 @@ export class Coordinators {
     const watch = this.#watch(groupId, nodeId);
     try {
       const response = await Promise.race([
-        this.#nodes.send(nodeId, api, request, { timeoutMs }),
+        this.#nodes.send(nodeId, api, request, { timeoutMs, channel }),
         watch.moved,
       ]);
       const { action } = errorDefinition(errorOf(response));

@@ -114,6 +114,8 @@ export class ShareMember {
       },
     };
     this.#membership = new Membership(this.#host, topics, () => this.#route());
+    // On a busy node, hundreds of heartbeats on one connection time out, and its loss evicts all their members.
+    if (number >= MEMBERS_PER_CONNECTION) this.#membership.channel = this.#host.channel;
     this.#alarm = new Alarm(cluster.runtime.realTime, () => this.wake());
     this.#flushed = new ChangeSignal(cluster.runtime);
     this.#cleanUps = [
@@ -132,7 +134,7 @@ export class ShareMember {
       }),
       cluster.onDisconnected((channel) => {
         // Otherwise each of a client's many connections would cost two requests for each of its members.
-        if (channel !== undefined && channel !== this.#host.channel) return;
+        if (channel !== this.#membership.channel && channel !== this.#host.channel) return;
         for (const { locks } of this.#sessions.values()) locks.verify();
         if (this.#host.hasLeases) this.#membership.heartbeatSoon();
       }),

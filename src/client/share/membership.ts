@@ -9,6 +9,7 @@ import {
   ShareGroupHeartbeat,
   type ShareGroupHeartbeatResponse,
 } from '../../protocol/messages/share-group-heartbeat.ts';
+import { workerLimitIn } from '../../protocol/messages/worker-limits.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import { mustRejoin } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
@@ -20,6 +21,8 @@ const HEARTBEAT_PAUSE_MS_MIN = 100;
 
 export class Membership {
   assignment: readonly { readonly topicId: string; readonly partitions: readonly number[] }[] = [];
+  /** The connection of the heartbeats, or undefined for the client's main connection. */
+  channel: string | undefined;
   readonly #host: SessionHost;
   readonly #topics: readonly string[];
   readonly #onAssignment: () => void;
@@ -84,6 +87,9 @@ export class Membership {
       else pauseMs = this.#host.hasLeases ? this.#host.align(heartbeatIntervalMs) : heartbeatIntervalMs;
     } catch (error) {
       if (this.#isStopped) return;
+      // Only the main connection can then report the limit. There is no way back, because the coordinator rejects
+      // heartbeats from a connection that is older than the last one.
+      if (workerLimitIn(asError(error).message)?.startsWith('connections')) this.channel = undefined;
       const factor = this.#host.backoffFactor();
       pauseMs = factor * retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
       cluster.noteRetry('heartbeat', error, this.#failures);
@@ -116,6 +122,9 @@ export class Membership {
       ShareGroupHeartbeat,
       request,
       ({ errorCode }) => errorCode,
+      cluster.limits.requestTimeoutMs,
+      undefined,
+      this.channel,
     );
     if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
     return response;

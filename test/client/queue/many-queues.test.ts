@@ -186,6 +186,24 @@ describe('a further instance', () => {
     expect(countOf('DescribeConfigs')).toBe(0);
   });
 
+  test('sends the heartbeats of at most 16 workers on one connection', async () => {
+    const { run, sent, client } = await withTenants(1);
+    await run(
+      Promise.all(
+        range(33).map(() =>
+          client
+            .queue('q0')
+            .work(() => {})
+            .ready(),
+        ),
+      ),
+    );
+    const heartbeats = sent.mock.calls.filter(([, { name }]) => name === 'ShareGroupHeartbeat');
+    expect(new Set(heartbeats.map(([, , , { channel }]) => channel))).toEqual(
+      new Set([undefined, 'shares 1', 'shares 2']),
+    );
+  });
+
   test('starts 16 workers at a time, and skips those that are closed meanwhile', async () => {
     const { run, wait, start, countOf, cluster, client } = await withTenants(20);
     cluster.member(1).machine.pause();
@@ -238,6 +256,16 @@ describe('a worker that a limit rejects', () => {
     await run(second.worker.ready());
     await wait(21_000);
     expect((await run(queue.describe())).problems).toEqual([]);
+  });
+
+  test('is reported if the connection for its heartbeats is refused', async () => {
+    const { run, queue, wait } = await simulatedQueue(1, {}, { limits: { connectionsMax: 2 } });
+    await run(Promise.all(range(16).map(() => queue.work(() => {}).ready())));
+    await expect(run(queue.work(() => {}).ready())).rejects.toThrow('connectionsMax');
+    await wait(20_000);
+    expect((await run(queue.describe())).problems).toEqual([
+      expect.stringContaining('limits.connectionsMax'),
+    ]);
   });
 
   test('is logged and counted by the node', async () => {
