@@ -124,6 +124,8 @@ export const FEATURE_LEVEL = {
   jobLookups: 23,
   /** A share group can serve its keys in turn, with limits per key. */
   keyFairness: 23,
+  /** Counts, lists, removals and retries cover the jobs of every API. */
+  allJobs: 23, // An older owner cannot remove a single job, and would drop the time at which a job became ready.
   /** A transaction, such as that of an outbox, adds claimable jobs and gets receipts for tracked ones. */
   committedJobs: 23, // An older leader would discard such a job.
 };

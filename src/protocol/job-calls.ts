@@ -196,6 +196,7 @@ export type IndexRange = z.infer<typeof range>;
 /** The name of an event, the id of its job or null, and then the names and values of its other fields. */
 const event = z.tuple([label, label.nullable()], text);
 export type QueueEvent = z.infer<typeof event>;
+const metricsMinutes = z.int().min(1).max(200_000).optional();
 const none = z.object({});
 
 export const JOB_CHANGES = {
@@ -212,7 +213,7 @@ export const JOB_CHANGES = {
     isSerialized: flag,
     keep: keep.optional(),
     /** The number of minutes for which finished jobs are counted. */
-    metricsMinutes: z.int().min(1).max(200_000).optional(),
+    metricsMinutes,
   }),
   /** Ends an attempt, after which the job waits again or is delayed. */
   release: attemptEnd.extend({ delayMs: time.optional(), isFirst: flag, isCounted: flag }),
@@ -220,7 +221,14 @@ export const JOB_CHANGES = {
   suspend: byId.extend({ lock: label, child: jobKey.optional() }),
   /** With `isFallback`, the `stallsMax` of the last check without that flag takes precedence. */
   recoverStalled: z.object({ stallsMax: count, intervalMs: count, isFallback: flag }),
-  retry: byId.extend({ state: finished, isFirst: flag, resetsAttempts: flag, resetsStarts: flag }),
+  /** With `order`, the job must not have changed its state since it had that order. */
+  retry: byId.extend({
+    order: index.optional(),
+    state: finished,
+    isFirst: flag,
+    resetsAttempts: flag,
+    resetsStarts: flag,
+  }),
   /** Retries the jobs that had finished by a time, or promotes delayed ones. */
   retryAll: z.object({ state: z.enum(['completed', 'failed', 'delayed']), limit: count, untilMs: time }),
   promote: byId,
@@ -232,6 +240,8 @@ export const JOB_CHANGES = {
   log: byId.extend({ line: text, keep: count.optional() }),
   trimLog: byId.extend({ keep: count }),
   remove: byId.extend({ withChildren: z.boolean() }),
+  /** Removes one failed job as `clean` does. `order` is that of `retry`. */
+  purge: byId.extend({ order: index.optional() }),
   removeIdleChildren: byId,
   leaveParent: byId,
   drain: z.object({ withDelayed: z.boolean() }),
@@ -247,7 +257,8 @@ export const JOB_CHANGES = {
   configure: z.object({ settings: z.array(z.tuple([name, z.union([label, time]).nullable()])).max(100) }),
   /** Starts no job for this long. With 0, it ends the current interval of the rate limit. */
   throttle: z.object({ ms: count }),
-  publish: z.object({ event, eventsMax: count.optional() }),
+  /** With `metricsMinutes`, a `completed` or `failed` event is counted as by `finish`. */
+  publish: z.object({ event, metricsMinutes, eventsMax: count.optional() }),
   trimEvents: z.object({ eventsMax: count }),
   /** Returns the messages for another queue that follow the one that was delivered last. */
   outbox: z.object({ to: queue, delivered: count }),
@@ -379,6 +390,7 @@ export interface JobChangeResults {
   trimLog: null;
   /** False if the job or an unfinished descendant in this queue is locked. */
   remove: boolean;
+  purge: null;
   removeIdleChildren: null;
   leaveParent: null;
   drain: boolean;

@@ -142,6 +142,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   'queues/scheduler': ['storage/log', 'storage/replication', 'cluster/metadata', 'protocol', 'platform'],
   'queues/jobs': [
+    'queues/share',
     'queues/scheduler',
     'storage/trees',
     'storage/replication',

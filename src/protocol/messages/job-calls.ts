@@ -2,7 +2,7 @@
 
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
-import { array, type Infer, int32, int64, string, struct } from '../schema.ts';
+import { array, bool, type Infer, int32, int64, string, struct } from '../schema.ts';
 
 /** The limits of one request, and of the arguments or the result of one call as JSON. */
 export const JOB_CALL_LIMITS = { batches: 64, calls: 1_000, bytes: 32 * 2 ** 20, waitMs: 30_000 } as const;
@@ -25,6 +25,9 @@ export type EncodedCall = Infer<typeof call>;
 const calls = array(call, JOB_CALL_LIMITS.calls);
 /** The results of the first calls, as JSON. The other calls have not run, because the request had cost enough. */
 const results = array(string(JOB_CALL_LIMITS.bytes));
+
+/** True if the queue may have jobs that are not claimable. It spares BullMQ's calls the search for them. */
+const hasOtherJobs = bool().optional().sinceProtocol(FEATURE_LEVEL.allJobs, { ignorable: true });
 
 const batch = struct({
   /** Names a sender that has one batch in flight. If it is empty, a retry runs the calls again. */
@@ -54,6 +57,7 @@ export const RunJobCalls = api({
     batches: array(struct({ results })),
     /** The queues for which the calls have left messages, which the caller should deliver. */
     outboxes: array(string(249)),
+    hasOtherJobs,
   }),
 });
 
@@ -71,7 +75,7 @@ export const QueryJobs = api({
     /** The time for which a single call may wait for a result other than null. */
     waitMs: int32(),
   }),
-  response: struct({ results }),
+  response: struct({ results, hasOtherJobs }),
 });
 
 /** Returns the bytes of a request that count toward `producer_byte_rate`. */

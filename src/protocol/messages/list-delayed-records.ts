@@ -35,6 +35,7 @@ export const ListDelayedRecords = api({
         value: bytes().nullable(),
         headers: array(struct({ key: string(), value: bytes().nullable() })),
         dueMs: int64(),
+        timestamp: int64().optional().sinceProtocol(FEATURE_LEVEL.allJobs, { ignorable: true }),
       }),
     ),
     /** The position for the next request. Both fields are -1 on the last page. */

@@ -39,6 +39,16 @@ export const DescribeJobs = api({
     shortage: string().optional().sinceProtocol(FEATURE_LEVEL.jobShortages, { ignorable: true }),
     /** The limit of the value of a claimable job that a transaction adds. It is 0 until the feature level allows that. */
     committedBytesMax: int32().optional().sinceProtocol(FEATURE_LEVEL.committedJobs, { ignorable: true }),
+    /** More figures of the claimable jobs, as `DescribeSharePartition` defines them. It is null below the feature level. */
+    backlog: struct({
+      schedules: int64(),
+      oldestAgeMs: int64(),
+      completedPerMinute: int64(),
+      failedPerMinute: int64(),
+    })
+      .nullable()
+      .optional()
+      .sinceProtocol(FEATURE_LEVEL.allJobs, { ignorable: true }),
   }),
 });
 

@@ -102,6 +102,8 @@ export const FLOW_LIMITS = { jobs: 10_000, bytes: 4 * 2 ** 20, depth: 32, childr
 export const JOBS_CLEANED_MAX = 2_000;
 /** The `text` of a `clean` command for the waiting jobs that have no ticket yet. */
 export const HELD_JOBS = 'held';
+/** Precedes the state in the `text` of a `clean` command for only the job of its token. Earlier nodes reject it. */
+export const ONE_JOB = 'one:';
 /** The number of commands in one request. */
 export const JOB_COMMANDS_MAX = 1_000;
 

@@ -9,6 +9,7 @@ import {
   JOBS_CLEANED_MAX,
   type JobCommand,
   type JobResult,
+  ONE_JOB,
 } from '../../protocol/messages/update-jobs.ts';
 import type { Key } from '../../storage/trees/keys.ts';
 import type { Entry } from '../../storage/trees/tree.ts';
@@ -128,6 +129,11 @@ export class ClientCommands {
   search(command: JobCommand, nowMs: number): TrackedJob[] | undefined {
     const { store } = this.#machine;
     const { text, delayMs } = command;
+    if (text?.startsWith(ONE_JOB)) {
+      const job = store.byToken(command.token);
+      if (!job || text !== ONE_JOB + job.state) return [];
+      return job.isFinished && (store.isNeeded(job) || job.unsent) ? [] : [job];
+    }
     const [state, isHeld] = [text as JobState, text === HELD_JOBS];
     const mustStay = (entry: Entry) =>
       isFinal(state) && (store.isNeeded({ token: entry.value }) || store.jobOf(entry).unsent !== undefined);
@@ -155,7 +161,7 @@ export class ClientCommands {
     const { text: state, request } = command;
     if (store.requests.has(request)) return { ...APPLIED, number: 0 };
     const isHeld = state === HELD_JOBS;
-    const isFinished = isFinal(state as JobState);
+    const isFinished = isFinal(state?.replace(ONE_JOB, '') as JobState);
     let jobs: TrackedJob[] | undefined;
     while (!jobs) jobs = this.search(command, nowMs);
     for (const job of jobs) {

@@ -13,6 +13,7 @@ import {
   JOB_COMMAND,
   JOB_PROGRESS_BYTES_MAX,
   type JobCommand,
+  ONE_JOB,
 } from '../../protocol/messages/update-jobs.ts';
 import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
 import { utf8Bytes } from '../../protocol/utf8.ts';
@@ -55,7 +56,7 @@ export function checkCommand(
   if (!isTime(command.delayMs) || !isTime(command.dueAt)) return invalid('a time is out of range');
   if (type === JOB_COMMAND.flush) return undefined;
   if (type === JOB_COMMAND.clean)
-    return CLEANABLE.includes(text ?? '')
+    return CLEANABLE.some((state) => text === state || text === ONE_JOB + state)
       ? undefined
       : invalid(`jobs that are ${JSON.stringify(text)} cannot be cleaned`);
   if (!isId(id)) return invalid('a job id must not be empty or start with "odradek."');

@@ -15,6 +15,7 @@ import type { Partition } from '../../storage/replication/partition.ts';
 import { nextTurn } from '../scheduler/log-follower.ts';
 import { CatchUp } from './catch-up.ts';
 import { ClaimService } from './claims/claim-service.ts';
+import { measureOutcomes } from './claims/statistics.ts';
 import { checkCommand, checkTargets, isAdding } from './command-checks.ts';
 import type { JobHost } from './host.ts';
 import { Placements } from './placements.ts';
@@ -181,6 +182,7 @@ export class QueueOwner {
     jobs.isOwned = true;
     this.#watch = new QueueWatch(jobs.tracked, jobs.rules);
     jobs.claimable.takeOver();
+    jobs.claimable.store.outcomes = measureOutcomes(jobs.claimable.store, this.#host.meter);
     jobs.tracked.takeOver();
   }
 

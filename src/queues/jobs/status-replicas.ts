@@ -3,6 +3,7 @@
 import type { Platform, Sample, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import { sampleBacklog } from './claims/statistics.ts';
 import type { JobHost, Shortage } from './host.ts';
 import { lacksDisk, mustGiveWay } from './memory-budget.ts';
 import { JOB_METRICS } from './metrics.ts';
@@ -98,7 +99,8 @@ export class StatusReplicas {
   sample(sample: Sample): void {
     const { usage, cache, bytesMax } = this.#host;
     if (this.#replicas.size > 0) sample(JOB_METRICS.memory, usage.objectBytes + cache.bytes);
-    for (const { jobs, trees, lag, residentBytes } of this.#open) {
+    for (const replica of this.#open) {
+      const { jobs, trees, lag, residentBytes } = replica;
       const { id, name } = jobs.topic;
       sample(JOB_METRICS.storeBytes, trees.fileBytes, name);
       sample(JOB_METRICS.storeLag, lag, name);
@@ -110,6 +112,8 @@ export class StatusReplicas {
       sample(JOB_METRICS.tracked, tracked.unfinishedCount + size - finished, name, 'unfinished');
       sample(JOB_METRICS.tracked, tracked.finishedCount + finished, name, 'finished');
       sample(JOB_METRICS.tracked, tracked.indexes.unsent.size, name, 'unsent');
+      // It reads jobs, and a store that cannot be read must not fail the scrape.
+      replica.quietly(() => sampleBacklog(jobs.claimable.store, jobs.tracked.heldCount, sample));
     }
   }
 

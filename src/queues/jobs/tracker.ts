@@ -16,6 +16,7 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
@@ -153,6 +154,23 @@ export class JobTracker {
     const owner = this.#owners.assigned.get(topicId);
     const store = owner?.catchUp.isCurrent ? owner.replica.jobs.tracked.store : undefined;
     return store && store.unfinishedCount + store.indexes.unsent.size;
+  }
+
+  /** True if the queue of an owned status topic may have jobs that are not claimable. What this node cannot see may. */
+  hasOtherJobs(topicId: string): boolean {
+    const image = this.#host.image();
+    const jobs = this.#owners.assigned.get(topicId)?.replica.jobs;
+    if (image.featureLevel < FEATURE_LEVEL.allJobs) return false;
+    if (!jobs || jobs.tracked.store.unfinishedCount + jobs.tracked.store.finishedCount > 0) return true;
+    const { queue } = jobs;
+    if (image.topicByName(queue)?.config.queueGroup !== queue) return false;
+    return [queue, `${queue}.high`, `${queue}.low`, `${queue}.delayed`, `dlq.${queue}`].some((name) => {
+      const topic = image.topicByName(name);
+      return topic?.partitions.some(({ isr }, index) => {
+        const log = isr.includes(this.#host.nodeId) && this.#host.replicas.partition(topic.id, index)?.log;
+        return !log || log.logEndOffset > log.logStartOffset;
+      });
+    });
   }
 
   close(): void {

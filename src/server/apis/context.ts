@@ -61,7 +61,7 @@ export interface BrokerContext {
   readonly compressor: BatchCompressor;
   readonly shares: ShareService;
   readonly deadLetters: DeadLetterIndexes;
-  readonly jobs: Pick<JobTracker, 'update' | 'read' | 'settled' | 'claims' | 'isolated'>;
+  readonly jobs: Pick<JobTracker, 'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'isolated'>;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
   readonly keyLookups: Pick<KeyLookups, 'serve'>;

@@ -138,6 +138,7 @@ export function finish(store: ClaimStore, args: ChangeArgs<'finish'>): Claimed {
   if (state === 'failed') job.failsFor = undefined;
   else [job.result, job.isSerialized] = [result, args.isSerialized ?? false];
   store.move(job, state);
+  store.outcomes?.count(state === 'completed' ? 'accepted' : 'rejected');
   if (job.deduplicationId !== undefined) endDeduplication(store, job);
   const text = state === 'completed' ? (result ?? 'null') : (job.error ?? '');
   if (parent && !job.isOrphan && (state === 'completed' || parent.onFailure)) {
@@ -163,7 +164,7 @@ export function finish(store: ClaimStore, args: ChangeArgs<'finish'>): Claimed {
   return next;
 }
 
-function countFinished(store: ClaimStore, state: 'completed' | 'failed', minutesMax: number): void {
+export function countFinished(store: ClaimStore, state: 'completed' | 'failed', minutesMax: number): void {
   const { counters, callMs, minutes } = store;
   const tally = counters[state] ?? { count: 0, sinceMs: callMs, earlierCount: 0 };
   const passed = Math.min(Math.floor(callMs / MINUTE_MS) - Math.floor(tally.sinceMs / MINUTE_MS), minutesMax);
@@ -187,6 +188,7 @@ export function release(store: ClaimStore, args: ChangeArgs<'release'>): Claimed
   // Jobs that were due before the failure go ahead of its retry.
   if (isCounted && delayMs === undefined) promoteDue(store);
   if (isCounted) job.attempts++;
+  store.outcomes?.count(isCounted ? 'released' : 'postponed');
   if (delayMs === undefined) enqueue(store, job, 'active', isFirst);
   else delay(store, job, delayMs);
   return next ? claimNext(store, next) : { throttledMs: throttledMs(store, 0) };
@@ -234,6 +236,7 @@ export function recoverStalled(store: ClaimStore, args: ChangeArgs<'recoverStall
     enqueue(store, job, 'active', true);
     store.events.add(['stalled', job.id]);
     store.rules.onStalled(job);
+    store.outcomes?.count('expired');
     stalled.push(job.id);
   }
   return stalled;

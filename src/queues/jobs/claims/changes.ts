@@ -6,6 +6,7 @@ import { parseJson } from '../job-format.ts';
 import { addJobs, checkHeaders, checkJobs, deduplicationOf } from './adding.ts';
 import {
   claim,
+  countFinished,
   finish,
   permit,
   recoverStalled,
@@ -17,7 +18,7 @@ import {
 } from './attempts.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import { deliver, leaveParent } from './flows.ts';
-import { clean, drain, obliterate, remove } from './removal.ts';
+import { clean, drain, obliterate, purge, remove } from './removal.ts';
 import { advanceSchedule, removeSchedule, setSchedule } from './schedules.ts';
 import { promote, reprioritize, reschedule, retry, retryAll } from './waiting.ts';
 
@@ -110,6 +111,7 @@ export const CHANGES: Changes = {
   trimLog: (store, { id, keep }) =>
     store.cascades.add({ type: 'trimLog', token: tokenOf(store, id) ?? '', keep }),
   remove,
+  purge,
   removeIdleChildren(store, { id }) {
     if (store.get(id)) store.cascades.add({ type: 'idle', id, skipped: 0 });
   },
@@ -142,8 +144,11 @@ export const CHANGES: Changes = {
     return Math.abs(settings.size - before);
   },
   throttle: (store, { ms }) => throttle(store, ms),
-  publish(store, { event, eventsMax }) {
+  publish(store, { event, eventsMax, metricsMinutes }) {
     store.checkSize('an event', event.join());
+    const [type] = event;
+    if (metricsMinutes && (type === 'completed' || type === 'failed'))
+      countFinished(store, type, metricsMinutes);
     store.events.add(event);
     store.events.trim(Math.max(1, eventsMax ?? store.eventsMax));
     return store.events.lastId;

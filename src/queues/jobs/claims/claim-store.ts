@@ -31,6 +31,7 @@ import { Scan } from '../../../storage/trees/scan.ts';
 import type { Tree } from '../../../storage/trees/tree.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
+import type { OutcomesPerMinute } from '../../share/outcome-rates.ts';
 import { pooledBytes } from '../job-format.ts';
 import type { CascadeRules } from '../job-machine.ts';
 import { CLAIMABLE_ROWS, type ClaimableRows, tokenKey } from '../store/claimable-rows.ts';
@@ -81,6 +82,8 @@ export interface ClaimRules extends CascadeRules {
   lacksMemory(): boolean;
   /** True if the queue's topics may have records. */
   hasPlainJobs(): boolean;
+  /** True if the feature level allows a status to have `enteredAt`. */
+  storesEntryTimes(): boolean;
   /** The other tracked jobs, which have the same range of ids. */
   readonly tracked: {
     byId(id: string): { readonly token: string } | undefined;
@@ -102,6 +105,14 @@ export interface OtherJobs {
   throttledMs(jobs: number): number;
   /** Takes a slot and, if needed, a permit. Without them, it returns the response to the claim. */
   take(needsPermit: boolean): Claimed | undefined;
+}
+
+/** How an attempt has ended, in the terms of share partitions. */
+export type AttemptOutcome = 'accepted' | 'released' | 'rejected' | 'postponed' | 'expired';
+
+export interface Outcomes {
+  count(outcome: AttemptOutcome): void;
+  perMinute(): OutcomesPerMinute;
 }
 
 export class JobConflict extends Error {
@@ -156,6 +167,7 @@ export class ClaimStore {
   readonly inbox: FlowMessage[] = [];
   /** Set while this node is the owner. */
   others: OtherJobs | undefined;
+  outcomes: Outcomes | undefined;
   /** The caller's clock at the current call. */
   callMs = 0;
   /** The monotonic time of the last check for stalled jobs. */
@@ -327,6 +339,8 @@ export class ClaimStore {
 
   /** Lists and writes a job, as the last or the first of its rank. */
   move(job: ClaimableJob, state: ClaimableState, isFirst = false): void {
+    if (state === 'waiting' && job.state !== state && this.rules.storesEntryTimes())
+      job.enteredAt = Math.min(this.callMs, (job.dueAt ?? Number.POSITIVE_INFINITY) - this.rules.advanceMs());
     if (state !== 'delayed') job.dueAt = undefined;
     if (state !== 'running') job.lock = undefined;
     job.state = state;

@@ -51,6 +51,8 @@ export class ClaimableJob implements Row {
   /** The delay that the job has, or that starts once its children have finished. */
   delayMs = 0;
   dueAt: number | undefined = undefined;
+  /** The time at which the job last became ready to run, unless that is `addedAt`. A delay must not look like a stall. */
+  enteredAt: number | undefined = undefined;
   /** `ClaimableJobView` describes these. */
   starts = 0;
   attempts = 0;
@@ -157,6 +159,7 @@ export function statusRecord(
     tracking: {
       token: job.token,
       order: job.order,
+      enteredAt: job.enteredAt,
       priority: job.priority || undefined,
       delayMs: job.delayMs || undefined,
       counted: job.attempts || undefined,
@@ -222,6 +225,7 @@ const storedStatus = z.object({
   tracking: z.object({
     token: z.string().regex(/^~\d{1,16}$/),
     order: z.int(),
+    enteredAt: number,
     priority: number,
     delayMs: number,
     counted: number,
@@ -267,6 +271,7 @@ export function parseJob(json: string): ClaimableJob | undefined {
   job.isSerialized = parsed.serializedResult !== undefined;
   job.result = member(job.isSerialized ? 'serializedResult' : 'result');
   job.order = tracking.order;
+  job.enteredAt = tracking.enteredAt;
   job.priority = tracking.priority ?? 0;
   job.delayMs = tracking.delayMs ?? 0;
   job.attempts = tracking.counted ?? 0;

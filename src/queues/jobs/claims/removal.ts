@@ -67,6 +67,12 @@ export function remove(store: ClaimStore, { id, withChildren }: ChangeArgs<'remo
   return true;
 }
 
+export function purge(store: ClaimStore, { id, order }: ChangeArgs<'purge'>): void {
+  const job = store.require(id);
+  if (job.state !== 'failed' || job.order !== (order ?? job.order)) throw new JobConflict('other-state');
+  removeJob(store, job, { change: 'discarded' });
+}
+
 /** Removes the finished jobs that a rule does not keep, after `job` has finished. */
 export function expire(store: ClaimStore, job: ClaimableJob, { count, ageMs, limit }: KeepRule): void {
   const list = store.lists[job.state];

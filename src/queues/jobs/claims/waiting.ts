@@ -56,7 +56,7 @@ export function reprioritize(store: ClaimStore, { id, priority, isFirst }: Chang
 export function retry(store: ClaimStore, args: ChangeArgs<'retry'>): void {
   const job = store.require(args.id);
   const { state, parent } = job;
-  if (state !== args.state) throw new JobConflict('other-state');
+  if (state !== args.state || job.order !== (args.order ?? job.order)) throw new JobConflict('other-state');
   if (args.resetsAttempts) job.attempts = 0;
   if (args.resetsStarts) job.starts = 0;
   if (state === 'failed') job.error = undefined;

@@ -61,6 +61,7 @@ const fieldsOf = (job: ClaimableJob) =>
     job.tick,
     job.failsFor,
     job.parent,
+    job.enteredAt,
   ] as const;
 
 function decode(id: string, bytes: Uint8Array): ClaimableJob {
@@ -91,6 +92,7 @@ function decode(id: string, bytes: Uint8Array): ClaimableJob {
   job.tick = row[25];
   job.failsFor = row[26];
   job.parent = row[27];
+  job.enteredAt = row[28];
   job.isStored = true;
   return job;
 }

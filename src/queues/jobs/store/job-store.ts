@@ -82,6 +82,7 @@ export class JobStore {
       checkRoom: () => host.shortageOf(topic.id)?.error,
       lacksMemory: () => host.shortageOf(topic.id)?.resource === 'memory',
       hasPlainJobs: () => host.hasRecords(queue),
+      storesEntryTimes: () => image().featureLevel >= FEATURE_LEVEL.allJobs,
       tracked: this.tracked.store,
       onStalled: ({ id }) => this.#onEvent('lease_lost', { id, queue }),
     };

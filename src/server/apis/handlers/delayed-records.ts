@@ -16,7 +16,13 @@ export const listDelayedRecords = serves(ListDelayedRecords, async ({ image, sch
     count: limit > 0 ? Math.min(limit, DELAYED_PAGE_ENTRIES_MAX) : undefined,
   });
   return {
-    entries: records.map(({ key, value, headers, dueMs }) => ({ key, value, headers, dueMs })),
+    entries: records.map(({ key, value, headers, dueMs, timestamp }) => ({
+      key,
+      value,
+      headers,
+      dueMs,
+      timestamp,
+    })),
     afterDueMs: next?.dueMs ?? -1,
     afterOffset: next?.offset ?? -1,
   };

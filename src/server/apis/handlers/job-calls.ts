@@ -37,29 +37,30 @@ export const queryJobs = serves(QueryJobs, async (context, request, from) => {
   const stamp = context.access.stampOf(from);
   const waits = closeCallbacks(from.caller);
   try {
-    const results = await withClaims(context, topic, (claims) =>
-      claims.query(calls, waitMs, (end) => waits.set(request, end)),
-    );
+    const response = await withClaims(context, topic, async (claims) => ({
+      results: await claims.query(calls, waitMs, (end) => waits.set(request, end)),
+    }));
     const [denial] = revocationOf(QueryJobs, context, request, from, stamp)?.rejected ?? [];
     if (denial) throw denial.error;
-    return { results };
+    return response;
   } finally {
     waits.delete(request);
   }
 });
 
-async function withClaims<T>(
+async function withClaims<T extends object>(
   { image, catchUp, jobs }: BrokerContext,
   name: string,
   use: (claims: ClaimService) => Promise<T>,
   changedJobs = 0,
   isRenewal = false,
-): Promise<T> {
+): Promise<T & { hasOtherJobs: boolean }> {
   // The client may just have created the topic, or have seen the level rise.
   if (!image().topicByName(name) || image().featureLevel < FEATURE_LEVEL.claimableJobs)
     await catchUp.confirm();
   requireLevel(image(), FEATURE_LEVEL.claimableJobs, 'BullMQ and the logs of jobs require');
   const { id } = statusTopicOf(image(), name);
   const claims = await jobs.claims(id, changedJobs, isRenewal);
-  return await jobs.isolated(id, () => use(claims));
+  const response = await jobs.isolated(id, () => use(claims));
+  return Object.assign(response, { hasOtherJobs: jobs.hasOtherJobs(id) });
 }

@@ -7,6 +7,7 @@ import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../pr
 import { UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
 import { addedBytesMax } from '../../../queues/jobs/claims/adding.ts';
 import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
+import { oldestAgeMs } from '../../../queues/jobs/claims/statistics.ts';
 import { countOf, pageOf } from '../../../queues/jobs/claims/tracked-commands.ts';
 import type { JobTable } from '../../../queues/jobs/job-table.ts';
 import type { BrokerContext } from '../context.ts';
@@ -42,6 +43,14 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
       held: table.heldCount + countOf(claims.table.store, 'waiting'),
       claimable,
       workers: claims.workerCount,
+      backlog:
+        claims.table.store.outcomes && context.image().featureLevel >= FEATURE_LEVEL.allJobs
+          ? {
+              schedules: claims.table.store.schedules.size,
+              oldestAgeMs: oldestAgeMs(claims.table.store),
+              ...claims.table.store.outcomes.perMinute(),
+            }
+          : null,
       shortage: claims.table.store.rules.checkRoom()?.message ?? '',
       committedBytesMax:
         context.image().featureLevel >= FEATURE_LEVEL.committedJobs ? addedBytesMax(claims.table.store) : 0,

@@ -50,6 +50,7 @@ export class ClaimWorld {
       config: () => ({ isPaused: this.isPaused, concurrencyLimit: 0, rateLimit: undefined }),
       maxMessageBytes: () => 2 ** 20,
       checkRoom: () => (this.isFull ? new KafkaError('POLICY_VIOLATION') : undefined),
+      storesEntryTimes: () => true,
       hasPlainJobs: () => false,
       tracked: { byId: () => undefined, rows: { has: () => false } },
       lacksMemory: () => false,

@@ -91,6 +91,7 @@ export function randomCall(random: Prng, { queue, table, time }: ClaimWorld): [s
     log: () => ({ id, line: text(), keep: maybe(few()) }),
     trimLog: () => ({ id, keep: few() }),
     remove: () => ({ id, withChildren: flag() }),
+    purge: () => ({ id }),
     removeIdleChildren: () => ({ id }),
     leaveParent: () => ({ id }),
     drain: () => ({ withDelayed: flag() }),
