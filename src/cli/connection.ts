@@ -1,10 +1,12 @@
 /** Connects to the cluster before a command runs, so that an unreachable cluster is reported within seconds. */
+
 import type { Admin, ClusterDescription, Odradek, OdradekOptions, TopicDescription } from '../client/node.ts';
+import { withEdition } from '../platform/editions.ts';
 import type { CloseReason } from '../platform/ports.ts';
 import { CONNECTOR_SOFTWARE_NAME } from '../protocol/messages/api-versions.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import { CLUSTER_COMMAND } from './cluster-command.ts';
-import { BOOTSTRAP_ENV, ONE_ADDRESS_ENV } from './options.ts';
+import { BOOTSTRAP_ENV, commandEdition, ONE_ADDRESS_ENV } from './options.ts';
 import { UsageError } from './run.ts';
 
 export interface Connection {
@@ -41,7 +43,7 @@ export async function withConnection<T>(
     client = new Odradek(
       {
         clientId: CLIENT_ID,
-        ...options,
+        ...withEdition(commandEdition(), 'queues', options),
         bootstrap,
         oneAddress,
         json: { numbers: 'exact' },

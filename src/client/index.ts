@@ -36,7 +36,7 @@ import type { DefaultValue, SubscribeOptions, TableOptions } from './live/option
 import { Subscription } from './live/subscription.ts';
 import { Table } from './live/table.ts';
 import type { ClientMetrics } from './metrics.ts';
-import { check, editionRule, knownOptions } from './option-rules.ts';
+import { check, editionRule, knownOptions, ofType } from './option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
@@ -198,7 +198,11 @@ export class OdradekClient<E extends number = number> {
     const warnings = ports.logger ?? consoleLogger;
     if (codecs !== undefined) setCodecLoader(codecs);
     const { clientId = 'odradek-client', tracing, edition } = options;
-    check('client', knownOptions({ json: jsonOptions, edition: editionRule }), options);
+    check(
+      'client',
+      knownOptions({ json: jsonOptions, edition: editionRule, allJobs: ofType('boolean') }),
+      options,
+    );
     this.edition = edition as E | undefined;
     const json = withEdition(edition, 'json', options.json);
     if (tracing !== undefined && !tracing?.forClient)
@@ -244,6 +248,7 @@ export class OdradekClient<E extends number = number> {
       warnings,
       json,
       edition,
+      allJobs: withEdition(edition, 'queues', options).allJobs,
       captureContext: ports.captureContext,
       onClusterDeleted: ports.onClusterDeleted,
       tracer: tracing?.forClient(clientId),

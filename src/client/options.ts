@@ -82,6 +82,11 @@ export interface ClientOptions extends Partial<ClusterLimits>, EditionOption {
    * default. The options of a serde take precedence.
    */
   readonly json?: JsonOptions | undefined;
+  /**
+   * Makes every count, list, lookup, removal and retry cover all jobs of a queue, whether they are plain, tracked or
+   * added by BullMQ (docs/reference/mixed-queues.md). Default true with an edition, and otherwise false.
+   */
+  readonly allJobs?: boolean | undefined;
 }
 
 /** The options of `new Odradek`, in Node.js and in browsers. */

@@ -27,6 +27,7 @@ const client: Names<OdradekOptions> = {
   oneAddress: 0,
   tracing: 0,
   json: 0,
+  allJobs: 0,
   edition: 0,
 };
 const producer: Names<ProducerOptions> = {

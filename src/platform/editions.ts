@@ -14,6 +14,7 @@ const DEFAULTS = {
   group: { autoOffsetReset: 'earliest' },
   schemas: { strict: true, logicalTypes: true, rawBytes: true },
   streams: { views: true },
+  queues: { allJobs: true },
   nest: { inbox: true, failFast: true },
   outbox: { requireTransaction: true, requireSource: true },
   capture: { guard: true, jsonNull: 'allow' },

@@ -4,7 +4,7 @@ import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { describeNewTopic, withConnection } from '../connection.ts';
-import { type CommonOptions, example, integer, NUMERIC, optional } from '../options.ts';
+import { type CommonOptions, commandEdition, example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { queueWord } from '../queue-names.ts';
 import { addCommand } from '../queues/add.ts';
@@ -177,7 +177,7 @@ function summaryText(queues: readonly QueueDescription[]): string {
     problems.map((problem) => yellow(printable(`${displayQueueName(name)}: ${problem}`))),
   );
   const failures = queues.flatMap(({ name, claimable }) =>
-    claimable?.failed
+    claimable?.failed && !commandEdition()
       ? `${displayQueueName(name)}: ${claimable.failed} of BullMQ's jobs failed; see "odradek queues tracked ${queueWord(name)} --state failed"`
       : [],
   );

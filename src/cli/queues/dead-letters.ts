@@ -18,6 +18,7 @@ import {
   LIMIT_MAX,
   limitOption,
   named,
+  noteClaimable,
   type QueueArguments,
   timeText,
   valueText,
@@ -68,7 +69,7 @@ export function deadLetterCommands(queues: Argv<CommonOptions>): Argv<CommonOpti
 }
 
 const position = (name: string) => (text: string) => {
-  if (/^\d+:\d+$/.test(text)) return text;
+  if (/^(\d+:\d+$|job:\d+:.|more:)/.test(text)) return text;
   throw new UsageError(`${name} must be partition:offset, such as 0:17, not "${text}"`);
 };
 
@@ -157,6 +158,7 @@ function list(
       ]);
       say(table(['position', 'id', 'failed', 'attempts', 'error', 'value'], rows));
       if (next !== undefined) note(`there are more dead letters; continue with --from ${next}`);
+      else await noteClaimable(admin, queue, ['failed']);
       return;
     }
   });
@@ -181,6 +183,7 @@ async function remove(
     if (options.json) sayJson({ name: queue, dryRun, ...result });
     else if (dryRun) say(`Would ${action} ${counted(result.count)}. Nothing was changed: --dry-run.`);
     else say(`${action === 'redrive' ? 'Redrove' : 'Purged'} ${counted(result.count)}.`);
+    if (!filter.positions) await noteClaimable(admin, queue, ['failed']);
     if (result.skipped > 0)
       note(
         `skipped ${counted(result.skipped)} without a payload, or larger than max.message.bytes of the queue`,

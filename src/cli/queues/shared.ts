@@ -5,9 +5,10 @@ import { stringifyExact } from '../../client/exact-json.ts';
 import type { Admin, JobRecord, Odradek } from '../../client/node.ts';
 import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
 import { bytes } from '../../client/serde.ts';
+import { EDITION } from '../../platform/editions.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { type CommonOptions, integer, NUMERIC, optional } from '../options.ts';
+import { type CommonOptions, commandEdition, integer, NUMERIC, optional } from '../options.ts';
 import { note } from '../output.ts';
 import { queueWord } from '../queue-names.ts';
 import { contentMembers, utf8Text } from '../record-json.ts';
@@ -123,8 +124,11 @@ export function ageText(ms: number | null): string | null {
 
 /** Points to the jobs that BullMQ has added, which are in no topic that a list of records could show. */
 export async function noteClaimable(admin: Admin, queue: string, states: readonly string[]): Promise<void> {
+  if (commandEdition()) return;
   const { claimable = {} } = await admin.describeQueue(queue).catch(() => ({ claimable: {} }));
   for (const [state, count] of Object.entries<number>(claimable))
     if (count > 0 && states.includes(state))
-      note(`BullMQ has added ${count} more (odradek queues tracked ${queueWord(queue)} --state ${state})`);
+      note(
+        `BullMQ has added ${count} more (odradek queues tracked ${queueWord(queue)} --state ${state}); --edition ${EDITION} includes them`,
+      );
 }

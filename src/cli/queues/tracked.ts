@@ -29,7 +29,7 @@ export function trackedCommands(queues: Argv<CommonOptions>): Argv<CommonOptions
   return queues
     .command(
       'tracked <queue>',
-      'Count the tracked jobs by state, or list those in one state',
+      'Count the jobs by state, or list those in one state (without --edition: only tracked jobs)',
       (command: Argv<CommonOptions>) =>
         named(command)
           .option('state', { choices: JOB_STATES, describe: 'List the jobs in this state' })
@@ -43,7 +43,7 @@ export function trackedCommands(queues: Argv<CommonOptions>): Argv<CommonOptions
     )
     .command(
       'clean <queue>',
-      'Delete the finished tracked jobs in one state, or cancel the unfinished ones',
+      'Delete or cancel the jobs in one state (without --edition: only tracked jobs)',
       (command: Argv<CommonOptions>) =>
         named(command)
           .option('state', {

@@ -499,7 +499,7 @@ export class Admin {
 
   /** Returns one page of a queue's waiting, running and retrying jobs, highest priority first. */
   async listJobs(queue: string, options: ListJobsOptions = {}): Promise<JobPage> {
-    return (await queues()).listJobs(this.#calls, queue, options);
+    return (await queues()).listAllJobs(this.#calls, queue, options);
   }
 
   /**
@@ -527,7 +527,7 @@ export class Admin {
 
   /** Returns one page of a queue's dead letters, oldest first. */
   async listDeadLetters(queue: string, options: ListDeadLettersOptions = {}): Promise<DeadLetterPage> {
-    return (await queues()).listDeadLetters(this.#calls, queue, options);
+    return (await queues()).listAllDeadLetters(this.#calls, queue, options);
   }
 
   /**
@@ -539,7 +539,7 @@ export class Admin {
     selection: DeadLetterSelection,
     options: RemoveDeadLettersOptions = {},
   ): Promise<RemovedDeadLetters> {
-    return (await queues()).removeDeadLetters(this.#calls, queue, 'redrive', selection, options);
+    return (await queues()).removeAllDeadLetters(this.#calls, queue, 'redrive', selection, options);
   }
 
   /** Permanently discards dead letters. Their records stay on disk until all older dead letters are removed too. */
@@ -548,7 +548,7 @@ export class Admin {
     selection: DeadLetterSelection,
     options: RemoveDeadLettersOptions = {},
   ): Promise<RemovedDeadLetters> {
-    return (await queues()).removeDeadLetters(this.#calls, queue, 'purge', selection, options);
+    return (await queues()).removeAllDeadLetters(this.#calls, queue, 'purge', selection, options);
   }
 
   /** Lists transactional ids with the state of their latest transaction. */

@@ -64,6 +64,8 @@ export interface ClientRuntime extends Time {
   /** The defaults of JSON serdes. Pass the runtime to `forClient` to apply them. */
   readonly json?: JsonOptions | undefined;
   readonly edition?: number | undefined;
+  /** Undefined means false, with a warning. */
+  readonly allJobs?: boolean | undefined;
   /** Registers a clean-up for the moment when a test cluster deletes its data. */
   readonly onClusterDeleted?: ((cleanUp: () => Promise<void>) => void) | undefined;
 }

@@ -155,6 +155,8 @@ export interface JobSchedule<V> extends DelayedJob<V> {
   readonly timeZone: string;
   /** True if the jobs are tracked. It is absent otherwise. */
   readonly track?: true;
+  /** True for a job scheduler of BullMQ, which `schedule` does not replace. It is absent otherwise. */
+  readonly bullmq?: true;
   /** The `attempts`, `backoff` and numeric `priority` of a tracked schedule, as far as they are set. */
   readonly options?: { readonly attempts?: number; readonly backoff?: Backoff; readonly priority?: number };
 }

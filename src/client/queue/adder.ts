@@ -10,7 +10,9 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { cancelUntracked } from '../admin/queues/job-control.ts';
+import { SCANNED_JOBS_MAX } from '../admin/queues/plain-jobs.ts';
 import { findRetries, removeRetries } from '../admin/queues/retries.ts';
+import { isUnknownTopic } from '../admin/retry.ts';
 import { ClientError } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
 import type { RecordMetadata } from '../producer/record.ts';
@@ -30,6 +32,7 @@ import {
   type QueueWriteOptions,
   type ScheduleOptions,
 } from './add-types.ts';
+import { ClaimableDelays } from './claims/claimable-delays.ts';
 import type { QueueContext } from './context.ts';
 import { DelayPages, listDelayed, listSchedules } from './delayed-jobs.ts';
 import {
@@ -177,13 +180,11 @@ export class JobAdder<V> {
     try {
       if (isChildToken(id) || PRIORITIES.some((priority) => topics[priority] === topic))
         return await cancelUntracked(calls, name, id);
-      return await removeRetries(
-        calls,
-        name,
-        await findRetries(calls, name, new Set([id])),
-        'the job was cancelled',
-      );
+      const retries = await findRetries(calls, name, new Set([id]));
+      if (await removeRetries(calls, name, retries, 'the job was cancelled')) return true;
+      return cluster.runtime.allJobs === true && (await cancelUntracked(calls, name, id, SCANNED_JOBS_MAX));
     } catch (error) {
+      if (isUnknownTopic(error)) return false;
       // A program that may only add jobs, or that uses an older cluster, relies on getting false here.
       if (!(error instanceof KafkaError && CANNOT_DISCARD.includes(error.code))) throw error;
       cluster.warnOnce(`A job that is already in the queue ${name} cannot be cancelled: ${error.message}`);
@@ -223,7 +224,10 @@ export class JobAdder<V> {
   }
 
   async unschedule(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
-    return await this.#remove(delayKey(id, SCHEDULE_PREFIX), options);
+    return (
+      (await this.#remove(delayKey(id, SCHEDULE_PREFIX), options)) ||
+      (await new ClaimableDelays(this.#context).unschedule(id, options))
+    );
   }
 
   delayed(): AsyncGenerator<DelayedJob<V>> {

@@ -12,42 +12,62 @@ import {
   targetOf,
   textOf,
 } from '../admin/queues/delay-entries.ts';
+import { batchesOf, joined, type Page, type Pages } from '../admin/queues/pages.ts';
 import type { DelayedJob, JobSchedule } from './add-types.ts';
+import { ClaimableDelays } from './claims/claimable-delays.ts';
 import type { QueueContext } from './context.ts';
 import { SCHEDULE_PREFIX } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
 
-export async function* listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
-  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'jobs'))
-    yield jsonSafe(await jobOf(context, entry));
+export function listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
+  return byDueTime(context, 'jobs', jobOf, new ClaimableDelays(context).jobs);
 }
 
-export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
-  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'schedules'))
-    yield await scheduleOf(context, entry);
+export function listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
+  return byDueTime(context, 'schedules', scheduleOf, new ClaimableDelays(context).schedules);
 }
 
-/** Reads single pages and schedules, for the console. */
+type Convert<V, Job> = (context: QueueContext<V>, entry: DelayEntry) => Promise<Job>;
+
+/** Merges the entries of the delay topic with those of BullMQ. */
+async function* byDueTime<V, Job extends DelayedJob<V>>(
+  context: QueueContext<V>,
+  wanted: 'jobs' | 'schedules',
+  convert: Convert<V, Job>,
+  claimable: Pages<Job>,
+): AsyncGenerator<Job> {
+  const entries = delayEntries(new AdminCalls(context.cluster, {}), context.name, wanted);
+  let head = await entries.next();
+  async function* entriesUntil(dueMs: number) {
+    for (; !head.done && head.value.dueMs <= dueMs; head = await entries.next())
+      yield jsonSafe(await convert(context, head.value));
+  }
+  for await (const jobs of batchesOf(claimable))
+    for (const job of jobs) {
+      yield* entriesUntil(job.at);
+      yield jsonSafe(job);
+    }
+  yield* entriesUntil(Number.POSITIVE_INFINITY);
+}
+
+/** Reads single pages and schedules, for the console. Those of BullMQ follow the others. */
 export class DelayPages<V> {
   readonly #context: QueueContext<V>;
   readonly #calls: AdminCalls;
+  readonly #claimable: ClaimableDelays<V>;
 
   constructor(context: QueueContext<V>) {
     this.#context = context;
+    this.#claimable = new ClaimableDelays(context);
     this.#calls = new AdminCalls(context.cluster, {});
   }
 
-  async jobs(limit: number, from?: string): Promise<{ jobs: DelayedJob<V>[]; next: string | undefined }> {
-    const { entries, next } = await delayPage(this.#calls, this.#context.name, 'jobs', limit, from);
-    return { jobs: await Promise.all(entries.map((entry) => jobOf(this.#context, entry))), next };
+  jobs(limit: number, from?: string): Promise<Page<DelayedJob<V>>> {
+    return joined(this.#pages('jobs', jobOf), this.#claimable.jobs)(limit, from);
   }
 
-  async schedules(
-    limit: number,
-    from?: string,
-  ): Promise<{ jobs: JobSchedule<V>[]; next: string | undefined }> {
-    const { entries, next } = await delayPage(this.#calls, this.#context.name, 'schedules', limit, from);
-    return { jobs: await Promise.all(entries.map((entry) => scheduleOf(this.#context, entry))), next };
+  schedules(limit: number, from?: string): Promise<Page<JobSchedule<V>>> {
+    return joined(this.#pages('schedules', scheduleOf), this.#claimable.schedules)(limit, from);
   }
 
   async schedule(id: string): Promise<JobSchedule<V> | undefined> {
@@ -55,7 +75,14 @@ export class DelayPages<V> {
     for (const key of [SCHEDULE_PREFIX + id, id])
       for await (const entry of delayEntries(this.#calls, this.#context.name, 'schedules', key))
         if (delayedIdOf(entry) === key) return await scheduleOf(this.#context, entry);
-    return undefined;
+    return await this.#claimable.schedule(id);
+  }
+
+  #pages<Job>(wanted: 'jobs' | 'schedules', convert: Convert<V, Job>): Pages<Job> {
+    return async (limit, from) => {
+      const { entries, next } = await delayPage(this.#calls, this.#context.name, wanted, limit, from);
+      return { jobs: await Promise.all(entries.map((entry) => convert(this.#context, entry))), next };
+    };
   }
 }
 

@@ -30,7 +30,7 @@ export interface JobRecord<V = unknown, R = unknown, P = unknown> extends JobSta
   readonly headers?: readonly RecordHeader[];
   /** The job's options. */
   readonly options: JobRecordOptions;
-  /** False for a plain job. It can be found only while it is in its queue, and never has a progress or a result. */
+  /** False for a plain job. It is gone once it has completed, and never has a progress or a result. */
   readonly tracked: boolean;
 }
 
@@ -42,11 +42,11 @@ export interface ListJobRecordsOptions {
   readonly limit?: number | undefined;
   /** The position to start at, which is `next` of the previous page. */
   readonly from?: string | undefined;
-  /** Whether the page starts with the job that entered the state first or last. Default `oldest`. */
+  /** Whether the page starts with the job that entered the state first or last. Plain jobs follow in their queue's order. Default `oldest`. */
   readonly order?: 'oldest' | 'newest' | undefined;
 }
 
-/** One page of tracked jobs. It can be short although more follow, because jobs change their state meanwhile. */
+/** One page of jobs. It can be short although more follow, because jobs change their state meanwhile. */
 export interface JobRecordPage<V = unknown, R = unknown> {
   /** The jobs. */
   readonly jobs: readonly JobRecord<V, R>[];
@@ -54,7 +54,7 @@ export interface JobRecordPage<V = unknown, R = unknown> {
   readonly next: string | undefined;
 }
 
-/** The number of tracked jobs in each state. */
+/** The number of jobs in each state. */
 export type JobStateCounts = Readonly<Record<JobState, number>>;
 
 /** The options of `queue.clean`. */

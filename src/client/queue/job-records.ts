@@ -1,6 +1,7 @@
-/** Reads, lists, changes and cleans the records of a queue's tracked jobs. */
+/** Reads, lists, changes and cleans the records of a queue's tracked jobs, and with `allJobs` its plain ones. */
 
 import { asError } from '../../platform/as-error.ts';
+import { editionAdvice } from '../../platform/editions.ts';
 import { jsonSafe } from '../../platform/text/json-safe.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -10,6 +11,8 @@ import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/m
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
 import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
 import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
+import { joined, mapped, NO_JOBS } from '../admin/queues/pages.ts';
+import { isDenied, type PlainJob, PlainJobs } from '../admin/queues/plain-jobs.ts';
 import { promoteDelayed } from '../admin/queues/promote.ts';
 import { ClientError } from '../errors.ts';
 import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
@@ -25,8 +28,10 @@ import type {
   JobStateCounts,
   ListJobRecordsOptions,
 } from './job-record-types.ts';
+import type { JobStatus } from './job-status.ts';
 import { LetterRetries } from './letter-retries.ts';
 import { PRIORITIES, queueTopicNames } from './names.ts';
+import { ForeignTopicError } from './ownership.ts';
 import { headerText, lenientText } from './replies.ts';
 import { isClaimable, type StatusTopic, type StoredContent, type StoredStatus } from './status-topic.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
@@ -50,22 +55,23 @@ const DENIED_MS = 60_000;
 /** Counting all jobs requires several requests, so a caller of `countJobs` rarely waits for it, and only briefly. */
 const UNTRACKED_CHECK_MS = { interval: 60_000, wait: 1_000 };
 const LETTER_WAIT_MS = 2_000;
-const DENIALS: readonly string[] = ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED'];
-const isDenied = (error: unknown) => error instanceof KafkaError && DENIALS.includes(error.code);
 
 export class JobRecords<V, R> {
   readonly #queue: QueueContext<V, R>;
   readonly #tracked: TrackedJobs<R>;
   readonly #calls: AdminCalls;
+  readonly #plain: PlainJobs | undefined;
   /** By queue, because the children of a flow have their dead letters in their own queues. */
   readonly #letters = new Map<string, LetterRetries>();
   #deniedUntilMs = 0;
+  #plainDeniedUntilMs = 0;
   #nextCheckMs = 0;
 
   constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>) {
     this.#queue = queue;
     this.#tracked = tracked;
     this.#calls = new AdminCalls(queue.cluster, {});
+    this.#plain = queue.cluster.runtime.allJobs ? new PlainJobs(this.#calls, queue.name) : undefined;
   }
 
   async get(id: string): Promise<JobRecord<V, R> | undefined> {
@@ -76,6 +82,16 @@ export class JobRecords<V, R> {
   async list(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
     check('listJobs', LIST, options);
     await this.#warnOfUntracked();
+    const plain = this.#plain;
+    if (!plain) return await this.#listTracked(options);
+    const others = mapped(plain.pages(options.state), (job) => this.#plainRecordOf(job));
+    return await joined(
+      (limit, from) => this.#listTracked({ ...options, limit, from }),
+      (limit, from) => plain.ifReadable(others(limit, from), NO_JOBS),
+    )(options.limit ?? 100, options.from);
+  }
+
+  async #listTracked(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
     const { state, limit = 100, from = null, order } = options;
     const query = { state, limit, from, isNewestFirst: order === 'newest' };
     // A job can be deleted between the reads of its status and its content.
@@ -98,7 +114,11 @@ export class JobRecords<V, R> {
 
   async count(): Promise<JobStateCounts> {
     await this.#warnOfUntracked();
-    return (await this.#tracked.topicOf().count()).counts;
+    const tracked = await this.#tracked.topicOf().count();
+    const plain = await this.#plain?.ifReadable(this.#plain.count(tracked), undefined);
+    return Object.fromEntries(
+      JOB_STATES.map((state) => [state, tracked.counts[state] + (plain?.[state] ?? 0)]),
+    ) as JobStateCounts;
   }
 
   async clean(options: CleanJobsOptions): Promise<CleanedJobs> {
@@ -107,7 +127,13 @@ export class JobRecords<V, R> {
     const topic = this.#tracked.topicOf();
     const total = (await topic.count()).counts[state];
     if (state === 'failed' && total > 0) await this.#purgeLetters(olderThanMs);
-    return { count: await topic.clean(state, olderThanMs, total) };
+    let count = await topic.clean(state, olderThanMs, total);
+    const untilMs =
+      olderThanMs > 0 ? this.#queue.cluster.runtime.clock.wallMs() - olderThanMs : Number.POSITIVE_INFINITY;
+    if (this.#plain)
+      for await (const jobs of this.#plain.until(state, untilMs))
+        count += (await this.#plain.remove(jobs, 'the queue was cleaned')).length;
+    return { count };
   }
 
   async update(id: string, changes: JobChanges<V>): Promise<boolean> {
@@ -185,7 +211,7 @@ export class JobRecords<V, R> {
   async #warnOfUntracked(): Promise<void> {
     const { admin, cluster, name } = this.#queue;
     const { clock, timers } = cluster.runtime;
-    if (clock.monotonicMs() < this.#nextCheckMs) return;
+    if (cluster.runtime.allJobs !== undefined || clock.monotonicMs() < this.#nextCheckMs) return;
     this.#nextCheckMs = clock.monotonicMs() + UNTRACKED_CHECK_MS.interval;
     const compare = async (): Promise<void> => {
       const topic = this.#tracked.topicOf();
@@ -200,7 +226,7 @@ export class JobRecords<V, R> {
         (running > 0 && JOB_STATES.every((state) => counts[state] === 0))
       )
         cluster.warnOnce(
-          `queue: countJobs and listJobs omit the jobs of ${name} that are not tracked; use describe() and deadLetters, or give each job a jobId`,
+          `queue: countJobs and listJobs omit the jobs of ${name} that are not tracked. ${editionAdvice('allJobs')}`,
         );
     };
     // The call itself reports an outage or a denial.
@@ -330,7 +356,30 @@ export class JobRecords<V, R> {
     }
   }
 
-  /** A plain job can be found at the position that its id names. Other ids could only be found by a scan. */
+  async #plainRecordOf({ status, content, topic }: PlainJob): Promise<JobRecord<V, R>> {
+    const priority = PRIORITIES.find((role) => this.#queue.topics[role] === topic) ?? 'normal';
+    return jsonSafe({
+      ...(status as JobStatus<R>),
+      ...(await this.#decoded(status.queue, content)),
+      options: { priority },
+      tracked: false,
+    });
+  }
+
+  async #findPlain(id: string): Promise<PlainJob | undefined> {
+    const { clock } = this.#queue.cluster.runtime;
+    if (!this.#plain || clock.monotonicMs() < this.#plainDeniedUntilMs) return undefined;
+    try {
+      return await this.#plain.find(id);
+    } catch (error) {
+      // A page that may read only the statuses of its user must not be advised to get more permissions.
+      if (isDenied(error)) this.#plainDeniedUntilMs = clock.monotonicMs() + DENIED_MS;
+      else if (!(error instanceof ForeignTopicError)) throw error;
+      return undefined;
+    }
+  }
+
+  /** Without `allJobs`, a plain job is found only at the position that its id names. */
   async #untracked(id: string): Promise<JobRecord<V, R> | undefined> {
     const { cluster, name, topics, hasUntrackedIds } = this.#queue;
     const priority = PRIORITIES.find((role) => topics[role] === /^(.+)-\d+-\d+$/.exec(id)?.[1]);
@@ -341,17 +390,14 @@ export class JobRecords<V, R> {
       ));
     if (job) {
       const { state, attempts, timestamp: addedAt } = job;
-      return jsonSafe({
-        id,
-        queue: name,
-        state,
-        attempts,
-        addedAt,
-        ...(await this.#decoded(name, job)),
-        options: { priority },
-        tracked: false,
+      return await this.#plainRecordOf({
+        status: { id, queue: name, state, attempts, addedAt },
+        content: job,
+        topic: job.topic,
       });
     }
+    const plain = await this.#findPlain(id);
+    if (plain) return await this.#plainRecordOf(plain);
     if (isChildToken(id))
       cluster.warnOnce(
         `getJob found no child of a flow in ${name}; only the queue of the flow's root has its record`,

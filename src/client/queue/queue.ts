@@ -142,7 +142,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /**
    * Returns a job with its status, value and options, or undefined. It includes every change before the call.
-   * A job that is not tracked is found only while it is in the queue, and only if it has neither a delay nor `deduplication`.
+   * A job that is not tracked is found until it completes, within the limits in docs/reference/mixed-queues.md.
    */
   getJob<P = unknown, Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
     id: string,
@@ -169,17 +169,17 @@ export class Queue<V = unknown, R = unknown> {
     yield* (await this.#load()).tracked.events(options);
   }
 
-  /** Lists the tracked jobs in one state, including the children of this queue's flows. Requires feature level 18. */
+  /** Lists the jobs in one state, including the children of this queue's flows. Plain jobs require `allJobs`. Requires feature level 18. */
   listJobs(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
     return this.#call(options, ({ records }, kept) => records.list(kept));
   }
 
-  /** Counts the tracked jobs by state. `describe` counts all jobs. Requires feature level 18. */
+  /** Counts the jobs by state. Plain jobs require the client's `allJobs`, which the edition sets. Requires feature level 18. */
   countJobs(): Promise<JobStateCounts> {
     return this.#call(undefined, ({ records }) => records.count());
   }
 
-  /** Deletes finished tracked jobs with their dead letters, or cancels unfinished ones. Requires feature level 18. */
+  /** Deletes finished jobs with their dead letters, or cancels unfinished ones. Plain jobs require `allJobs`. Requires feature level 18. */
   clean(options: CleanJobsOptions): Promise<CleanedJobs> {
     return this.#call(options, ({ records }, kept) => records.clean(kept));
   }

@@ -1,7 +1,7 @@
 /** Sends commands to the leader of a status topic, and reads the statuses that it stores. */
 
 import { warnOfDefault } from '../../platform/editions.ts';
-import type { Api, RequestOf } from '../../protocol/api.ts';
+import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { type Receipt, receiptIn } from '../../protocol/job-receipts.ts';
@@ -27,6 +27,7 @@ import {
   JOBS_CLEANED_MAX,
   type JobCommandInput,
   type JobResult,
+  ONE_JOB,
   UpdateJobs,
 } from '../../protocol/messages/update-jobs.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
@@ -72,6 +73,11 @@ export interface StoredStatus extends JobStatus {
     readonly priority?: number;
     readonly isDead?: boolean;
     readonly isUnsent?: boolean;
+    readonly isHeld?: boolean;
+    /** Only a claimable job has these three. */
+    readonly order?: number;
+    readonly worker?: string;
+    readonly enteredAt?: number;
     /** The number of jobs that wait for the id. */
     readonly followers?: number;
   };
@@ -140,7 +146,7 @@ export async function hasStatusTopic(calls: AdminCalls, queue: string): Promise<
 export const isClaimable = ({ tracking }: StoredStatus): boolean =>
   tracking.token.startsWith(CLAIMABLE_TOKEN_PREFIX);
 
-interface TopicCounts {
+export interface TopicCounts {
   readonly counts: JobStateCounts;
   /** The number of waiting jobs without a ticket. */
   readonly held: number;
@@ -149,6 +155,7 @@ interface TopicCounts {
   readonly workers: number;
   /** The reason why new jobs are rejected, or empty. */
   readonly shortage: string;
+  readonly backlog?: ResponseOf<typeof DescribeJobs>['backlog'];
 }
 
 export class StatusTopic {
@@ -212,10 +219,11 @@ export class StatusTopic {
       claimable = [],
       workers = 0,
       shortage = '',
+      backlog,
     } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
     const byState = (numbers: readonly number[]) =>
       Object.fromEntries(JOB_STATES.map((state, at) => [state, numbers[at] ?? 0])) as JobStateCounts;
-    return { counts: byState(counts), held, claimable: byState(claimable), workers, shortage };
+    return { counts: byState(counts), held, claimable: byState(claimable), workers, shortage, backlog };
   }
 
   /** Returns the field of `DescribeJobs`, or undefined if the topic does not exist. */
@@ -267,6 +275,15 @@ export class StatusTopic {
       last = (await this.send({ ...command, request })).number ?? 0;
     }
     return count;
+  }
+
+  /** Like `clean`, but for one job. Returns false if it has changed its state, or if its parent still needs it. */
+  async cleanOne({ state, tracking: { token } }: StoredStatus): Promise<boolean> {
+    const request = uuidFrom(this.#calls.cluster.runtime.random.bytes(16));
+    return (
+      (await this.send({ type: JOB_COMMAND.clean, id: '', token, text: ONE_JOB + state, request })).number ===
+      1
+    );
   }
 
   /** Like `clean`, but only for the delayed jobs that BullMQ has added. The others have tickets to remove. */

@@ -12,6 +12,7 @@ import { numberOrNone } from './coercion.ts';
 import { conflictError, failing } from './errors.ts';
 import { clamped } from './jobs.ts';
 import { eventIdOf } from './listening.ts';
+import { OtherChanges } from './other-changes.ts';
 import { deleteIfUnused } from './queue-deletion.ts';
 import { listOf, SETTINGS } from './reading.ts';
 import type { QueueScope } from './scope.ts';
@@ -21,14 +22,18 @@ const TIME_MAX = Number.MAX_SAFE_INTEGER;
 
 export class Changing {
   readonly #scope: QueueScope;
+  readonly #others: OtherChanges;
 
   constructor(scope: QueueScope) {
     this.#scope = scope;
+    this.#others = new OtherChanges(scope);
   }
 
   async updateData({ id = '' }: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
     const value = JSON.stringify(data) ?? '{}';
-    await this.#scope.session.change('update', { id, value }).catch(failing({ command: 'updateData', id }));
+    await this.#scope.session
+      .change('update', { id, value })
+      .catch(this.#others.instead({ command: 'updateData', id }, { value: data ?? {} }));
   }
 
   async updateProgress(id: string, progress: JobProgress): Promise<void> {
@@ -47,28 +52,28 @@ export class Changing {
 
   async changeDelay(id: string, delay: number): Promise<void> {
     const operation = { command: 'changeDelay', id, state: 'delayed' };
-    await this.#scope.session.change('reschedule', { id, delayMs: clamped(delay) }).catch(failing(operation));
+    await this.#scope.session
+      .change('reschedule', { id, delayMs: clamped(delay) })
+      .catch(this.#others.instead(operation, { delayMs: Math.max(0, Math.ceil(delay)) }));
   }
 
   async changePriority(id: string, priority = 0, lifo = false): Promise<void> {
     const args = { id, priority: Number(priority), isFirst: Boolean(lifo) };
-    await this.#scope.session.change('reprioritize', args).catch(failing({ command: 'changePriority', id }));
+    await this.#scope.session
+      .change('reprioritize', args)
+      .catch(
+        this.#others.instead({ command: 'changePriority', id }, { priority: args.priority || 'normal' }),
+      );
   }
 
   async promote(id: string): Promise<void> {
     await this.#scope.session
       .change('promote', { id })
-      .catch(failing({ command: 'promote', id, state: 'delayed' }));
+      .catch(this.#others.instead({ command: 'promote', id, state: 'delayed' }, 'promote'));
   }
 
   async promoteJobs(count = JOBS_PER_CALL): Promise<number> {
-    return Number(
-      await this.#scope.session.change('retryAll', {
-        state: 'delayed',
-        limit: clamped(count),
-        untilMs: TIME_MAX,
-      }),
-    );
+    return await this.#retryAll('delayed', count);
   }
 
   async retryFinishedJob(
@@ -82,7 +87,7 @@ export class Changing {
     };
     await this.#scope.session
       .change('retry', { id, state, isFirst: Boolean(opts.lifo), ...resets })
-      .catch(failing({ command: 'reprocessJob', id, state }));
+      .catch(this.#others.instead({ command: 'reprocessJob', id, state }, 'retry'));
   }
 
   async retryFinishedJobs(
@@ -90,20 +95,32 @@ export class Changing {
     count = JOBS_PER_CALL,
     timestamp = applicationTimeMs(),
   ): Promise<number> {
-    return Number(
-      await this.#scope.session.change('retryAll', {
-        state,
-        limit: clamped(count),
-        untilMs: clamped(timestamp),
-      }),
-    );
+    return await this.#retryAll(state, count, clamped(timestamp));
+  }
+
+  /** Returns 1 if BullMQ must repeat its call. */
+  async #retryAll(
+    state: 'failed' | 'completed' | 'delayed',
+    count: number,
+    untilMs?: number,
+  ): Promise<number> {
+    const { session, others, link } = this.#scope;
+    if (await session.change('retryAll', { state, limit: clamped(count), untilMs: untilMs ?? TIME_MAX }))
+      return 1;
+    if (await others.mayExist()) await link.whole(this.#others.advance(state, untilMs));
+    return 0;
   }
 
   remove(jobId: string, withChildren: boolean): Promise<number> {
     const id = `${jobId}`;
-    const removing = async () =>
-      !(withChildren && (await this.#hasLocks(id))) &&
-      (await this.#scope.session.change('remove', { id, withChildren }));
+    const { session } = this.#scope;
+    const removing = async () => {
+      if (withChildren && (await this.#hasLocks(id))) return false;
+      // The owner reports success for an unknown job too, and the search for another API's job can be a scan.
+      const isOwn = session.hasOtherJobs && session.query('state', { id });
+      const [state, isGone] = await Promise.all([isOwn, session.change('remove', { id, withChildren })]);
+      return isGone && (Boolean(state) || (await this.#others.remove(id)));
+    };
     return this.#scope.link.order.hold(
       removing().then(Number, failing({ command: 'removeJob', id })),
       (method) => method === 'remove',
@@ -159,28 +176,37 @@ export class Changing {
 
   async drain(delayed: boolean): Promise<void> {
     while (await this.#scope.session.change('drain', { withDelayed: Boolean(delayed) }));
+    if (await this.#scope.others.mayExist())
+      await this.#others.drain(delayed ? ['delayed', 'waiting'] : ['waiting']);
   }
 
   async cleanJobsByState(state: string, untilMs: number, limit = 0): Promise<string[]> {
     const list = listOf(state);
-    const ids: string[] = [];
+    const idsMax = numberOrNone(limit) || TIME_MAX;
+    let ids: string[] = [];
     for (let hasMore = list !== undefined; list && hasMore; ) {
       const cleaned = await this.#scope.session.change('clean', {
         list,
         untilMs,
-        limit: (numberOrNone(limit) || TIME_MAX) - ids.length,
+        limit: idsMax - ids.length,
       });
       ids.push(...cleaned.ids);
       hasMore = cleaned.hasMore;
     }
+    if (list && (await this.#scope.others.mayExist()))
+      ids = ids.concat(await this.#others.clean(list, untilMs, idsMax - ids.length));
     await this.#scope.session.change('publish', { event: ['cleaned', null, 'count', String(ids.length)] });
     return list === 'waiting' || list === 'running' ? ids.reverse() : ids;
   }
 
   async obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
     const args = { withRunning: Boolean(force), limit: clamped(count) };
+    // BullMQ has just paused the queue, so the hint is current.
+    const hasOthers = await this.#scope.others.mayExist();
+    if (hasOthers) await this.#others.checkIdle(args.withRunning);
     if (await this.#scope.session.change('obliterate', args).catch(failing({ command: 'obliterate' })))
       return 1;
+    if (hasOthers) await this.#others.obliterate();
     let isDeleted = false;
     try {
       isDeleted = this.#scope.link.deletesOnObliterate && (await deleteIfUnused(this.#scope));

@@ -45,7 +45,7 @@ export class Connection {
   closing: Promise<void> | undefined;
   readonly #shared: SharedClient;
   readonly #claims: ClaimClient;
-  readonly #timeoutMs: number;
+  readonly timeoutMs: number;
   readonly #sessions = new Map<string, ClaimSession>();
   readonly #unfinished = new Set<Promise<unknown>>();
   #waits = new AbortController();
@@ -73,7 +73,7 @@ export class Connection {
     this.#shared = shared;
     this.#claims = ClaimClient.of(this.cluster);
     this.#claims.replicationFactor = replicationFactor;
-    this.#timeoutMs = timeoutMs;
+    this.timeoutMs = timeoutMs;
     this.#stopListening = this.cluster.events.on('retry', ({ topic = '', attempts, error }) => {
       const isOwn = this.#sessions.has(topic.slice(0, -statusTopicOf('').length));
       if (attempts < OUTAGE.attempts || !isOwn) return;
@@ -95,7 +95,7 @@ export class Connection {
     if (session) return session;
     session = this.#claims.session(queue, {
       // A worker that gave up on reporting a result would fail the job.
-      timeoutMs: this.role === 'caller' ? this.#timeoutMs : Number.POSITIVE_INFINITY,
+      timeoutMs: this.role === 'caller' ? this.timeoutMs : Number.POSITIVE_INFINITY,
       send: this.role === 'caller' ? creatingOnWrite() : undefined,
       nowMs: applicationTimeMs,
       onError: (error) => this.emit('error', error),
@@ -162,7 +162,7 @@ export class Connection {
   async #close(force: boolean, before: (() => Promise<void>) | undefined): Promise<void> {
     const { timers } = this.cluster.runtime;
     const { queue, timer } = this.#attending ?? {};
-    const timeoutMs = force ? 0 : this.role === 'caller' ? this.#timeoutMs : LEAVE_MS;
+    const timeoutMs = force ? 0 : this.role === 'caller' ? this.timeoutMs : LEAVE_MS;
     if (timer) timers.clear(timer);
     this.interrupt(true);
     await before?.();

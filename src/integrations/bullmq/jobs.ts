@@ -14,6 +14,8 @@ import { bullKeyOf, qualifiedNameOf, queueOf } from './names.ts';
 export type Headers = [name: string, value: string][];
 type Options = JobsOptions & { repeat?: object; prevMillis?: number };
 
+/** The name of a job that was added without one, as in Bull. */
+export const DEFAULT_NAME = '__default__';
 const HEADER = { options: 'bullmq.options', stack: 'bullmq.stacktrace', telemetry: 'bullmq.telemetry' };
 const FAILURE_FLAGS = { fail: 'fpof', continue: 'cpof', ignore: 'idof', remove: 'rdof' } as const;
 /** A failure must be recorded however long its message is. Three bytes per character stay below the node's limit. */

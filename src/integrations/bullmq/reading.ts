@@ -2,11 +2,12 @@
 
 import type { DependenciesOpts, JobJson, JobState, JobType } from 'bullmq';
 import { ClientError } from '../../client/errors.ts';
-import type { ChildState, JobListName } from '../../protocol/job-calls.ts';
+import type { ChildState, IndexRange, JobListName } from '../../protocol/job-calls.ts';
 import { parseJobKey } from '../../protocol/job-tracking.ts';
 import { indexRange, numberOrNone } from './coercion.ts';
 import { jobJsonOf } from './jobs.ts';
 import { bullKeyOf } from './names.ts';
+import { jsonOfOther, listOfOther, type OtherJob } from './other-jobs.ts';
 import { countSchedulers } from './schedulers.ts';
 import type { QueueScope } from './scope.ts';
 
@@ -42,18 +43,26 @@ export function listOf(type: string): JobListName | undefined {
 
 export class Reading {
   readonly #scope: QueueScope;
+  /** BullMQ looks up each id of a list in the same turn, and the lookup of a plain job can be a scan. */
+  readonly #listed = new Map<string, OtherJob>();
 
   constructor(scope: QueueScope) {
     this.#scope = scope;
   }
 
   async getJobData(jobId: string): Promise<JobJson | undefined> {
+    const listed = this.#listed.get(jobId);
+    this.#listed.delete(jobId);
     const job = await this.#scope.session.query('job', { id: `${jobId}` });
-    return job ? this.#scope.shownJob(jobJsonOf(job)) : undefined;
+    if (job) return this.#scope.shownJob(jobJsonOf(job));
+    const other = listed ?? (await this.#scope.others.find(`${jobId}`, 'read'));
+    return other && jsonOfOther(other);
   }
 
   async getState(jobId: string): Promise<JobState | 'unknown'> {
-    const state = await this.#scope.session.query('state', { id: `${jobId}` });
+    const own = await this.#scope.session.query('state', { id: `${jobId}` });
+    const other = own ? undefined : await this.#scope.others.find(`${jobId}`, 'read');
+    const state = other ? listOfOther(other) : own;
     return state === 'running' ? 'active' : (state ?? 'unknown');
   }
 
@@ -63,7 +72,9 @@ export class Reading {
   }
 
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
-    const job = await this.#scope.session.query('job', { id: `${jobId}` });
+    const own = await this.#scope.session.query('job', { id: `${jobId}` });
+    const other = own ? undefined : await this.#scope.others.find(`${jobId}`, 'read');
+    const job = other ? { ...other.status, result: jsonOfOther(other).returnvalue } : own;
     const status = job ? ['completed', 'failed'].indexOf(job.state) + 1 : -1;
     const missing = `Missing key for job ${this.#scope.toKey(jobId)}. isFinished`;
     return returnValue
@@ -94,26 +105,34 @@ export class Reading {
       this.#scope.session.query('counts', { dueBefore: delayedTimestamp }),
       types.includes('repeat') ? countSchedulers(this.#scope) : 0,
     ]);
-    return types.map((type) => (type === 'repeat' ? schedules : (counts[LISTS[type] as JobListName] ?? 0)));
+    const others = await this.#countOthers(delayedTimestamp);
+    return types.map((type) => {
+      const list = LISTS[type] as JobListName;
+      return type === 'repeat' ? schedules : (counts[list] ?? 0) + (others?.[list] ?? 0);
+    });
   }
 
-  getCountsPerPriority(priorities: number[]): Promise<number[]> {
-    return this.#scope.session.query('priorityCounts', { priorities: priorities.map(Number) });
+  async getCountsPerPriority(priorities: number[]): Promise<number[]> {
+    const counts = await this.#scope.session.query('priorityCounts', { priorities: priorities.map(Number) });
+    const { waiting = 0 } = (await this.#countOthers()) ?? {};
+    return counts.map((count, at) => count + (Number(priorities[at]) === 0 ? waiting : 0));
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
+    const listed: OtherJob[][] = [];
     const ranges = types.map(async (type) => {
       const list = LISTS[type];
       if (!list) return [];
-      const { items } = await this.#scope.session.range('list', {
-        list,
-        ...indexRange(start, end),
-        isReversed: !asc,
-      });
+      const { ids, others } = await this.#range(list, { ...indexRange(start, end), isReversed: !asc });
+      const items = ids.concat(others.map(({ status }) => status.id));
+      listed.push(others);
       // BullMQ reverses the states that Redis keeps in lists.
       return asc && (list === 'waiting' || list === 'running') ? items.reverse() : items;
     });
-    return (await Promise.all(ranges)) as [string][];
+    const lists = await Promise.all(ranges);
+    for (const job of listed.flat()) this.#listed.set(job.status.id, job);
+    if (this.#listed.size > 0) this.#scope.link.cluster.runtime.timers.soon(() => this.#listed.clear());
+    return lists as [string][];
   }
 
   async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
@@ -225,6 +244,28 @@ export class Reading {
   /** Without a limit and a running interval, the result is -2, as in Redis. */
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
     return (await this.#scope.session.query('throttledMs', { jobs: Number(maxJobs) || undefined })) ?? -2;
+  }
+
+  async #countOthers(dueBefore?: number): Promise<Record<JobListName, number> | undefined> {
+    const { others } = this.#scope;
+    return (await others.mayExist()) ? await others.count(dueBefore) : undefined;
+  }
+
+  /** The other jobs follow BullMQ's own in both directions. */
+  async #range(list: JobListName, range: IndexRange): Promise<{ ids: string[]; others: OtherJob[] }> {
+    const { session, others } = this.#scope;
+    const { start, end, isReversed = false } = range;
+    const { items: ids, total } = await session.range('list', { list, ...range });
+    if (!(await others.mayExist())) return { ids, others: [] };
+    if (start < 0 || end < -1) {
+      const size = total + (await others.count())[list];
+      const [first, last] = [start < 0 ? Math.max(0, size + start) : start, end < 0 ? size + end : end];
+      return last < 0
+        ? { ids: [], others: [] }
+        : await this.#range(list, { start: first, end: last, isReversed });
+    }
+    const last = end < 0 ? Number.POSITIVE_INFINITY : end - total;
+    return { ids, others: await others.slice(list, Math.max(0, start - total), last, isReversed) };
   }
 
   async #children(jobId: string, state: ChildState, start: number, end: number) {

@@ -4,6 +4,7 @@ import type { JobJson, WorkerOptions } from 'bullmq';
 import type { ClaimSession } from '../../client/queue/claims/claim-client.ts';
 import type { Connection } from './connection.ts';
 import { DEFAULT_PREFIX, queueNameOf } from './names.ts';
+import { OtherJobs } from './other-jobs.ts';
 import { databasePrefixOf, inDatabase, prefixOf } from './redis-options.ts';
 
 export class QueueScope {
@@ -17,6 +18,7 @@ export class QueueScope {
   /** The worker may change its options later. */
   readonly opts: Partial<WorkerOptions>;
   readonly #database: string;
+  #others: OtherJobs | undefined;
 
   constructor(link: Connection, name: string, opts: Partial<WorkerOptions>, ownsLink = true) {
     this.link = link;
@@ -30,6 +32,11 @@ export class QueueScope {
 
   get session(): ClaimSession {
     return this.link.session(this.queue);
+  }
+
+  get others(): OtherJobs {
+    this.#others ??= new OtherJobs(this.link, this.queue);
+    return this.#others;
   }
 
   /** Adds the Redis database to a prefix or key of the application, whose own keys never name it. */

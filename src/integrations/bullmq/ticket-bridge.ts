@@ -17,9 +17,8 @@ import type { ChangeArgs, Claimed, ClaimRequest, QueueEvent } from '../../protoc
 import { JOB_NAME_HEADER } from '../../protocol/job-tracking.ts';
 import type { Connection } from './connection.ts';
 import { conflictError } from './errors.ts';
+import { DEFAULT_NAME } from './jobs.ts';
 
-/** The name of a job that was added without one, as in Bull. */
-const DEFAULT_NAME = '__default__';
 const CONCURRENCY_MAX = 10_000;
 const CLOSE_MS = 1_000;
 
@@ -112,7 +111,7 @@ export class TicketBridge {
   /** The queue decides whether a failed job is retried, unless its error is an `UnrecoverableError`. */
   async finish(
     job: object,
-    { id, state, result = 'null', error = '', headers }: ChangeArgs<'finish'>,
+    { id, state, result = 'null', error = '', headers, metricsMinutes }: ChangeArgs<'finish'>,
   ): Promise<undefined> {
     const [stack = ''] = (JSON.parse(headers?.[0]?.[1] ?? '[]') as string[]).slice(-1);
     const { concurrency } = (job as { queue?: { concurrency?: number } }).queue ?? {};
@@ -126,14 +125,10 @@ export class TicketBridge {
       throw failure;
     });
     const isDone = state === 'completed';
-    this.#publish([
-      state,
-      id,
-      isDone ? 'returnvalue' : 'failedReason',
-      isDone ? result : error,
-      'prev',
-      'active',
-    ]);
+    this.#publish(
+      [state, id, isDone ? 'returnvalue' : 'failedReason', isDone ? result : error, 'prev', 'active'],
+      metricsMinutes,
+    );
   }
 
   async release({ id, delayMs = 0 }: ChangeArgs<'release'>): Promise<Claimed> {
@@ -226,8 +221,8 @@ export class TicketBridge {
     for (const { context, end } of this.#ready.splice(0)) end(() => context.postpone(delayMs));
   }
 
-  #publish(event: QueueEvent): void {
-    this.#session.change('publish', { event }).catch((error) => this.#link.report(error));
+  #publish(event: QueueEvent, metricsMinutes?: number): void {
+    this.#session.change('publish', { event, metricsMinutes }).catch((error) => this.#link.report(error));
   }
 }
 

@@ -248,8 +248,8 @@ export class Working {
   async #finish(job: object, args: ChangeArgs<'finish'>, fetchNext: boolean): Promise<Finished> {
     const { id, lock, error } = args;
     const finishedOn = applicationTimeMs();
-    if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(job, args), finishedOn };
     args.metricsMinutes = metricsMinutesOf(this.#scope.opts);
+    if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(job, args), finishedOn };
     args.next = this.#nextClaim(lock, fetchNext);
     const claimed = await this.#scope.session
       .change('finish', args)

@@ -145,7 +145,7 @@ export class Matcher {
   }
 
   /** Checks the id, the error and the age. Positions are applied by `skip`. */
-  matches({ id, error, failedAtMs }: DeadLetter): boolean {
+  matches({ id, error, failedAtMs }: Pick<DeadLetter, 'id' | 'error' | 'failedAtMs'>): boolean {
     return (
       (this.#ids?.has(id) ?? true) && error.includes(this.#errorIncludes) && failedAtMs <= this.#failedByMs
     );

@@ -47,14 +47,18 @@ interface Found {
   readonly letter: DeadLetter;
 }
 
+export function checkLetterLimit(limit: number): void {
+  if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_LETTERS_MAX)
+    throw invalid(`limit must be an integer from 1 to ${PAGE_LETTERS_MAX}, not ${shown(limit)}`);
+}
+
 export async function listDeadLetters(
   calls: AdminCalls,
   queue: string,
   { limit = 100, from = '0:0', ...filter }: ListDeadLettersOptions,
 ): Promise<DeadLetterPage> {
   checkQueueName(queue);
-  if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_LETTERS_MAX)
-    throw invalid(`limit must be an integer from 1 to ${PAGE_LETTERS_MAX}, not ${shown(limit)}`);
+  checkLetterLimit(limit);
   const matcher = new Matcher(filter, calls.cluster.runtime.clock.wallMs());
   const start = parsePosition(from);
   const log = await RemovalLog.open(calls, queue);

@@ -33,7 +33,7 @@ import { listDeadLetters } from './dead-letters.ts';
 import { contentOf, type DelayEntry, delayEntries, delayedIdOf, targetOf } from './delay-entries.ts';
 import type { DrainedJobs, DrainOptions, FoundJob } from './job-control-types.ts';
 import type { ListedJob } from './job-types.ts';
-import { discardJobs, jobsIn } from './jobs.ts';
+import { discardJobs, jobsIn, spanEndOf } from './jobs.ts';
 import { findTopic, offsetOf, type PartitionRef, partitionsOf } from './partition-reads.ts';
 import type { DeadLetter } from './types.ts';
 
@@ -95,14 +95,21 @@ async function cancelTracked(calls: AdminCalls, owner: string, id: string): Prom
 }
 
 /** Searches the queue for a job, and removes it unless it is running. */
-export async function cancelUntracked(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
-  const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id);
+export async function cancelUntracked(
+  calls: AdminCalls,
+  queue: string,
+  id: string,
+  scanMax?: number,
+): Promise<boolean> {
+  const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id, scanMax);
   // The queue of a flow's root owns its children, and can also cancel a running one.
   const { owner = queue } = trackingOf(job?.headers ?? []) ?? {};
   if (owner !== queue && (await cancelTracked(calls, owner, id))) return true;
   const remover = new Remover(calls, queue, 'the job was cancelled');
   try {
-    return (job ? await remover.fromQueue([job]) : await remover.fromDelayTopic(entry ? [entry] : [])) > 0;
+    return (
+      (job ? await remover.fromQueue([job]) : await remover.fromDelayTopic(entry ? [entry] : [])).length > 0
+    );
   } finally {
     await remover.close();
   }
@@ -124,7 +131,7 @@ export async function drainQueue(
     const remove = async (wanted: 'jobs' | 'retries') => {
       const isEnd = (entry: DelayEntry) => wanted === 'jobs' && isKept(entry);
       for await (const entries of inBatches(delayEntries(calls, queue, wanted), isEnd))
-        count += await remover.fromDelayTopic(entries);
+        count += (await remover.fromDelayTopic(entries)).length;
     };
     if (!options.delayed) await remove('retries');
     await remove('jobs');
@@ -136,7 +143,7 @@ export async function drainQueue(
         jobsIn(calls, queue, of, 0, undefined),
         ({ offset }) => offset >= end,
       ))
-        count += await remover.fromQueue(jobs);
+        count += (await remover.fromQueue(jobs)).length;
     }
     // Jobs may have begun a long backoff meanwhile.
     await remove('retries');
@@ -182,27 +189,27 @@ export class Remover {
     await calls.cluster.retry(deadlineMs, attempt, calls.signal).catch(() => {});
   }
 
-  /** Removes jobs of one partition, given in offset order, and returns the number of those that were not running. */
-  async fromQueue(listed: readonly ListedJob[]): Promise<number> {
+  /** Removes jobs of one partition, given in offset order, and returns those that were not running. */
+  async fromQueue(listed: readonly ListedJob[]): Promise<ListedJob[]> {
     const idle = listed.filter(({ state }) => state !== 'running');
     const verdicts = await Promise.all(idle.map((job) => this.#cancelTracked(job)));
     const jobs = idle.filter((_, at) => verdicts[at] !== JOB_VERDICT.busy);
     const ranges: { firstOffset: number; lastOffset: number }[] = [];
-    for (const { offset } of jobs) {
+    for (const job of jobs) {
       const last = ranges.at(-1);
-      if (last?.lastOffset === offset - 1) last.lastOffset = offset;
-      else ranges.push({ firstOffset: offset, lastOffset: offset });
+      if (last?.lastOffset === job.offset - 1) last.lastOffset = spanEndOf(job);
+      else ranges.push({ firstOffset: job.offset, lastOffset: spanEndOf(job) });
     }
     const discarded = jobs[0] ? await discardJobs(this.#calls, this.#queue, jobs[0], ranges) : [];
     const isDiscarded = ({ offset }: ListedJob) =>
       discarded.some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset);
     const removed = idle.filter((job, at) => verdicts[at] === JOB_VERDICT.applied || isDiscarded(job));
     await Promise.all(removed.map(({ headers }) => this.#reply(headers)));
-    return removed.length;
+    return removed;
   }
 
-  /** Returns the number of entries that had not left the delay topic yet. */
-  async fromDelayTopic(entries: readonly DelayEntry[]): Promise<number> {
+  /** Returns the entries that had not left the delay topic yet. */
+  async fromDelayTopic(entries: readonly DelayEntry[]): Promise<DelayEntry[]> {
     const topic = queueTopicNames(this.#queue).delayed;
     const removed = entries.map(async (entry) => {
       const { key, headers } = entry;
@@ -212,7 +219,8 @@ export class Remover {
       if (!ignored) await this.#reply(headers);
       return !ignored;
     });
-    return (await Promise.all(removed)).filter(Boolean).length;
+    const outcomes = await Promise.all(removed);
+    return entries.filter((_, at) => outcomes[at]);
   }
 
   close(): Promise<void> {
@@ -264,7 +272,7 @@ const headerOf = (headers: readonly RecordHeader[], name: string): Uint8Array | 
   headers.findLast(({ key }) => key === name)?.value;
 
 /** Returns the partitions that hold a queue's jobs, highest priority first. */
-async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
+export async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
   checkQueueName(queue);
   const names = queueTopicNames(queue);
   const foreign = await foreignTopics(calls, queue, ['high', 'low']);
@@ -276,7 +284,7 @@ async function jobPartitions(calls: AdminCalls, queue: string): Promise<Partitio
 }
 
 /** Finds an unfinished job without a status. Unless it is delayed or its id is its position, that scans the queue. */
-async function locate(
+export async function locate(
   calls: AdminCalls,
   queue: string,
   partitions: readonly PartitionRef[],
@@ -370,7 +378,7 @@ export async function ticketContentOf(
 }
 
 /** Returns the newest dead letter with this id, or that of one tracked job. */
-async function deadLetterOf(
+export async function deadLetterOf(
   calls: AdminCalls,
   queue: string,
   id: string,

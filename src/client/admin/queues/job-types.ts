@@ -21,7 +21,7 @@ export interface ListedJobState {
 export interface ListedJob extends ListedJobState, TopicPartition {
   /** The id of the job. */
   readonly id: string;
-  /** The offset of the job in its partition. */
+  /** The offset of the job in its partition. It is -1, like the partition, for a job that only the status topic has. */
   readonly offset: number;
   /** The time at which the job entered the queue, in milliseconds since the epoch. */
   readonly timestamp: number;

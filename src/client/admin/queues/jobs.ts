@@ -22,7 +22,7 @@ import { findTopic, type PartitionRef, partitionsOf, readCommitted } from './par
 
 const lenientDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const PAGE_BYTES_MAX = 16 * 2 ** 20;
-const OPTIONS = object({
+export const LIST_OPTIONS = object({
   state: oneOf(...SHARE_RECORD_STATES),
   limit: integer(1, 1_000),
   from: checkedLater,
@@ -30,13 +30,21 @@ const OPTIONS = object({
 
 type Offsets = { readonly firstOffset: number; readonly lastOffset: number };
 
+const spanEnds = new WeakMap<ListedJob, number>();
+
+/**
+ * Returns the last offset of the transaction markers and aborted records that follow a job of `jobsIn`, or else its own.
+ * They must be discarded with it: the leader would count them as waiting, and keep a range for each.
+ */
+export const spanEndOf = (job: ListedJob): number => spanEnds.get(job) ?? job.offset;
+
 export async function listJobs(
   calls: AdminCalls,
   queue: string,
   options: ListJobsOptions = {},
 ): Promise<JobPage> {
   checkQueueName(queue);
-  check('listJobs', OPTIONS, options);
+  check('listJobs', LIST_OPTIONS, options);
   const { limit = 100, from = '0:0:0' } = options;
   const start = /^(\d):(\d{1,9}):(\d{1,15})$/.exec(from)?.slice(1).map(Number) as
     | [number, number, number]
@@ -127,8 +135,17 @@ export async function* jobsIn(
     const skip = (at: number) => Math.max(at, rangeFrom(at)?.firstOffset ?? Number.POSITIVE_INFINITY);
     offset = (listed.at(-1)?.lastOffset ?? -1) + 1;
     hasMore = listed.length === SHARE_RANGES_PER_REQUEST_MAX;
-    for await (const record of readCommitted(calls, of, offset, skip))
-      yield jobOf(of, record, stateOf(rangeFrom(record.offset) as ListedShareRange));
+    const ended = (job: ListedJob, nextOffset: number) => {
+      const end = Math.min(nextOffset - 1, (rangeFrom(job.offset) as ListedShareRange).lastOffset);
+      if (end > job.offset) spanEnds.set(job, end);
+      return job;
+    };
+    let previous: ListedJob | undefined;
+    for await (const record of readCommitted(calls, of, offset, skip)) {
+      if (previous) yield ended(previous, record.offset);
+      previous = jobOf(of, record, stateOf(rangeFrom(record.offset) as ListedShareRange));
+    }
+    if (previous) yield ended(previous, offset);
   }
 }
 

@@ -24,9 +24,8 @@ import { removalTopicOf } from './removal-log.ts';
 import { QueueSurvey } from './survey.ts';
 import type { QueueDescription, QueuePartition } from './types.ts';
 
-export { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
+export { listAllDeadLetters, listAllJobs, removeAllDeadLetters } from './all-jobs.ts';
 export { cancelJob, drainQueue, findJob, setQueuePaused } from './job-control.ts';
-export { listJobs } from './jobs.ts';
 
 const QUEUE_GROUP = 'queue.group';
 const TARGETS = 'delay.targets';
@@ -137,13 +136,16 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
         `A worker gets no jobs, because a node has reached limits.${limit}; raise it, or stop unused workers`,
       );
   const partitions = counted.map(({ counts }) => counts);
+  const backlog = tracked?.backlog;
+  const rated = backlog ? [...counted, backlog] : counted;
   const rate = (field: 'completedPerMinute' | 'failedPerMinute') =>
-    uncounted.has('running') || counted.some((each) => each[field] < 0)
+    uncounted.has('running') || rated.some((each) => each[field] < 0)
       ? null
-      : counted.reduce((sum, each) => sum + each[field], 0);
+      : rated.reduce((sum, each) => sum + each[field], 0);
   const total = (state: 'waiting' | 'running' | 'retrying') =>
     partitions.reduce((sum, each) => sum + each[state], 0);
   const ages = partitions.flatMap(({ oldestAgeMs }) => oldestAgeMs ?? []);
+  if (backlog && backlog.oldestAgeMs >= 0) ages.push(backlog.oldestAgeMs);
   const { waiting = 0, running = 0, delayed = 0, failed: failedJobs = 0 } = tracked?.claimable ?? {};
   const claimable = { waiting, running, delayed, failed: failedJobs, workers: tracked?.workers ?? 0 };
   return {
@@ -153,8 +155,8 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
     running: total('running') + running,
     retrying: total('retrying'),
     delayed: (delays?.delayed ?? 0) + delayed,
-    schedules: delays?.schedules ?? 0,
-    dead,
+    schedules: (delays?.schedules ?? 0) + (backlog?.schedules ?? 0),
+    dead: dead + (survey.coversAllJobs ? failedJobs : 0),
     waitingChildren: tracked?.counts['waiting-children'] ?? 0,
     completed: tracked?.counts.completed ?? 0,
     oldestAgeMs: ages.length === 0 ? null : Math.max(...ages),

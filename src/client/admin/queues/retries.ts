@@ -91,7 +91,9 @@ export async function removeRetries(
     await calls.retry(async (failures) => {
       const current = failures === 0 ? retries : await findRetries(calls, queue, ids);
       for (const { key, job, entry } of current.filter(({ key }) => left.has(key)))
-        if (await (job ? remover.fromQueue([job]) : remover.fromDelayTopic(entry ? [entry] : [])))
+        if (
+          (await (job ? remover.fromQueue([job]) : remover.fromDelayTopic(entry ? [entry] : []))).length > 0
+        )
           left.delete(key);
       // A job that stays in a transaction for longer is being acknowledged by a worker.
       if (current.some(({ key }) => left.has(key)) && calls.cluster.runtime.clock.monotonicMs() < deadlineMs)

@@ -53,6 +53,10 @@ export class QueueSurvey {
     return new QueueSurvey(calls, queues, await calls.retry(() => requestTopics(calls.cluster, names, {})));
   }
 
+  get coversAllJobs(): boolean {
+    return this.#calls.cluster.runtime.allJobs === true;
+  }
+
   /** Returns the field `queue` of a topic's metadata. */
   ownerOf(topic: string): string | null | undefined {
     return this.#topics.get(topic)?.queue;

@@ -38,7 +38,7 @@ export interface QueueDescription extends JobCounts {
   readonly workers: number;
   /**
    * The jobs that BullMQ has added, and its workers. It is absent if there are none. The fields of the same names
-   * include these counts. Such a job has no dead letter when it fails, so `dead` does not include `failed`.
+   * include these counts. `dead` includes `failed` if the client has `allJobs`.
    */
   readonly claimable?: Readonly<Record<'waiting' | 'running' | 'delayed' | 'failed' | 'workers', number>>;
   /** The number of jobs completed in the last minute. It is null for 10 s after a leader change, and below feature level 18. */
@@ -55,7 +55,7 @@ export interface QueueDescription extends JobCounts {
 
 /** A job that was rejected or ran out of attempts. */
 export interface DeadLetter {
-  /** The position in the dead-letter topic as `partition:offset`. Unlike the job id, it is unique. */
+  /** The position in the dead-letter topic as `partition:offset`, or `job:NUMBER:ID` for a job of BullMQ. Unlike the job id, it is unique. */
   readonly position: string;
   /** The id of the job. */
   readonly id: string;

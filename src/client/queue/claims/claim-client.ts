@@ -203,6 +203,10 @@ export class ClaimSession {
     this.#send = options.send ?? ((lane, name, args, isChange) => lane.send(name, args, isChange));
   }
 
+  get hasOtherJobs(): JobOwner['hasOtherJobs'] {
+    return this.#lane.owner.hasOtherJobs;
+  }
+
   /**
    * Resolves once the change is durable. Other queues of a flow normally know of it by then.
    * @throws JobConflictError if the state of the job or queue rules it out

@@ -54,6 +54,8 @@ const waitCounts = new WeakMap<Cluster, number[]>();
 export class JobOwner {
   readonly cluster: Cluster;
   readonly queue: string;
+  /** The hint of the latest response. It is undefined while the queue has no status topic. */
+  hasOtherJobs: boolean | undefined = false;
   readonly #topic: string;
   readonly #replicationFactor: () => number | undefined;
   #submitted: Submitted[] = [];
@@ -79,18 +81,20 @@ export class JobOwner {
     const { cluster } = this;
     const topic = this.#topic;
     if (isChange) {
-      const { batches: all, outboxes } = await toLeader(
-        this,
-        topic,
-        RunJobCalls,
-        { topic, batches },
-        attempt,
-      );
+      const {
+        batches: all,
+        outboxes,
+        hasOtherJobs = false,
+      } = await toLeader(this, topic, RunJobCalls, { topic, batches }, attempt);
+      this.hasOtherJobs = hasOtherJobs;
       return all.map(({ results }) => ({ results, outboxes }));
     }
     const request = { topic, calls: batches[0]?.calls ?? [], waitMs };
-    if (waitMs === 0)
-      return [{ ...(await toLeader(this, topic, QueryJobs, request, attempt)), outboxes: [] }];
+    if (waitMs === 0) {
+      const { results, hasOtherJobs = false } = await toLeader(this, topic, QueryJobs, request, attempt);
+      this.hasOtherJobs = hasOtherJobs;
+      return [{ results, outboxes: [] }];
+    }
     const counts = waitCounts.get(cluster) ?? [];
     const free = counts.findIndex((count) => count < WAITS_PER_CONNECTION);
     const slot = free < 0 ? counts.length : free;
@@ -128,6 +132,7 @@ export class JobOwner {
       (error, failures) => {
         const isKnown = isMissing;
         isMissing = isUnknownTopic(error);
+        if (isMissing) this.hasOtherJobs = undefined;
         const factor = isWait ? idleBackoffFactor(cluster) : 1;
         const delayMs = isMissing && !isKnown ? 0 : factor * retryDelayMs(cluster.limits, failures, random);
         const isFinal = isMissing ? !mayCreate() : !isRetriable(error);
