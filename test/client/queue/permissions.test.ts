@@ -58,3 +58,25 @@ test('a worker needs permissions only on its own queue', async () => {
   expect(await roundTrip(3)).toBe('sent');
   await expect(roundTrip(4)).rejects.toMatchObject({ code: 'GROUP_AUTHORIZATION_FAILED' });
 });
+
+test('a principal that may not read plain jobs counts them, and fails to remove them', async () => {
+  const cluster = await startCluster({
+    edition: 2027,
+    config: { security: { acls: true, allowEveryoneIfNoAclFound: true } },
+  });
+  onTestFinished(() => cluster.stop());
+  const client = cluster.client();
+  const queue = client.queue('emails');
+  await queue.addMany([{ value: 1 }, { value: 2, jobId: 'tracked' }]);
+  await client
+    .admin()
+    .createAcls([
+      { permission: 'allow', principal: 'User:*', resource: 'topic', name: 'emails', operation: 'write' },
+    ]);
+  await expect.poll(() => queue.countJobs()).toMatchObject({ waiting: 2 });
+  expect((await queue.listJobs({ state: 'waiting' })).jobs).toMatchObject([{ id: 'tracked' }]);
+  expect(await queue.getJob('unknown')).toBeUndefined();
+  await expect(queue.clean({ state: 'waiting' })).rejects.toMatchObject({
+    code: 'TOPIC_AUTHORIZATION_FAILED',
+  });
+});

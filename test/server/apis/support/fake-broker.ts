@@ -197,6 +197,7 @@ export function resetWorld(): void {
       writeState: () => Promise.reject(new Error('the fake broker has no share partitions')),
     }),
     jobs: {
+      hasOtherJobs: () => false,
       update: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       read: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       settled: () => Promise.reject(new Error('the fake broker tracks no jobs')),
