@@ -4,6 +4,7 @@ import { warnOfDefault } from '../../platform/editions.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import type { CallFailure, ChangeArgs, JobChange, JobChangeResults } from '../../protocol/job-calls.ts';
 import { type Receipt, receiptIn } from '../../protocol/job-receipts.ts';
 import {
   ASIDE_KEY_PREFIX,
@@ -16,7 +17,12 @@ import {
   textBytes,
 } from '../../protocol/job-tracking.ts';
 import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
-import { CLAIMABLE_TOKEN_PREFIX, FAILURE_MARK, RunJobCalls } from '../../protocol/messages/job-calls.ts';
+import {
+  CLAIMABLE_TOKEN_PREFIX,
+  FAILURE_MARK,
+  JOB_CALL_LIMITS,
+  RunJobCalls,
+} from '../../protocol/messages/job-calls.ts';
 import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -288,23 +294,42 @@ export class StatusTopic {
 
   /** Like `clean`, but only for the delayed jobs that BullMQ has added. The others have tickets to remove. */
   async removeDelayedClaimable(expected: number): Promise<number> {
-    const { clock, random } = this.#calls.cluster.runtime;
-    const args = JSON.stringify({
-      list: 'delayed',
-      untilMs: Number.MAX_SAFE_INTEGER,
-      limit: JOBS_CLEANED_MAX,
-    });
+    const args = { list: 'delayed', untilMs: Number.MAX_SAFE_INTEGER, limit: JOBS_CLEANED_MAX } as const;
     let count = 0;
-    for (let last = 1; last > 0 && count < expected; count += last) {
-      const calls = [{ name: 'clean', args, nowMs: Math.floor(clock.wallMs()) }];
-      const batches = [{ session: uuidFrom(random.bytes(16)), sequence: 0, calls }];
-      const response = await this.#query(RunJobCalls, { topic: this.name, batches });
-      const result = response?.batches[0]?.results[0] ?? '{"ids":[]}';
-      if (result.startsWith(FAILURE_MARK))
-        throw new KafkaError('UNKNOWN_SERVER_ERROR', `delayed jobs could not be removed: ${result.slice(1)}`);
-      last = JSON.parse(result).ids.length;
-    }
+    for (let last = 1; last > 0 && count < expected; count += last)
+      last = (await this.changeClaimable('clean', [args]))[0]?.ids.length ?? 0;
     return count;
+  }
+
+  /**
+   * Runs calls on claimable jobs for an operator, and returns the results of those without a conflict. The queue's
+   * workers deliver the messages that they leave for other queues.
+   */
+  async changeClaimable<Name extends JobChange>(
+    name: Name,
+    all: readonly ChangeArgs<Name>[],
+  ): Promise<JobChangeResults[Name][]> {
+    const { clock, random } = this.#calls.cluster.runtime;
+    const session = uuidFrom(random.bytes(16));
+    const results: string[] = [];
+    while (results.length < all.length) {
+      const sequence = results.length;
+      const calls = all
+        .slice(sequence, sequence + JOB_CALL_LIMITS.calls)
+        .map((args) => ({ name, args: JSON.stringify(args), nowMs: Math.floor(clock.wallMs()) }));
+      const response = await this.#query(RunJobCalls, {
+        topic: this.name,
+        batches: [{ session, sequence, calls }],
+      });
+      if (!response?.batches[0]) break;
+      results.push(...response.batches[0].results);
+    }
+    return results.flatMap((text) => {
+      if (!text.startsWith(FAILURE_MARK)) return [JSON.parse(text)];
+      const failure: CallFailure = JSON.parse(text.slice(FAILURE_MARK.length));
+      if (typeof failure === 'string') return [];
+      throw errorFor(...failure);
+    });
   }
 
   /** Looks up statuses through the key index. If the topic does not exist, there are none. */

@@ -3,7 +3,6 @@
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { statusTopicOf } from '../../../protocol/job-tracking.ts';
 import { check } from '../../option-rules.ts';
-import { JobConflictError } from '../../queue/claims/call-lane.ts';
 import { lastStackOf } from '../../queue/job-details.ts';
 import { isClaimable, type StoredStatus } from '../../queue/status-topic.ts';
 import { unsupported } from '../../queue/unsupported.ts';
@@ -28,6 +27,7 @@ import type {
 /** The position of a failed job of BullMQ. Its order names one failure, so it never selects a later one. */
 const POSITION = /^job:\d+:(.+)$/s;
 const positionOf = ({ id, tracking }: StoredStatus) => `job:${tracking.order}:${id}`;
+const REDRIVE = { state: 'failed', resetsAttempts: true, resetsStarts: true } as const;
 const none: Pages<never> = async () => NO_JOBS;
 
 export async function listAllJobs(
@@ -124,28 +124,21 @@ export async function removeAllDeadLetters(
   );
   const stored = new StoredJobs(calls, queue);
   const { pages, matches } = failedJobs(calls, stored, filter);
-  const remove = ({ id, tracking: { order } }: StoredStatus) =>
-    (action === 'purge'
-      ? stored.session.change('purge', { id, order })
-      : stored.session.change('retry', {
-          id,
-          order,
-          state: 'failed',
-          resetsAttempts: true,
-          resetsStarts: true,
-        })
-    ).then(
-      () => count++,
-      // Another operator was first.
-      (error) => error instanceof JobConflictError || Promise.reject(error),
-    );
   const { claimable, backlog } = (await stored.count()) ?? {};
   for await (const batch of batchesOf(pages, claimable?.failed ?? 0)) {
     const selected = batch.filter(matches);
     if (selected.length === 0) continue;
     if (!backlog) throw unsupported(FEATURE_LEVEL.allJobs, "redriving or purging BullMQ's jobs requires");
     if (calls.signal?.aborted) throw abortedError(calls.signal);
-    await Promise.all(selected.map(remove));
+    // A job that another operator has changed meanwhile has another order, and is not counted.
+    const named = selected.map(({ id, tracking: { order } }) => ({ id, order }));
+    const done = await (action === 'purge'
+      ? stored.topic.changeClaimable('purge', named)
+      : stored.topic.changeClaimable(
+          'retry',
+          named.map((job) => ({ ...job, ...REDRIVE })),
+        ));
+    count += done.length;
     options.onProgress?.(count);
   }
   return { count, skipped };

@@ -2,7 +2,6 @@
 
 import type { JobContent } from '../../../protocol/job-tracking.ts';
 import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
-import { ClaimClient, type ClaimSession } from '../../queue/claims/claim-client.ts';
 import type { JobState } from '../../queue/job-status.ts';
 import {
   hasStatusTopic,
@@ -27,23 +26,11 @@ export class StoredJobs {
   readonly topic: StatusTopic;
   readonly #calls: AdminCalls;
   readonly #queue: string;
-  #session: ClaimSession | undefined;
 
   constructor(calls: AdminCalls, queue: string) {
     this.topic = new StatusTopic(calls, queue);
     this.#calls = calls;
     this.#queue = queue;
-  }
-
-  get session(): ClaimSession {
-    const { cluster, timeoutMs } = this.#calls;
-    // A worker delivers the messages to other queues that this session could not.
-    this.#session ??= ClaimClient.of(cluster).session(this.#queue, {
-      timeoutMs,
-      mayCreate: false,
-      onError() {},
-    });
-    return this.#session;
   }
 
   /** Returns undefined unless the queue has a status topic that can list its jobs. */

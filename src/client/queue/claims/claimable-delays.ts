@@ -9,14 +9,18 @@ import { ClientError } from '../../errors.ts';
 import type { DelayedJob, JobSchedule, QueueWriteOptions } from '../add-types.ts';
 import type { QueueContext } from '../context.ts';
 import { decodeValue } from '../job-content.ts';
+import { ClaimClient, type ClaimSession } from './claim-client.ts';
 
 export class ClaimableDelays<V> {
   readonly #context: QueueContext<V>;
   readonly #stored: StoredJobs;
+  readonly #calls: AdminCalls;
+  #opened: ClaimSession | undefined;
 
   constructor(context: QueueContext<V>) {
     this.#context = context;
-    this.#stored = new StoredJobs(new AdminCalls(context.cluster, {}), context.name);
+    this.#calls = new AdminCalls(context.cluster, {});
+    this.#stored = new StoredJobs(this.#calls, context.name);
   }
 
   readonly jobs: Pages<DelayedJob<V>> = async (limit, from) => {
@@ -29,7 +33,7 @@ export class ClaimableDelays<V> {
   readonly schedules: Pages<JobSchedule<V>> = async (limit, from) => {
     if (!(await this.#hasSchedules())) return NO_JOBS;
     const start = Number(from) || 0;
-    const { items, total } = await this.#stored.session.range('schedules', { start, end: start + limit - 1 });
+    const { items, total } = await this.#session.range('schedules', { start, end: start + limit - 1 });
     const found = await Promise.all(items.map(([id]) => this.#read(id)));
     return {
       jobs: found.flatMap((each) => each ?? []),
@@ -48,7 +52,17 @@ export class ClaimableDelays<V> {
         'INVALID_STATE',
         `${id} is a job scheduler of BullMQ, which a transaction cannot remove; call unschedule without one`,
       );
-    return await this.#stored.session.change('removeSchedule', { id });
+    return await this.#session.change('removeSchedule', { id });
+  }
+
+  get #session(): ClaimSession {
+    const { cluster, timeoutMs } = this.#calls;
+    this.#opened ??= ClaimClient.of(cluster).session(this.#context.name, {
+      timeoutMs,
+      mayCreate: false,
+      onError() {},
+    });
+    return this.#opened;
   }
 
   async #count() {
@@ -60,7 +74,7 @@ export class ClaimableDelays<V> {
   }
 
   async #read(id: string): Promise<JobSchedule<V> | undefined> {
-    const schedule: Schedule | null = await this.#stored.session.query('schedule', { id });
+    const schedule: Schedule | null = await this.#session.query('schedule', { id });
     if (!schedule) return undefined;
     const { job, nextAt, cron = '', timeZone = 'UTC', everyMs = null } = schedule;
     const headers = (job.headers ?? []).map(([key, text]) => ({ key, value: textBytes(text) }));
