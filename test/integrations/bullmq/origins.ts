@@ -102,7 +102,7 @@ export function sceneOn(
   };
 }
 
-export const soon = <T>(read: () => T | Promise<T>) => expect.poll(read, { interval: 20 });
+export const soon: typeof expect.poll = (read) => expect.poll(read, { interval: 20 });
 
 /** Adds a job from each origin, and brings them all into a state. */
 export async function fill(scene: Scene, state: State, origins: readonly Origin[] = ORIGINS): Promise<void> {
