@@ -36,6 +36,7 @@ function connect(sasl?: Credentials): Odradek {
   return new Odradek({
     bootstrap,
     oneAddress: true,
+    allJobs: true,
     clientId: CLIENT_ID,
     json: { numbers: 'exact' },
     ...(sasl && { sasl }),

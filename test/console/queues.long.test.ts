@@ -72,13 +72,39 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     await column('Jobs', 2).toEqual(['welcome']);
     await follow('Delayed (1)');
     await column('Jobs', 2).toEqual(['digest']);
-    await follow('Failed (1)');
-    await column('Jobs', 2).toEqual(['bounce']);
-    await open('queues/mails/failed?job=1');
+    await follow('Dead letters (1)');
+    await click('1');
     await fact('Name').toBe('bounce');
     await fact('Log').toBe(MARKUP);
     await fact('Stack').toContain('Error: no mailbox');
     await expectAccessible();
+  });
+
+  test('counts and lists each job of a mixed queue once', async () => {
+    const bull = new BullQueue('mails', { connection: {} }, odradekBackend(client));
+    const queue = cluster.client({ allJobs: true }).queue('mails');
+    await Promise.all([bull.add('bounce', 'bad'), queue.add('bad')]);
+    await fail(queue, 2);
+    await bull.add('welcome', 'bull');
+    await bull.upsertJobScheduler('yearly', { pattern: '0 0 1 7 *' });
+    await bull.close();
+    await queue.add(7, { jobId: 'a' });
+    await queue.add('plain');
+    await queue.add('later', { delayMs: HOUR_MS });
+    await open('queues');
+    await column('Queues', 6).toEqual(['2']);
+    await column('Queues', 8).toEqual(['2']);
+    await follow('mails');
+    await column('Jobs', 5).toEqual(['7', '"bull"', '"plain"']);
+    await follow('Delayed (2)');
+    await column('Jobs', 5).toEqual(['"later"', '{}']);
+    await follow('Schedules (1)');
+    await column('Schedules', 1).toEqual(['yearly']);
+    await follow('Dead letters (2)');
+    await eventually(() => page.locator('.dead-letters li').count()).toBe(2);
+    await page.getByRole('button', { name: 'Redrive all' }).click();
+    await click('Redrive');
+    await counts(queue).toMatchObject({ dead: 0, waiting: 5 });
   });
 
   test('shows the keys with the largest backlogs as text', async () => {
@@ -272,7 +298,7 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     };
     await add();
     await eventually(() => queue.getJob('urgent')).toMatchObject({ options: { priority: 7, attempts: 2 } });
-    await follow('All tracked');
+    await follow('By state');
     await column('Jobs', 3).toEqual(['normal', 'normal', '7']);
     await expectAccessible();
     await add();

@@ -10,6 +10,7 @@ import { admin } from '../session.ts';
 import { counted, time } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
+import { isInStatusTopic } from './job-details.tsx';
 import { JobDialog } from './job-dialog.tsx';
 import type { TabProps } from './queue-access.ts';
 import { type Removal, RemoveDialog } from './remove-dialog.tsx';
@@ -130,11 +131,14 @@ async function loadPage(name: string, search: string, from: string | undefined) 
   });
   const actions: Removal['action'][] = [];
   if (page.letters.length > 0) {
-    const [main, dead] = await admin().describeTopics([name, queueTopicNames(name).dead], {
+    const { status, dead } = queueTopicNames(name);
+    const holders = new Set(page.letters.map((letter) => (isInStatusTopic(letter) ? status : dead)));
+    const [main, ...others] = await admin().describeTopics([name, ...holders], {
       includeAuthorizedOperations: true,
     });
-    if (allows(dead, 'write') && allows(main, 'write')) actions.push('Redrive');
-    if (allows(dead, 'write')) actions.push('Purge');
+    const mayRemove = others.every((topic) => allows(topic, 'write'));
+    if (mayRemove && allows(main, 'write')) actions.push('Redrive');
+    if (mayRemove) actions.push('Purge');
   }
   return { ...page, actions };
 }

@@ -1,4 +1,4 @@
-/** Lists the contents of a queue's delay topic: delayed jobs and schedules. */
+/** Lists a queue's delayed jobs and schedules. */
 
 import { useMemo } from 'preact/hooks';
 import type { DelayedJob, JobSchedule } from '../../client/index.ts';
@@ -12,13 +12,14 @@ import type { Column } from '../ui/table.tsx';
 import { type Action, Actions, Facts, headersText, textOf } from './job-details.tsx';
 import { ID_COLUMN, JobList, PAGE_JOBS, relative, VALUE_COLUMN } from './job-list.tsx';
 import type { TabProps } from './queue-access.ts';
-import { ClaimableLink, List } from './tracked-jobs.tsx';
+import { List } from './tracked-jobs.tsx';
 
 type Schedule = JobSchedule<Uint8Array>;
 
 export function DelayedJobs(props: TabProps) {
   const { jobs, queue } = props;
   const claimable = queue.claimable?.delayed ?? 0;
+  // The list by state has the names of BullMQ's jobs, but not the long backoffs of the others.
   if (claimable > 0 && claimable === queue.delayed)
     return (
       <section class="panel jobs">
@@ -27,11 +28,6 @@ export function DelayedJobs(props: TabProps) {
     );
   return (
     <section class="panel jobs">
-      {claimable > 0 && (
-        <div class="panel-head">
-          <ClaimableLink queue={queue} state="delayed" />
-        </div>
-      )}
       <JobList
         what="delayed jobs"
         load={async (from) => (await jobs.delayPages()).jobs(PAGE_JOBS, from)}
@@ -124,7 +120,11 @@ function ScheduleDialog({
           />
         )}
       </div>
-      <Actions actions={schedule && mayWrite('delayed') ? [remove] : []} changed={changed} close={close} />
+      <Actions
+        actions={schedule && mayWrite(schedule.bullmq ? 'status' : 'delayed') ? [remove] : []}
+        changed={changed}
+        close={close}
+      />
     </Dialog>
   );
 }

@@ -96,3 +96,7 @@ export function Actions({ actions, changed, close }: ActionsProps) {
     </div>
   );
 }
+
+/** True for a failed job of BullMQ, which is in the status topic and has no record in the dead-letter topic. */
+export const isInStatusTopic = ({ position }: { readonly position: string }): boolean =>
+  position.startsWith('job:');

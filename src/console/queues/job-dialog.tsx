@@ -10,7 +10,7 @@ import { admin } from '../session.ts';
 import { duration, time } from '../text/format.ts';
 import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
-import { type Action, Actions, endOf, Facts, headersText, textOf } from './job-details.tsx';
+import { type Action, Actions, endOf, Facts, headersText, isInStatusTopic, textOf } from './job-details.tsx';
 import type { TabProps } from './queue-access.ts';
 
 /** An unfinished job with a status is found by one lookup. Any other may require a scan, so it is polled rarely. */
@@ -70,7 +70,7 @@ const recordOf = (queue: string, { job, deadLetter }: FoundJob) =>
   job ?? (deadLetter && { topic: queueTopicNames(queue).dead, ...parsePosition(deadLetter.position) });
 
 async function find({ queue, jobs, id, letter }: Props): Promise<Found | undefined> {
-  if (letter) return { id, state: 'failed', deadLetter: letter };
+  if (letter && !isInStatusTopic(letter)) return { id, state: 'failed', deadLetter: letter };
   const found = await admin().findJob(queue.name, id);
   if (!found?.status) return found;
   const [tracked, log] = await Promise.all([jobs.getJob(id), jobs.getJobLogs(id).catch(withoutLog)]);

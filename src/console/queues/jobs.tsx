@@ -1,12 +1,11 @@
 import type { ListedJob } from '../../client/index.ts';
 import { go, route } from '../navigation.ts';
-import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
-import { count, counted, duration, time } from '../text/format.ts';
+import { count, duration, time } from '../text/format.ts';
 import type { Column } from '../ui/table.tsx';
 import { ID_COLUMN, JobList, PAGE_JOBS, VALUE_COLUMN } from './job-list.tsx';
 import type { TabProps } from './queue-access.ts';
-import { ClaimableLink, List } from './tracked-jobs.tsx';
+import { List } from './tracked-jobs.tsx';
 
 const STATES = ['waiting', 'running', 'retrying'] as const;
 
@@ -15,19 +14,9 @@ export function Jobs(props: TabProps) {
   const { queue } = props;
   const { path, query } = route.value;
   const { claimable } = queue;
-  // BullMQ's jobs are listed by state, and take the place of a list of records that would be empty.
-  const showsClaimable =
-    claimable !== undefined && queue.partitions.every((of) => of.waiting + of.running + of.retrying === 0);
-  const first = showsClaimable
-    ? claimable.waiting === 0 && claimable.running > 0
-      ? 'running'
-      : 'waiting'
-    : undefined;
+  // Only the lists by state have the names and the progress of BullMQ's jobs. They include all other jobs.
+  const first = claimable && (STATES.find((each) => queue[each] > 0) ?? 'waiting');
   const state = STATES.find((each) => each === query.state) ?? first;
-  const held =
-    queue.waiting -
-    (claimable?.waiting ?? 0) -
-    queue.partitions.reduce((sum, { waiting }) => sum + waiting, 0);
   return (
     <section class="panel jobs">
       <div class="panel-head">
@@ -36,20 +25,13 @@ export function Jobs(props: TabProps) {
           value={state ?? ''}
           onChange={({ currentTarget }) => go(path, { state: currentTarget.value })}
         >
-          {!showsClaimable && <option value="">All states</option>}
+          {!claimable && <option value="">All states</option>}
           {STATES.map((each) => (
             <option key={each}>{each}</option>
           ))}
         </select>
-        {!showsClaimable && <ClaimableLink queue={queue} state="waiting" />}
-        {!showsClaimable && <ClaimableLink queue={queue} state="running" />}
-        {held > 0 && !showsClaimable && (
-          <a href={linkTo(['queues', queue.name, 'tracked'])}>
-            {counted(held, 'more job')} with a numeric priority
-          </a>
-        )}
       </div>
-      {showsClaimable && state ? (
+      {claimable && state ? (
         <List {...props} state={state} what={`${state} jobs`} />
       ) : (
         <JobList

@@ -7,7 +7,7 @@ import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
-import { counted, shortCount } from '../text/format.ts';
+import { counted } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
 import { Tabs } from '../ui/tabs.tsx';
@@ -21,7 +21,7 @@ import { queueNamed, queuePath } from './names.ts';
 import { type TabProps, useQueueAccess } from './queue-access.ts';
 import { QueueActions } from './queue-actions.tsx';
 import { Problems } from './queues-page.tsx';
-import { CompletedJobs, FailedJobs, TrackedJobs, WaitingParents } from './tracked-jobs.tsx';
+import { CompletedJobs, JobsByState, WaitingParents } from './tracked-jobs.tsx';
 
 interface Tab {
   readonly name: string;
@@ -36,9 +36,8 @@ const TABS: readonly [Tab, ...Tab[]] = [
   { name: 'schedules', title: 'Schedules', View: Schedules, figure: 'schedules' },
   { name: 'parents', title: 'Waiting parents', View: WaitingParents, figure: 'waitingChildren' },
   { name: 'completed', title: 'Completed', View: CompletedJobs, figure: 'completed' },
-  { name: 'failed', title: 'Failed', View: FailedJobs },
   { name: 'dead', title: 'Dead letters', View: DeadLetters, figure: 'dead' },
-  { name: 'tracked', title: 'All tracked', View: TrackedJobs },
+  { name: 'tracked', title: 'By state', View: JobsByState },
 ];
 
 const FIGURES: Readonly<Record<string, Figure>> = {
@@ -58,7 +57,8 @@ export function QueuePage() {
   const feed = useMemo(() => new Feed(() => describe(name), 2_000), [name]);
   useFeeds(feed);
   const access = useQueueAccess(name);
-  const tab = TABS.find((each) => each.name === tabName) ?? TABS[0];
+  // BullMQ's failed jobs used to have a tab of their own.
+  const tab = TABS.find((each) => each.name === (tabName === 'failed' ? 'dead' : tabName)) ?? TABS[0];
   const queue = feed.value.value;
   const props = queue && access && { ...access, queue, changed: () => feed.refresh() };
   return (
@@ -93,10 +93,7 @@ export function QueuePage() {
           </dl>
           <Tabs
             label="Lists of jobs"
-            // Only BullMQ's jobs fail without a dead letter.
-            tabs={TABS.filter((each) => each.name !== 'failed' || each === tab || props.queue.claimable).map(
-              (each) => ({ name: each.name, title: titleOf(each, props.queue) }),
-            )}
+            tabs={TABS.map((each) => ({ name: each.name, title: titleOf(each, props.queue) }))}
             chosen={tab.name}
             linkOf={(each) => linkTo(queuePath(name, each))}
           />
@@ -114,12 +111,8 @@ async function describe(name: string): Promise<QueueDescription> {
   return admin().describeQueue(name);
 }
 
-const titleOf = ({ name, title, figure }: Tab, queue: QueueDescription): string =>
-  name === 'failed' && queue.claimable?.failed
-    ? `${title} (${shortCount(queue.claimable.failed)})`
-    : figure && figureOf(queue, figure) !== 0
-      ? `${title} (${figureText(queue, figure)})`
-      : title;
+const titleOf = ({ title, figure }: Tab, queue: QueueDescription): string =>
+  figure && figureOf(queue, figure) !== 0 ? `${title} (${figureText(queue, figure)})` : title;
 
 function FindJob() {
   const [id, setId] = useState('');

@@ -1,4 +1,4 @@
-/** Lists a queue's tracked jobs by state. Only these have a record while they wait for children, or once finished. */
+/** Lists a queue's jobs by state. Only tracked ones have a record while they wait for children, or once finished. */
 
 import { useMemo } from 'preact/hooks';
 import type { JobRecord, JobState } from '../../client/index.ts';
@@ -6,8 +6,7 @@ import { printable } from '../../platform/text/printable.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
-import { linkTo } from '../route.ts';
-import { count, counted, duration, shortCount } from '../text/format.ts';
+import { count, duration, shortCount } from '../text/format.ts';
 import type { Column } from '../ui/table.tsx';
 import { textOf } from './job-details.tsx';
 import { Excerpt, ID_COLUMN, JobList, PAGE_JOBS, relative, VALUE_COLUMN } from './job-list.tsx';
@@ -25,26 +24,7 @@ export const WaitingParents = (props: TabProps) => (
   </section>
 );
 
-export const FailedJobs = (props: TabProps) => (
-  <section class="panel jobs">
-    <List {...props} state="failed" what="failed jobs" />
-  </section>
-);
-
-/** Links to the jobs in a state that BullMQ has added, which no list of records has. */
-export function ClaimableLink({
-  queue,
-  state,
-}: Pick<TabProps, 'queue'> & { readonly state: 'waiting' | 'running' | 'delayed' }) {
-  const jobs = queue.claimable?.[state] ?? 0;
-  return jobs === 0 ? null : (
-    <a href={linkTo(['queues', queue.name, 'tracked'], { state })}>
-      {counted(jobs, `${state} job`)} from BullMQ
-    </a>
-  );
-}
-
-export function TrackedJobs(props: TabProps) {
+export function JobsByState(props: TabProps) {
   const { path, query } = route.value;
   const state = JOB_STATES.find((each) => each === query.state) ?? 'waiting';
   // The list shows the error if this fails.
@@ -66,7 +46,7 @@ export function TrackedJobs(props: TabProps) {
           ))}
         </select>
       </div>
-      <List {...props} state={state} what={`tracked jobs in the state ${state}`} />
+      <List {...props} state={state} what={`jobs in the state ${state}`} />
     </section>
   );
 }
@@ -84,10 +64,12 @@ export function List({
       load={(from) => jobs.listJobs({ state, from, limit: PAGE_JOBS, order: isFinal ? 'newest' : 'oldest' })}
       columns={[ID_COLUMN, ...(queue.claimable ? [NAME] : []), ...COLUMNS[state], VALUE_COLUMN]}
     >
-      <p>
-        This list has only tracked jobs: those with a jobId, in a flow, from BullMQ, or of a queue with the
-        option track.
-      </p>
+      {(state === 'completed' || state === 'cancelled') && (
+        <p>
+          This list has only tracked jobs: those with a jobId, in a flow, from BullMQ, or of a queue with the
+          option track.
+        </p>
+      )}
     </JobList>
   );
 }
