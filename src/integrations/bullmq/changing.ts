@@ -33,7 +33,7 @@ export class Changing {
     const value = JSON.stringify(data) ?? '{}';
     await this.#scope.session
       .change('update', { id, value })
-      .catch(this.#others.instead({ command: 'updateData', id }, { value: data ?? {} }));
+      .catch(this.#others.instead({ command: 'updateData', id }, { value: data === undefined ? {} : data }));
   }
 
   async updateProgress(id: string, progress: JobProgress): Promise<void> {
@@ -113,11 +113,13 @@ export class Changing {
 
   remove(jobId: string, withChildren: boolean): Promise<number> {
     const id = `${jobId}`;
-    const { session } = this.#scope;
+    const { session, link } = this.#scope;
     const removing = async () => {
       if (withChildren && (await this.#hasLocks(id))) return false;
       // The owner reports success for an unknown job too, and the search for another API's job can be a scan.
-      const isOwn = session.hasOtherJobs && session.query('state', { id });
+      // The hint is current only after the query for locks.
+      const mayBeOther = link.cluster.runtime.allJobs && (session.hasOtherJobs || !withChildren);
+      const isOwn = mayBeOther && session.query('state', { id });
       const [state, isGone] = await Promise.all([isOwn, session.change('remove', { id, withChildren })]);
       return isGone && (Boolean(state) || (await this.#others.remove(id)));
     };

@@ -50,13 +50,17 @@ export class OtherChanges {
   /** Returns false if the job is running, or if its parent still needs it. */
   async remove(id: string): Promise<boolean> {
     const { others } = this.#scope;
-    const job = await others.find(id, 'change');
-    if (!job) return true;
-    if (job.status.state === 'running') return false;
-    return (
-      (await (isPlain(job) ? others.plain.remove([job], REASON) : this.#removeTracked([job.status]))).length >
-      0
-    );
+    // The job may move, or be removed by another client, between its lookup and its removal.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const job = await others.find(id, 'change');
+      if (!job) return true;
+      if (job.status.state === 'running') return false;
+      const removed = await (isPlain(job)
+        ? others.plain.remove([job], REASON)
+        : this.#removeTracked([job.status]));
+      if (removed.length > 0) return true;
+    }
+    return false;
   }
 
   /** Removes the jobs that had entered a list by a time, and returns their ids. Running jobs are locked, and stay. */
@@ -119,18 +123,21 @@ export class OtherChanges {
       for await (const { id } of queue.schedules()) await queue.unschedule(id);
       for await (const running of this.#trackedUntil('running', UNLIMITED))
         await Promise.all(running.map(({ id }) => queue.cancel(id)));
-      await this.drain(['waiting-children']);
+      await queue.clean({ state: 'waiting-children' });
       await queue.drain({ delayed: true });
-      await this.drain(['delayed', 'waiting']);
-      for (const state of ['failed', 'cancelled', 'completed'] as const) await queue.clean({ state });
+      for (const state of ['retrying', 'delayed', 'waiting', 'failed', 'cancelled', 'completed'] as const)
+        await queue.clean({ state });
     });
   }
 
   async *#removeAll(list: JobListName, untilMs: number, room: () => number): AsyncGenerator<string[]> {
     const { plain } = this.#scope.others;
+    // This queue has the records of its flows' children, but an unfinished child belongs to the queue in which it runs.
+    const isOwn = ({ queue, finishedAt }: StoredStatus) =>
+      queue === this.#scope.queue || finishedAt !== undefined;
     for (const state of STATES[list]) {
       for await (const statuses of this.#trackedUntil(state, untilMs))
-        yield await this.#removeTracked(statuses.slice(0, room()));
+        yield await this.#removeTracked(statuses.filter(isOwn).slice(0, room()));
       for await (const jobs of plain.until(state, untilMs))
         yield (await plain.remove(jobs.slice(0, room()), REASON)).map(({ status }) => status.id);
     }

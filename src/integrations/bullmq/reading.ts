@@ -105,7 +105,7 @@ export class Reading {
       this.#scope.session.query('counts', { dueBefore: delayedTimestamp }),
       types.includes('repeat') ? countSchedulers(this.#scope) : 0,
     ]);
-    const others = await this.#countOthers(delayedTimestamp);
+    const others = await this.#countOthers(types.includes('delayed') ? delayedTimestamp : undefined);
     return types.map((type) => {
       const list = LISTS[type] as JobListName;
       return type === 'repeat' ? schedules : (counts[list] ?? 0) + (others?.[list] ?? 0);

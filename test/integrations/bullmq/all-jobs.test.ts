@@ -1,6 +1,8 @@
 /** Every operation against jobs of every origin. A row runs on one queue that has a job from each. */
 import type { Job, JobType } from 'bullmq';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { PlainJobs } from '../../../src/client/admin/queues/plain-jobs.ts';
+import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
 import { fill, ORIGINS, type Scene, type State, sceneOn, soon, type Value } from './origins.ts';
 import { HOUR_MS, useCluster } from './support.ts';
 
@@ -291,6 +293,90 @@ test('the records of an unrelated topic are not jobs', async () => {
   expect(await theirs.getWaitingCount()).toBe(0);
   await theirs.add('job', {});
   expect(await theirs.getWaitingCount()).toBe(1);
+});
+
+test.each(['NAME.high', 'NAME.delayed', 'dlq.NAME'])('an unrelated topic %s has no jobs', async (pattern) => {
+  const { client, admin, ours, theirs, name } = sceneOn(bull.cluster());
+  const topic = pattern.replace('NAME', name);
+  await admin.createTopic({ name: topic, partitions: 1 });
+  await client.producer().send({ topic, value: '1' });
+  await ours.add({ origin: 'plain' });
+  const jobs = await theirs.getJobs();
+  expect(originsOf(jobs)).toEqual(['plain']);
+  expect(await theirs.getJob('none')).toBeUndefined();
+  expect(await ours.clean({ state: 'failed' })).toEqual({ count: 0 });
+  expect(await ours.clean({ state: 'waiting' })).toEqual({ count: 1 });
+});
+
+test("drain and clean leave a flow's children in other queues", async () => {
+  const { ours, theirs } = sceneOn(bull.cluster());
+  const other = sceneOn(bull.cluster());
+  const value = { origin: 'tracked' };
+  await ours.addFlow({ value, children: [{ value, queue: other.name }] });
+  await theirs.drain(true);
+  expect(await theirs.clean(0, 0, 'wait')).toEqual([]);
+  expect(await ours.countJobs()).toMatchObject({ waiting: 1, cancelled: 0 });
+  await theirs.obliterate();
+  await soon(() => other.ours.describe()).toMatchObject({ waiting: 0 });
+});
+
+test('the first call of a client removes only one of two jobs with an id', async () => {
+  const { ours, theirs, name } = sceneOn(bull.cluster());
+  const { id } = await ours.add({ origin: 'plain' });
+  await theirs.add('job', { origin: 'bullmq' }, { jobId: id });
+  const fresh = sceneOn(bull.cluster(), { edition: 2027 }, name).theirs;
+  expect(await fresh.remove(id, { removeChildren: false })).toBe(1);
+  expect(originsOf(await theirs.getWaiting())).toEqual(['plain']);
+});
+
+test('remove follows a dead letter that is redriven meanwhile', async () => {
+  const s = sceneOn(bull.cluster());
+  await fill(s, 'failed', ['plain']);
+  const spy = vi.spyOn(PlainJobs.prototype, 'remove').mockImplementationOnce(async function (
+    this: PlainJobs,
+    ...args
+  ) {
+    await s.ours.deadLetters.redrive('all');
+    await soon(() => idsIn(s, 'waiting')).toHaveLength(1);
+    return await this.remove(...args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await eachJob((job) => job.remove())(s, 'failed')).toBe(1);
+  expect(await s.theirs.getJobs()).toEqual([]);
+});
+
+test('a job that another call has just removed is not reported as locked', async () => {
+  const s = sceneOn(bull.cluster());
+  await fill(s, 'waiting', ['plain', 'tracked']);
+  for (const id of await idsIn(s, 'waiting'))
+    expect(await Promise.all([s.theirs.remove(id), s.theirs.remove(id)])).toEqual([1, 1]);
+});
+
+test('updateData stores null in a tracked job', async () => {
+  const s = sceneOn(bull.cluster());
+  await fill(s, 'waiting', ['tracked']);
+  await (await s.theirs.getJob('t'))?.updateData(null);
+  expect((await s.ours.getJob('t'))?.value).toBeNull();
+});
+
+test('a redrive leaves the jobs that fail again while it runs', async () => {
+  const { ours, theirs } = sceneOn(bull.cluster());
+  const failed = () => expect.poll(() => theirs.getFailedCount(), { timeout: 20_000 });
+  await theirs.addBulk(Array.from({ length: 1_002 }, () => ({ name: 'job', data: {} })));
+  ours.work(() => Promise.reject(new Error('broken')), { concurrency: 200 });
+  await failed().toBe(1_002);
+  const [last] = await theirs.getFailed(0, 0);
+  const spy = vi.spyOn(StatusTopic.prototype, 'changeClaimable').mockImplementationOnce(async function (
+    this: StatusTopic,
+    ...args
+  ) {
+    await last?.remove();
+    const results = await this.changeClaimable(...args);
+    await failed().toBeGreaterThan(1);
+    return results;
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await ours.deadLetters.redrive('all')).toMatchObject({ count: 1_001 });
 });
 
 test('a listed failure of BullMQ is redriven only once', async () => {

@@ -67,8 +67,8 @@ let queues = 0;
 export function sceneOn(
   cluster: TestCluster,
   options: { edition?: 2027; allJobs?: boolean } = { edition: 2027 },
+  name = `jobs${++queues}`,
 ) {
-  const name = `jobs${++queues}`;
   const client = cluster.client({ ...options, logger: silentLogger });
   const theirs = new BullQueue(name, OPTIONS, odradekBackend(client));
   const url = cluster.nodes[0]?.url ?? '';

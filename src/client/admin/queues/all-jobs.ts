@@ -125,8 +125,10 @@ export async function removeAllDeadLetters(
   const stored = new StoredJobs(calls, queue);
   const { pages, matches } = failedJobs(calls, stored, filter);
   const { claimable, backlog } = (await stored.count()) ?? {};
+  // The count alone would reach the jobs that fail again, if others leave the list meanwhile.
+  const endMs = (claimable?.failed && (await stored.lastFailureMs())) || Number.POSITIVE_INFINITY;
   for await (const batch of batchesOf(pages, claimable?.failed ?? 0)) {
-    const selected = batch.filter(matches);
+    const selected = batch.filter((status) => (status.finishedAt ?? 0) <= endMs && matches(status));
     if (selected.length === 0) continue;
     if (!backlog) throw unsupported(FEATURE_LEVEL.allJobs, "redriving or purging BullMQ's jobs requires");
     if (calls.signal?.aborted) throw abortedError(calls.signal);

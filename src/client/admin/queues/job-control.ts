@@ -290,13 +290,14 @@ export async function locate(
   partitions: readonly PartitionRef[],
   id: string,
   scanMax = Number.POSITIVE_INFINITY,
+  hasDelays = true,
 ): Promise<{ readonly job?: ListedJob; readonly entry?: DelayEntry }> {
   const [, topic, partition, offset] = POSITION.exec(id) ?? [];
   const named = partitions.find((of) => of.topic === topic && of.partition === Number(partition));
   const job = named && (await jobAt(calls, queue, named, Number(offset)));
   if (job?.id === id) return { job };
   let scanned = 0;
-  for await (const entry of delayEntries(calls, queue, 'jobs', id)) {
+  for await (const entry of hasDelays ? delayEntries(calls, queue, 'jobs', id) : []) {
     if (delayedIdOf(entry) === id || readUtf8(headerOf(entry.headers, JOB_ID_HEADER) ?? entry.key) === id)
       return { entry };
     if (++scanned >= scanMax) return {};

@@ -14,6 +14,7 @@ import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { check, checkedLater, integer, object, oneOf, shown } from '../../option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
+import { foreignTopics } from '../../queue/ownership.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
 import type { AdminCalls } from '../calls.ts';
 import { only } from '../retry.ts';
@@ -55,12 +56,14 @@ export async function listJobs(
   const topics = await Promise.all(PRIORITIES.map((priority) => findTopic(calls, names[priority])));
   if (!topics.some((topic) => topic?.name === queue))
     throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${queue}"`);
+  const others = PRIORITIES.filter((priority, rank) => priority !== 'normal' && topics[rank]);
+  const foreign = others.length > 0 ? await foreignTopics(calls, queue, others) : [];
   const jobs: ListedJob[] = [];
   let bytes = 0;
   for (const [rank, topic] of topics.entries())
     for (const of of partitionsOf(topic)) {
       const order = rank - start[0] || of.partition - start[1];
-      if (order < 0) continue;
+      if (order < 0 || foreign.some(({ role }) => names[role] === of.topic)) continue;
       for await (const job of jobsIn(calls, queue, of, order === 0 ? start[2] : 0, options.state)) {
         if (jobs.length >= limit || bytes >= PAGE_BYTES_MAX)
           return { jobs, next: `${rank}:${of.partition}:${job.offset}` };

@@ -11,7 +11,7 @@ import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
 import type { JobStateCounts } from '../../queue/job-record-types.ts';
 import type { JobState, JobStatus } from '../../queue/job-status.ts';
 import { PRIORITIES, type QueueTopicNames, queueTopicNames } from '../../queue/names.ts';
-import { isForeign } from '../../queue/ownership.ts';
+import { foreignTopics, isForeign } from '../../queue/ownership.ts';
 import type { TopicCounts } from '../../queue/status-topic.ts';
 import { unsupported } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
@@ -27,6 +27,7 @@ import type { DeadLetter } from './types.ts';
 
 /** The number of records that a count or a lookup reads at most. */
 export const SCANNED_JOBS_MAX = 1_000;
+const STATES: readonly JobState[] = ['waiting', 'running', 'retrying', 'delayed', 'failed'];
 const DENIALS: readonly string[] = ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED'];
 
 /** It has one of `job`, `entry` and `letter`. `addedAt` is the time at which that was written. */
@@ -98,14 +99,16 @@ export class PlainJobs {
     const [calls, queue] = [this.#calls, this.#queue];
     const partitions = await jobPartitions(calls, queue).catch(unlessUnknown);
     if (!partitions) return undefined;
-    const { job, entry } = await locate(calls, queue, partitions, id, scanMax);
+    const { job, entry } = await locate(calls, queue, partitions, id, scanMax, await this.#mayUse('delayed'));
     const letter = job || entry ? undefined : await deadLetterOf(calls, queue, id);
+    if (letter && !(await this.#mayUse('dead'))) return undefined;
     const found = job ? this.#ofJob(job) : entry ? this.#ofEntry(entry) : letter && this.#ofLetter(letter);
     return found && this.#isPlain(found) ? found : undefined;
   }
 
   /** Yields the jobs that had entered a state by a time. */
   async *until(state: JobState, untilMs: number): AsyncGenerator<readonly PlainJob[]> {
+    if (!STATES.includes(state)) return;
     const total = state === 'failed' ? undefined : ((await this.#countRecords())[state] ?? 0);
     const countMax = total ?? (await countDeadLetters(this.#calls, this.#queue));
     for await (const jobs of batchesOf(this.pages(state), countMax)) {
@@ -118,7 +121,9 @@ export class PlainJobs {
   /** Removes jobs, given in the order of their list. Returns those that had not started meanwhile. */
   async remove(jobs: readonly PlainJob[], reason: string): Promise<PlainJob[]> {
     const letters = jobs.flatMap(({ letter }) => letter ?? []);
-    if (letters.length > 0) await removeDeadLetters(this.#calls, this.#queue, 'purge', letters, {});
+    const hasPurged =
+      letters.length > 0 &&
+      (await removeDeadLetters(this.#calls, this.#queue, 'purge', letters, {})).count > 0;
     const partitions = new Map<string, ListedJob[]>();
     for (const job of jobs.flatMap(({ job }) => job ?? [])) {
       const key = `${job.topic}-${job.partition}`;
@@ -131,10 +136,15 @@ export class PlainJobs {
         ...Array.from(partitions.values(), (listed) => remover.fromQueue(listed)),
       ]);
       const removed = new Set<unknown>(gone.flat());
-      return jobs.filter(({ job, entry, letter }) => letter || removed.has(job ?? entry));
+      return jobs.filter(({ job, entry, letter }) => (letter ? hasPurged : removed.has(job ?? entry)));
     } finally {
       await remover.close();
     }
+  }
+
+  /** False if an unrelated topic has the name. */
+  async #mayUse(role: 'delayed' | 'dead'): Promise<boolean> {
+    return (await foreignTopics(this.#calls, this.#queue, [role])).length === 0;
   }
 
   #countRecords(): Promise<Partial<JobStateCounts>> {
@@ -176,11 +186,11 @@ export class PlainJobs {
       jobs: jobs.filter(this.#isPlain),
       next,
     });
-    if (state === 'delayed') {
+    if (state === 'delayed' && (await this.#mayUse('delayed'))) {
       const { entries, next } = await delayPage(calls, queue, 'jobs', limit, from);
       return pageOf(entries.map(this.#ofEntry), next);
     }
-    if (state === 'failed') {
+    if (state === 'failed' && (await this.#mayUse('dead'))) {
       const { letters, next } = await listDeadLetters(calls, queue, { limit, from });
       return pageOf(letters.map(this.#ofLetter), next);
     }

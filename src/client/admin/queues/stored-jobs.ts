@@ -16,6 +16,7 @@ import type { Pages } from './pages.ts';
 const NO_CONTENT: JobContent = { key: null, value: null, headers: [] };
 /** An owner lists its claimable jobs after the others, by rank. */
 const FIRST_CLAIMABLE = `0 ${CLAIMABLE_TOKEN_PREFIX}-Infinity`;
+const LAST_CLAIMABLE = `0 ${CLAIMABLE_TOKEN_PREFIX}Infinity`;
 
 export interface StoredJob {
   readonly status: StoredStatus;
@@ -44,6 +45,11 @@ export class StoredJobs {
       const { jobs, next } = await this.#page(state, limit, from, false);
       return { jobs: jobs.filter(isClaimable), next };
     };
+  }
+
+  /** Returns the time of the newest failure of BullMQ's jobs, by its worker's clock. */
+  async lastFailureMs(): Promise<number | undefined> {
+    return (await this.#page('failed', 1, LAST_CLAIMABLE, true)).jobs[0]?.finishedAt;
   }
 
   /** Lists the other tracked jobs. */
