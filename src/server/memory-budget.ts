@@ -31,7 +31,7 @@ interface Share {
 /** The heap is half of the budget. These shares leave a fifth of it for metadata, requests and garbage. */
 const HEAP_SHARES: readonly Share[] = [
   { key: 'limits.trackedJobsBytesMax', percent: 12.5, min: 4 * MIB },
-  { key: 'limits.producerStatesMax', percent: 10, unitBytes: 600, min: 10_000 },
+  { key: 'limits.producerStatesMax', percent: 7, unitBytes: 600, min: 10_000 },
   { key: 'limits.endUsersProducersMax', percent: 1, unitBytes: 500, min: 1000 },
   {
     key: 'limits.subscriptionEntriesMax',
@@ -59,7 +59,7 @@ const HEAP_SHARES: readonly Share[] = [
     min: 16 * MIB,
     contains: { httpBodyBytesMax: 8 },
   },
-  { key: 'limits.shareKeyIndexBytesMax', percent: 4, min: 8 * MIB },
+  { key: 'limits.shareKeyIndexBytesMax', percent: 2, min: 4 * MIB },
   { key: 'limits.idempotencyKeysMax', percent: 1, unitBytes: 200, min: 5000 },
   { key: 'limits.fetchSessionPartitionsMax', percent: 1, unitBytes: 300, min: 2000 },
   { key: 'limits.shareSessionsMax', percent: 1.5, unitBytes: 12_000, min: 200, editionDefault: 30_000 },

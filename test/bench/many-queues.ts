@@ -19,7 +19,7 @@ process.env.ODRADEK_EDITION = '2027';
 const { cluster } = await clusterOf('.', 1);
 const nodePid = () => cluster.node(1).pid as number;
 const memory = (field: 'VmRSS' | 'VmHWM') => [nodePid(), process.pid].map((pid) => memoryBytes(pid, field));
-const connect = () => new Odradek({ bootstrap: cluster.nodes.map(({ url }) => url) });
+const connect = () => new Odradek({ edition: 2027, bootstrap: cluster.nodes.map(({ url }) => url) });
 const names = Array.from({ length: queueCount }, (_, n) => `tenant-${n}`);
 /** Called by each worker of a queue when it gets a job. */
 const handlers = new Map<string, () => Promise<void>>();

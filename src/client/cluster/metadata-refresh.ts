@@ -133,7 +133,7 @@ export class MetadataRefresh {
     const { runtime, limits } = this.#cluster;
     const ageMs = runtime.clock.monotonicMs() - (this.#fullRefreshDueMs - limits.metadataMaxAgeMs);
     const manyTopics = this.#interest.size - TOPICS_ALWAYS_REFRESHED_MAX;
-    if (manyTopics <= 0 || ageMs >= manyTopics * SLOW_PAUSE_MS_PER_TOPIC) this.request();
+    if (!runtime.edition || manyTopics <= 0 || ageMs >= manyTopics * SLOW_PAUSE_MS_PER_TOPIC) this.request();
   }
 
   /**

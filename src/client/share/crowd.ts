@@ -4,6 +4,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 
 /** Up to this many members retry with the configured backoff. */
 const MEMBERS_AT_FULL_PACE = 100;
+const FACTOR_MAX = 10;
 
 const numbersOfClients = new WeakMap<Cluster, Set<number>>();
 
@@ -16,4 +17,6 @@ export function memberNumbersOf(cluster: Cluster): Set<number> {
 
 /** Multiplies the backoff of idle members, so that a client's retries per second do not grow with their number. */
 export const idleBackoffFactor = (cluster: Cluster): number =>
-  Math.max(1, memberNumbersOf(cluster).size / MEMBERS_AT_FULL_PACE);
+  cluster.runtime.edition
+    ? Math.min(FACTOR_MAX, Math.max(1, memberNumbersOf(cluster).size / MEMBERS_AT_FULL_PACE))
+    : 1;

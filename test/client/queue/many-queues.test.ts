@@ -132,7 +132,7 @@ describe('a further instance', () => {
     const names = range(count).map((n) => `q${n}`);
     await sim.run(Promise.all(names.map((name) => sim.client.queue(name, { track: true }).configure({}))));
     await sim.run(sim.client.close());
-    const { client } = sim.program('instance');
+    const { client } = sim.program('instance', undefined, 2027);
     const sent = vi.spyOn(NodeLinks.prototype, 'send');
     const countOf = (api: string) => sent.mock.calls.filter(([, { name }]) => name === api).length;
     const start = () =>
