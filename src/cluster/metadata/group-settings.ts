@@ -84,7 +84,7 @@ const limited = new WeakMap<
   { readonly from: ShareGroupConfig; readonly config: ShareGroupConfig }
 >();
 
-/** The lower concurrency applies, and the first of BullMQ's global rate, the group's rate and a worker's rate. */
+/** The lower concurrency and the lower rate apply. A worker's rate applies only if there is no other. */
 export function withOwnerLimits(from: ShareGroupConfig, limits = NO_LIMITS): ShareGroupConfig {
   const { concurrency, rateJobs, rateIntervalMs, isWorkerRate } = limits;
   if (concurrency <= 0 && rateJobs === 0) return from;
@@ -92,7 +92,8 @@ export function withOwnerLimits(from: ShareGroupConfig, limits = NO_LIMITS): Sha
   if (known?.from === from) return known.config;
   const config = { ...from };
   if (concurrency > 0) config.concurrencyLimit = Math.min(concurrency, from.concurrencyLimit || concurrency);
-  if (rateJobs > 0 && !(isWorkerRate && from.rateLimit))
+  const own = from.rateLimit;
+  if (rateJobs > 0 && !(own && (isWorkerRate || own.records / own.intervalMs < rateJobs / rateIntervalMs)))
     config.rateLimit = { records: rateJobs, intervalMs: rateIntervalMs };
   limited.set(limits, { from, config });
   return config;

@@ -37,10 +37,10 @@ function globalRateOf(store: ClaimStore): JobRateLimit | undefined {
 
 export function rateLimitOf(store: ClaimStore, ofWorker?: JobRateLimit): JobRateLimit | undefined {
   const { rateLimit } = store.rules.config();
-  return (
-    globalRateOf(store) ??
-    (rateLimit ? { jobs: rateLimit.records, intervalMs: rateLimit.intervalMs } : ofWorker)
-  );
+  const global = globalRateOf(store);
+  if (!rateLimit) return global ?? ofWorker;
+  const { records: jobs, intervalMs } = rateLimit;
+  return global && global.jobs / global.intervalMs <= jobs / intervalMs ? global : { jobs, intervalMs };
 }
 
 /** Returns the rest of the current interval if the owner has seen this many starts in it, and otherwise 0. */
@@ -67,8 +67,7 @@ export function settingsOf(store: ClaimStore): [string, string | number][] {
   settings.delete(STALLS_SETTING);
   if (concurrency < (store.setting('concurrency') ?? Number.POSITIVE_INFINITY))
     settings.set('concurrency', concurrency);
-  if (rate && !globalRateOf(store))
-    settings.set('rateJobs', rate.jobs).set('rateIntervalMs', rate.intervalMs);
+  if (rate) settings.set('rateJobs', rate.jobs).set('rateIntervalMs', rate.intervalMs);
   return [...settings];
 }
 
