@@ -17,6 +17,7 @@ const failed = (offset: number, deliveryCount = 1) => ({
   error: null,
   holder: null,
   isPostponed: false,
+  finishedBits: null,
 });
 
 let world: Awaited<ReturnType<typeof shareWorld>>;
