@@ -12,6 +12,13 @@ interface Correction {
 
 export const CORRECTIONS: readonly Correction[] = [
   {
+    release: 'f02b889a',
+    file: 'test/integrations/bullmq/ticket-bridge.test.ts',
+    name: /^the worker's limiter applies to them/,
+    reason:
+      'a job that a rate limit holds back stays waiting, as on Redis, instead of being counted as delayed',
+  },
+  {
     release: 'b49bbf1d',
     file: 'test/client/serde.test.ts',
     name: /^json rejects a nested ({}|Error|1|NaN|Infinity|Invalid Date)/,

@@ -5,6 +5,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { AnyApi } from '../../src/protocol/api.ts';
 import { COMPRESSION, loadCompressor } from '../../src/protocol/compression.ts';
+import { ListShareKeys } from '../../src/protocol/messages/list-share-keys.ts';
 import { ShareFetch } from '../../src/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../src/protocol/messages/share-group-heartbeat.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
@@ -132,7 +133,8 @@ describe('the same requests reveal the canary', () => {
     await read(prober, READING_APIS, prober.aims(TOPICS, FEW_FILTERS));
     // A share partition has no records until its state is initialized.
     const revealing = async () => {
-      await prober.aimApi(ShareFetch, prober.aims([EXISTING.topic], 1));
+      for (const api of [ShareFetch, ListShareKeys])
+        await prober.aimApi(api, prober.aims([EXISTING.topic], 1));
       return prober.transcript.sourcesOf(CANARY);
     };
     await expect.poll(revealing).toEqual(withOperations(READING_APIS));

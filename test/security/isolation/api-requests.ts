@@ -87,6 +87,7 @@ export const VARIANTS: Readonly<Record<string, readonly object[]>> = {
     { partitions: [], isTable: true },
     { partitions: [], from: FROM.latest, last: 100 },
   ],
+  ListShareKeys: [{ groupId: 'fair', topic: 'fair', partition: 0, keysMax: 100, hashes: [] }],
   LookupKeys: [
     { partitions: [], isBackward: true, newestOnly: true },
     // This is how a node asks a leader, which then applies no ACLs.

@@ -201,6 +201,8 @@ export class World {
         ),
         { ...secret, topic: DELAY_TOPIC, headers: { [DELAY_HEADER.ms]: '3600000' } },
       ]);
+    await this.#backend.queue('fair').configure({ fairness: 'key' });
+    await this.#backend.producer().send({ ...secret, topic: 'fair' });
     for (const compression of Object.keys(COMPRESSION))
       await this.writeMixed(OWN, compression as CompressionName);
     const records = SHARED_TOPICS.flatMap((topic) => mixedRecords(topic, OWN));
