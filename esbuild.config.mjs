@@ -143,7 +143,9 @@ function forBundlers(code) {
 async function writeModules(outputFiles, outdir) {
   for (const { path, text } of outputFiles) {
     const module = forBundlers(text);
-    write(path, module);
+    // Compacting removes comments, which bundlers need in small browser modules and at the imports of addons.
+    const mayCompact = module.length > 60_000 && !module.includes('webpackIgnore');
+    write(path, mayCompact ? (await transform(module, COMPACT)).code : module);
     // Only the programs start the worker threads, always as ES modules.
     if (path.endsWith('thread.js')) continue;
     await writeCommonJs(path, module, outdir, /testing[\\/]index\.js$/.test(path) ? JSDOM_CHECK : '');
@@ -249,6 +251,7 @@ async function bundleNode(outdir = 'dist') {
     outExtension: { '.js': '.cjs' },
     format: 'cjs',
     ...COMPACT,
+    minifySyntax: true,
     legalComments: 'none',
     supported: { 'dynamic-import': false },
     define: { 'import.meta.dirname': '__dirname', 'import.meta.url': 'programUrl' },
