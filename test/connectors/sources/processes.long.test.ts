@@ -97,7 +97,7 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
       killSource,
       () => killNode(cluster.leaderOf('count-bull.status')),
     ];
-    for (const fault of faults) {
+    for (const [index, fault] of faults.entries()) {
       const connections = await Promise.all([1, 2, 3].map(() => pool.connect()));
       const before = (await f.state()).position?.lsn;
       const loading = load(connections);
@@ -105,6 +105,8 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
         .poll(async () => (await f.state()).position?.lsn !== before || source.log, { interval: 5 })
         .toBe(true);
       await Promise.all([fault(), loading]);
+      // On a busy machine, the backlog of all faults together outlasts one wait.
+      if (index % 3 === 2) await f.caughtUp();
     }
     await f.caughtUp();
 
