@@ -23,8 +23,16 @@ export const progressPrefix = (sourceTopicId: string): string => `progress ${sou
 export const USER_PREFIX = 'user ';
 export const ACL_PREFIX = 'acl ';
 
-/** A source that is upgraded first must still write records that its standby can decode. */
-const encoded = (records: readonly MetadataRecord[]) => encodeRecords(records, FEATURE_LEVEL.standbys);
+/**
+ * A source that is upgraded first must still write records that its standby can decode. Only a queue with fairness,
+ * whose configs an older standby rejects too, needs a higher level.
+ */
+function encoded(records: readonly MetadataRecord[]): Uint8Array {
+  const isPacked = records.some(
+    (record) => record.type === 'SharePartition' && record.ranges.some(({ finishedBits }) => finishedBits),
+  );
+  return encodeRecords(records, isPacked ? FEATURE_LEVEL.keyFairness : FEATURE_LEVEL.standbys);
+}
 
 /** Yields each item that is new, changed or removed, and undefined for a group that was compared in vain. */
 export function* changedItems(before: Selection, after: Selection): Generator<CutItem | undefined> {
