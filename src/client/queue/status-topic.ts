@@ -49,6 +49,7 @@ import type { JobStateCounts } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
 import { unsupported } from './unsupported.ts';
 
+const LIST_TRIES_MAX = 3;
 const REQUEST_BYTES = 2 ** 20;
 const REQUEST_JOBS_MAX = 2_000;
 /** A status can have 1 MiB, so a search of a key's history starts with few. */
@@ -264,12 +265,16 @@ export class StatusTopic {
   async list(
     request: Omit<RequestOf<typeof ListJobs>, 'topic'>,
   ): Promise<{ statuses: StoredStatus[]; next: string | undefined }> {
-    const { keys = [], next = null } = (await this.#query(ListJobs, { topic: this.name, ...request })) ?? {};
-    const found = await this.read(keys);
-    return {
-      statuses: found.flatMap((each) => (each?.status.state === request.state ? each.status : [])),
-      next: next ?? undefined,
-    };
+    const isFinished = ['completed', 'failed', 'cancelled'].includes(request.state);
+    for (let tries = 1; ; tries++) {
+      const { keys = [], next = null } =
+        (await this.#query(ListJobs, { topic: this.name, ...request })) ?? {};
+      const found = await this.read(keys);
+      const statuses = found.flatMap((each) => (each?.status.state === request.state ? each.status : []));
+      // A finished job moves to another key if its id is reused between the two requests.
+      if (!isFinished || statuses.length === keys.length || tries === LIST_TRIES_MAX)
+        return { statuses, next: next ?? undefined };
+    }
   }
 
   /** Removes jobs until none is left. `expected` bounds the work, because new jobs may keep arriving. */

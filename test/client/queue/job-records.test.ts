@@ -177,6 +177,17 @@ describe('numeric priorities', () => {
 });
 
 describe('a change in place', () => {
+  test('does not run a delayed job with the ticket that it had while it was waiting', async () => {
+    const { queue, run, work, wait, until } = await simulatedQueue();
+    await run(queue.add('a', { jobId: 'a' }));
+    await wait(3_000);
+    expect(await run(queue.updateJob('a', { delayMs: 20_000 }))).toBe(true);
+    const w = work();
+    await wait(10_000);
+    expect([w.started, (await run(queue.getJob('a')))?.state]).toEqual([[], 'delayed']);
+    await until(() => w.completed.length === 1);
+  });
+
   test('promotes and reschedules a job without failing its waiters', async () => {
     const { queue, run, work, wait } = await simulatedQueue();
     const w = work(({ value, attempt }) => (value === 'flaky' && attempt === 1 ? fail('no') : value), {
@@ -418,4 +429,16 @@ describe.each(['waiting', 'waiting-children'] as const)('a %s job is replaced me
     expect(await run(queue.updateJob('b', { value: 'new' }))).toBe(true);
     expect(await run(queue.getJob('b'))).toMatchObject({ value: 'new' });
   });
+});
+
+test('a list has a failed job whose id is reused while the page is read', async () => {
+  const { queue, run } = await queueWithAllStates(1);
+  const { read } = StatusTopic.prototype;
+  const spy = vi.spyOn(StatusTopic.prototype, 'read');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementationOnce(async function (this: StatusTopic, ...args) {
+    await queue.add('again', { jobId: 'failed', delayMs: 600_000 });
+    return await read.apply(this, args);
+  });
+  expect((await run(queue.listJobs({ state: 'failed' }))).jobs.map(({ value }) => value)).toEqual(['failed']);
 });
