@@ -93,6 +93,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     scenario: 'jobModel',
     seedsMax: 30,
     trips: 'job model',
+    test: { file: 'test/client/queue/job-records.test.ts', title: 'with the ticket that it had' },
   },
   {
     name: 'tracked job in the model is redriven although its id is in use',

@@ -61,7 +61,7 @@ test.each([
 test.each([
   [1, { rateLimit: { jobs: 1, intervalMs: 1_000 } }, {}],
   [3, {}, { rateJobs: 3, rateIntervalMs: 1_000 }],
-  [2, { rateLimit: { jobs: 2, intervalMs: 1_000 } }, { rateJobs: 1_000, rateIntervalMs: 1_000 }],
+  [3, { rateLimit: { jobs: 3, intervalMs: 1_000 } }, { rateJobs: 1_000, rateIntervalMs: 1_000 }],
 ])('%i jobs start per second with %j and %j, and the kinds take turns', async (limit, ours, theirs) => {
   const { set, fill, start, seen, until } = await mixedQueue();
   await set(theirs);
