@@ -7,11 +7,13 @@ import type { ReplicaLog } from '../../storage/replication/types.ts';
 import { readableEndOf, readBatches } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
 import { SHARE_METRICS } from './metrics.ts';
-import { type RangeList, sizeOf } from './range-list.ts';
+import { isUntouched, type RangeList, sizeOf, UNSCANNED } from './range-list.ts';
 
 const READ_BYTES = 16 * 2 ** 10;
 /** Bounds the search for the oldest record among transaction markers and aborted records. */
 const READS_MAX = 16;
+/** The number of unread ranges whose records are counted in the log. Smaller ones are counted by their offsets. */
+const COUNTED_RANGES_MAX = 16;
 
 /** The unfinished records of one group in one partition. */
 export interface ShareStatistics {
@@ -52,6 +54,12 @@ export async function statisticsOf(
     else if (range.state === 'archiving' || range.retryAtMs > jobTimeMs) retrying += sizeOf(range);
     else waiting += sizeOf(range) - (range.backlog?.gaps ?? 0);
   }
+  // Cancelling a job puts the offsets before it into a range without reading them, so some may be markers.
+  const unread = unfinished
+    .filter((range) => range.key === UNSCANNED && !range.backlog && isUntouched(range))
+    .sort((a, b) => sizeOf(b) - sizeOf(a))
+    .slice(0, COUNTED_RANGES_MAX)
+    .map(({ firstOffset, lastOffset }) => [firstOffset, lastOffset + 1] as const);
   const unreadOffset = Math.max(ranges?.endOffset ?? 0, log.logStartOffset);
   const startOffset = Math.min(
     unfinished[0]?.firstOffset ?? unreadOffset,
@@ -61,6 +69,7 @@ export async function statisticsOf(
   const oldestTimestamp = await findOldest(log, rules, startOffset);
   if (oldestTimestamp !== undefined && endOffset > unreadOffset)
     waiting += await countUnread(unreadOffset, endOffset);
+  for (const [from, to] of unread) waiting -= to - from - (await countUnread(from, to));
   const lag = waiting + running + retrying;
   return { startOffset, lag, waiting, running, retrying, oldestTimestamp: oldestTimestamp ?? -1 };
 }
