@@ -95,6 +95,7 @@ export class Adding {
   }
 
   #newJob(job: JobJson, id: string): NewJob {
+    this.#scope.warnOfGroup(job.opts);
     const coerced = { ...job, opts: coercedJobOptions(job.opts) };
     if (job.parent) coerced.parent = { ...job.parent, queueKey: this.#scope.storedKey(job.parent.queueKey) };
     return newJobOf(coerced, id);

@@ -25,6 +25,7 @@ export class Schedulers {
     opts: RepeatableOptions,
     jobOpts: JobsOptions,
   ): Promise<[string, number]> {
+    this.#scope.warnOfGroup(jobOpts);
     const added = await this.#scope.session
       .change('setSchedule', {
         id: `${id}`,

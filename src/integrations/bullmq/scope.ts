@@ -28,6 +28,7 @@ export class QueueScope {
     this.#database = databasePrefixOf(opts);
     this.queue = name && queueNameOf(name, prefixOf(opts));
     this.opts = opts;
+    this.warnOfGroup(opts);
   }
 
   get session(): ClaimSession {
@@ -58,6 +59,14 @@ export class QueueScope {
     if (deferredFailure)
       job.deferredFailure = deferredFailure.replace(/(?<=^child ).*/s, (key) => this.shownKey(key));
     return job;
+  }
+
+  /** Open-source BullMQ ignores this option on Redis too, so it is not an error. */
+  warnOfGroup(opts: object | undefined): void {
+    if ((opts as { group?: unknown } | undefined)?.group)
+      this.link.cluster.warnOnce(
+        "odradek/bullmq: the option group of BullMQ Pro is ignored; to serve tenants in turn, add jobs with a key through Odradek's API and set fairness: 'key' (docs/guides/tenants.md)",
+      );
   }
 
   toKey(type: string): string {

@@ -14,7 +14,7 @@ import type { Job, JobContext } from '../../client/queue/types.ts';
 import type { Worker } from '../../client/queue/worker.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
 import type { ChangeArgs, Claimed, ClaimRequest, QueueEvent } from '../../protocol/job-calls.ts';
-import { JOB_NAME_HEADER } from '../../protocol/job-tracking.ts';
+import { JOB_NAME_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
 import type { Connection } from './connection.ts';
 import { conflictError } from './errors.ts';
 import { DEFAULT_NAME } from './jobs.ts';
@@ -27,6 +27,7 @@ const slotsFor = (concurrency: number): number => Math.min(CONCURRENCY_MAX, Math
 interface Held {
   readonly json: JobJson;
   readonly context: JobContext;
+  readonly isTracked: boolean;
   /** Ends the handler with what `outcome` returns or throws. */
   end(outcome: () => unknown): void;
 }
@@ -111,11 +112,16 @@ export class TicketBridge {
   /** The queue decides whether a failed job is retried, unless its error is an `UnrecoverableError`. */
   async finish(
     job: object,
-    { id, state, result = 'null', error = '', headers, metricsMinutes }: ChangeArgs<'finish'>,
+    { id, state, result = 'null', error = '', headers, metricsMinutes, keep }: ChangeArgs<'finish'>,
   ): Promise<undefined> {
     const [stack = ''] = (JSON.parse(headers?.[0]?.[1] ?? '[]') as string[]).slice(-1);
     const { concurrency } = (job as { queue?: { concurrency?: number } }).queue ?? {};
     if (concurrency) this.#resize(concurrency);
+    // A plain job leaves nothing behind when it completes.
+    if (keep && (state === 'failed' || this.get(id)?.isTracked))
+      this.#link.cluster.warnOnce(
+        `odradek/bullmq: removeOnComplete and removeOnFail do not remove the jobs that another API has added to ${this.#queue.name}; set the queue's statusRetentionMs and deadLetterRetentionMs, or call clean`,
+      );
     const thrown = state === 'failed' && this.#thrownBy(job);
     this.#end(id, 'moveToFinished', async () => {
       if (state === 'completed') return JSON.parse(result);
@@ -197,6 +203,7 @@ export class TicketBridge {
       const held = {
         json,
         context,
+        isTracked: trackingOf(job.headers) !== undefined,
         end: (outcome: () => unknown) => resolve(Promise.resolve().then(outcome)),
       };
       context.signal.addEventListener('abort', () => {
