@@ -14,6 +14,7 @@ import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/queues/j
 import { joined, mapped, NO_JOBS } from '../admin/queues/pages.ts';
 import { isDenied, type PlainJob, PlainJobs } from '../admin/queues/plain-jobs.ts';
 import { promoteDelayed } from '../admin/queues/promote.ts';
+import { TrackedRemoval } from '../admin/queues/tracked-removal.ts';
 import { ClientError } from '../errors.ts';
 import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
 import type { QueueContext } from './context.ts';
@@ -125,11 +126,18 @@ export class JobRecords<V, R> {
     check('clean', CLEAN, options);
     const { state, olderThanMs = 0 } = options;
     const topic = this.#tracked.topicOf();
-    const total = (await topic.count()).counts[state];
-    if (state === 'failed' && total > 0) await this.#purgeLetters(olderThanMs);
-    let count = await topic.clean(state, olderThanMs, total);
     const untilMs =
       olderThanMs > 0 ? this.#queue.cluster.runtime.clock.wallMs() - olderThanMs : Number.POSITIVE_INFINITY;
+    const { counts, claimable, backlog } = await topic.count();
+    let count = 0;
+    if (state === 'failed' && this.#plain && backlog) {
+      for await (const ids of new TrackedRemoval(this.#calls, this.#queue.name).until(state, untilMs))
+        count += ids.length;
+      count += await topic.cleanClaimable(state, claimable.failed, untilMs);
+    } else {
+      if (state === 'failed' && counts.failed > 0) await this.#purgeLetters(olderThanMs);
+      count = await topic.clean(state, olderThanMs, counts[state]);
+    }
     if (this.#plain)
       for await (const jobs of this.#plain.until(state, untilMs))
         count += (await this.#plain.remove(jobs, 'the queue was cleaned')).length;
@@ -180,18 +188,24 @@ export class JobRecords<V, R> {
   }
 
   async retry(id: string): Promise<boolean> {
-    const job = await this.#find(id, false);
+    return await this.#retry(id, await this.#find(id, false));
+  }
+
+  /** Like `retry`, but returns false if the job has changed since it had this status. */
+  async retryListed(status: StoredStatus): Promise<boolean> {
+    const [content] = await this.#contentsOf([status], Number.POSITIVE_INFINITY);
+    if (!(await this.#tracked.topicOf().isUnchanged(status))) return false;
+    return await this.#retry(status.id, { status, content: content ?? undefined });
+  }
+
+  async #retry(id: string, job: FoundJob | undefined): Promise<boolean> {
     const { state = 'failed', queue = this.#queue.name, tracking } = job?.status ?? {};
     if (job && job.status.finishedAt === undefined) return false;
     if (job && isClaimable(job.status)) return await this.#change(JOB_COMMAND.rerun, job, {});
     const { clock, timers } = this.#queue.cluster.runtime;
     const letters = this.#letters.get(queue) ?? new LetterRetries(this.#calls, queue);
     this.#letters.set(queue, letters);
-    for (
-      const endMs = clock.monotonicMs() + LETTER_WAIT_MS;
-      state === 'failed';
-      await sleep(timers, LETTER_WAIT_MS / 20)
-    ) {
+    for (const endMs = clock.monotonicMs() + LETTER_WAIT_MS; state === 'failed'; ) {
       const isLast = !tracking?.isDead || clock.monotonicMs() >= endMs;
       const isPending =
         isLast && job && tracking?.isDead && (await awaitsDeadLetter(this.#calls, job.status));
@@ -203,9 +217,13 @@ export class JobRecords<V, R> {
           retriable: true,
         });
       if (isLast) break;
+      await sleep(timers, LETTER_WAIT_MS / 20);
+      // A concurrent retry may have taken the dead letter.
+      if (job && !(await this.#tracked.topicOf().isUnchanged(job.status))) return false;
     }
-    if (job) await this.#tracked.topicOf().requireRecords();
-    return job !== undefined && (await this.#change(JOB_COMMAND.rerun, job, {}));
+    if (!job) return false;
+    await this.#tracked.topicOf().requireRecords();
+    return await this.#change(JOB_COMMAND.rerun, job, { dueAt: Math.floor(job.status.addedAt) });
   }
 
   async #warnOfUntracked(): Promise<void> {

@@ -37,6 +37,7 @@ import type {
 import type { JobStatus } from './job-status.ts';
 import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
+import type { StoredStatus } from './status-topic.ts';
 import type { Subscribe } from './tracked-jobs.ts';
 import type {
   JobContext,
@@ -257,6 +258,11 @@ export class Queue<V = unknown, R = unknown> {
   /** @internal */
   internalEngine(): Promise<QueueEngine<V, R>> {
     return this.#load();
+  }
+
+  /** @internal */
+  retryListed(status: StoredStatus): Promise<boolean> {
+    return this.#call(undefined, ({ records }) => records.retryListed(status));
   }
 
   /** @internal */

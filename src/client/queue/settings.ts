@@ -4,6 +4,7 @@ import { asError } from '../../platform/as-error.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { describeConfigs } from '../admin/configs.ts';
+import { QUEUE_LIMITS, removeOtherLimits } from '../admin/queues/limits.ts';
 import type { ConfigDescription } from '../admin/types.ts';
 import type { QueueContext } from './context.ts';
 import type { QueueTopicNames } from './names.ts';
@@ -96,6 +97,8 @@ export async function configureQueue(
       `work: the queue ${queue.name} keeps stored settings that this worker does not name: ${unnamed.map(({ name, value }) => `${name}=${value}`).join(', ')}. They still apply. If one is left from an earlier deployment, remove it with admin.alterConfigs({ group }, { [name]: null })`,
     );
   if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes);
+  const removed = QUEUE_LIMITS.filter(({ option }) => settings[option] === null);
+  await removeOtherLimits(new AdminCalls(queue.cluster, {}), queue.name, removed, 'BullMQ');
   return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
 }
 

@@ -4,7 +4,13 @@ import { warnOfDefault } from '../../platform/editions.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import type { CallFailure, ChangeArgs, JobChange, JobChangeResults } from '../../protocol/job-calls.ts';
+import type {
+  CallFailure,
+  ChangeArgs,
+  JobChange,
+  JobChangeResults,
+  JobQueryResults,
+} from '../../protocol/job-calls.ts';
 import { type Receipt, receiptIn } from '../../protocol/job-receipts.ts';
 import {
   ASIDE_KEY_PREFIX,
@@ -21,6 +27,7 @@ import {
   CLAIMABLE_TOKEN_PREFIX,
   FAILURE_MARK,
   JOB_CALL_LIMITS,
+  QueryJobs,
   RunJobCalls,
 } from '../../protocol/messages/job-calls.ts';
 import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
@@ -288,18 +295,27 @@ export class StatusTopic {
     return count;
   }
 
-  /** Like `clean`, but for one job. Returns false if it has changed its state, or if its parent still needs it. */
-  async cleanOne({ state, tracking: { token } }: StoredStatus): Promise<boolean> {
+  /** Like `clean`, but for one job. Returns false if it has changed its state or was retried, or if its parent needs it. */
+  async cleanOne({ state, addedAt, tracking: { token } }: StoredStatus): Promise<boolean> {
     const request = uuidFrom(this.#calls.cluster.runtime.random.bytes(16));
-    return (
-      (await this.send({ type: JOB_COMMAND.clean, id: '', token, text: ONE_JOB + state, request })).number ===
-      1
-    );
+    const command = {
+      type: JOB_COMMAND.clean,
+      id: '',
+      token,
+      text: ONE_JOB + state,
+      request,
+      dueAt: Math.floor(addedAt),
+    };
+    return (await this.send(command)).number === 1;
   }
 
-  /** Like `clean`, but only for the delayed jobs that BullMQ has added. The others have tickets to remove. */
-  async removeDelayedClaimable(expected: number): Promise<number> {
-    const args = { list: 'delayed', untilMs: Number.MAX_SAFE_INTEGER, limit: JOBS_CLEANED_MAX } as const;
+  /** Like `clean`, but only for the jobs that BullMQ has added. The others have tickets or dead letters to remove. */
+  async cleanClaimable(
+    list: 'delayed' | 'failed',
+    expected: number,
+    untilMs = Number.POSITIVE_INFINITY,
+  ): Promise<number> {
+    const args = { list, untilMs: Math.min(untilMs, Number.MAX_SAFE_INTEGER), limit: JOBS_CLEANED_MAX };
     let count = 0;
     for (let last = 1; last > 0 && count < expected; count += last)
       last = (await this.changeClaimable('clean', [args]))[0]?.ids.length ?? 0;
@@ -335,6 +351,29 @@ export class StatusTopic {
       if (typeof failure === 'string') return [];
       throw errorFor(...failure);
     });
+  }
+
+  /** Names BullMQ's settings, which include the limits in force. Below the level of claimable jobs, there are none. */
+  async settingNames(): Promise<string[]> {
+    const nowMs = Math.floor(this.#calls.cluster.runtime.clock.wallMs());
+    const request = { topic: this.name, calls: [{ name: 'settings', args: '{}', nowMs }], waitMs: 0 };
+    const response = await this.#query(QueryJobs, request).catch((error) =>
+      isUnsupported(error) ? undefined : Promise.reject(error),
+    );
+    const found: JobQueryResults['settings'] | null = JSON.parse(response?.results[0] ?? 'null');
+    return found?.settings.map(([name]) => name) ?? [];
+  }
+
+  /** Returns the status of a job, even if a later job has taken its id. */
+  async byToken(id: string, token: string): Promise<StoredStatus | undefined> {
+    const found = await this.read([id, ASIDE_KEY_PREFIX + token]);
+    return found.find((each) => each?.status.tracking.token === token)?.status;
+  }
+
+  /** True if a job is still in this state, and has not been retried. A retry renews `addedAt`. */
+  async isUnchanged({ id, state, addedAt, tracking }: StoredStatus): Promise<boolean> {
+    const current = await this.byToken(id, tracking.token);
+    return current?.state === state && current.addedAt === addedAt;
   }
 
   /** Looks up statuses through the key index. If the topic does not exist, there are none. */

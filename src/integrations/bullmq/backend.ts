@@ -21,6 +21,7 @@ const SEVERAL_CALLS: readonly string[] = [
   'obliterate',
   'pause',
   'removeChildDependency',
+  'removeQueueMetaFields',
 ] satisfies (keyof Changing)[];
 
 /** The keys of a queue in Redis. BullMQ and its dashboards derive names from them. */

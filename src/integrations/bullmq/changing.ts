@@ -3,6 +3,7 @@
 import type { JobProgress, MinimalJob, RetryOptions } from 'bullmq';
 import { AdminCalls } from '../../client/admin/calls.ts';
 import { setQueuePaused } from '../../client/admin/queues/job-control.ts';
+import { QUEUE_LIMITS, removeOtherLimits } from '../../client/admin/queues/limits.ts';
 import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
 import { StatusTopic } from '../../client/queue/status-topic.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
@@ -118,7 +119,7 @@ export class Changing {
       if (withChildren && (await this.#hasLocks(id))) return false;
       // The owner reports success for an unknown job too, and the search for another API's job can be a scan.
       // The hint is current only after the query for locks.
-      const mayBeOther = link.cluster.runtime.allJobs && (session.hasOtherJobs || !withChildren);
+      const mayBeOther = link.cluster.runtime.allJobs && (session.hasOtherJobs !== false || !withChildren);
       const isOwn = mayBeOther && session.query('state', { id });
       const [state, isGone] = await Promise.all([isOwn, session.change('remove', { id, withChildren })]);
       return isGone && (Boolean(state) || (await this.#others.remove(id)));
@@ -241,8 +242,13 @@ export class Changing {
     return this.#scope.session.change('configure', { settings });
   }
 
-  removeQueueMetaFields(fields: string[]): Promise<number> {
-    return this.setQueueMeta(Object.fromEntries(fields.map((field) => [field, null])));
+  async removeQueueMetaFields(fields: string[]): Promise<number> {
+    const { others, queue } = this.#scope;
+    const names = fields.map((field) => SETTINGS[field] ?? field);
+    const limits = QUEUE_LIMITS.filter(({ settings }) => names.includes(settings[0]));
+    const count = await this.setQueueMeta(Object.fromEntries(fields.map((field) => [field, null])));
+    await removeOtherLimits(others.calls, queue, limits, 'Odradek');
+    return count;
   }
 
   async setRateLimit(expireTimeMs: number): Promise<void> {

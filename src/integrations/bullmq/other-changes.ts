@@ -1,11 +1,11 @@
 /** Applies BullMQ's removals, retries and changes to the jobs of its queue that were added through another API. */
 
 import { removeDeadLetters } from '../../client/admin/queues/dead-letters.ts';
-import { batchesOf } from '../../client/admin/queues/pages.ts';
+import { inSlices } from '../../client/admin/queues/pages.ts';
+import { TrackedRemoval } from '../../client/admin/queues/tracked-removal.ts';
 import { ClientError } from '../../client/errors.ts';
 import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
 import type { JobChanges } from '../../client/queue/job-record-types.ts';
-import type { JobState } from '../../client/queue/job-status.ts';
 import type { Queue } from '../../client/queue/queue.ts';
 import type { StoredStatus } from '../../client/queue/status-topic.ts';
 import type { JobListName } from '../../protocol/job-calls.ts';
@@ -40,10 +40,14 @@ export class OtherChanges {
       const job = isOther && (await others.find(id, 'change'));
       if (!job) return failing(operation)(error);
       if (state && listOfOther(job) !== state) throw conflictError('other-state', operation);
-      const isDone = await this.#withQueue((queue) =>
-        typeof change === 'string' ? queue[change](id) : queue.updateJob(id, change),
-      );
-      if (!isDone) throw this.#inapplicable(command, job);
+      const isDone = await this.#withQueue((queue) => {
+        if (change === 'retry' && !isPlain(job)) return queue.retryListed(job.status);
+        return typeof change === 'string' ? queue[change](id) : queue.updateJob(id, change);
+      });
+      if (isDone) return;
+      if (state && !isPlain(job) && !(await others.stored.topic.isUnchanged(job.status)))
+        throw conflictError('other-state', operation);
+      throw this.#inapplicable(command, job);
     };
   }
 
@@ -57,7 +61,7 @@ export class OtherChanges {
       if (job.status.state === 'running') return false;
       const removed = await (isPlain(job)
         ? others.plain.remove([job], REASON)
-        : this.#removeTracked([job.status]));
+        : this.#tracked.remove([job.status]));
       if (removed.length > 0) return true;
     }
     return false;
@@ -82,18 +86,21 @@ export class OtherChanges {
     const action = list === 'delayed' ? 'promote' : 'retry';
     let left = 0;
     await this.#withQueue(async (queue) => {
-      const advance = async ({ id }: { readonly id: string }) => {
-        if (await queue[action](id)) return;
+      const promote = async ({ id }: { readonly id: string }) => {
+        if (await queue.promote(id)) return;
         const job = await others.find(id, 'read');
         if (job && listOfOther(job) === list) left++;
       };
+      const retry = async (status: StoredStatus) => {
+        if (!(await queue.retryListed(status)) && (await others.stored.topic.isUnchanged(status))) left++;
+      };
       for (const state of STATES[list]) {
-        for await (const statuses of this.#trackedUntil(state, untilMs))
-          await Promise.all(statuses.map(advance));
+        for await (const statuses of others.stored.until(state, untilMs))
+          await Promise.all(statuses.map(action === 'retry' ? retry : promote));
         for await (const jobs of others.plain.until(state, untilMs)) {
           const letters = jobs.flatMap(({ letter }) => letter ?? []);
           if (state === 'retrying') left += jobs.length;
-          else if (letters.length === 0) await Promise.all(jobs.map(({ status }) => advance(status)));
+          else if (letters.length === 0) await Promise.all(jobs.map(({ status }) => promote(status)));
           else left += (await removeDeadLetters(others.calls, name, 'redrive', letters, {})).skipped;
         }
       }
@@ -121,7 +128,7 @@ export class OtherChanges {
   async obliterate(): Promise<void> {
     await this.#withQueue(async (queue) => {
       for await (const { id } of queue.schedules()) await queue.unschedule(id);
-      for await (const running of this.#trackedUntil('running', UNLIMITED))
+      for await (const running of this.#scope.others.stored.until('running', UNLIMITED))
         await Promise.all(running.map(({ id }) => queue.cancel(id)));
       await queue.clean({ state: 'waiting-children' });
       await queue.drain({ delayed: true });
@@ -132,35 +139,16 @@ export class OtherChanges {
 
   async *#removeAll(list: JobListName, untilMs: number, room: () => number): AsyncGenerator<string[]> {
     const { plain } = this.#scope.others;
-    // This queue has the records of its flows' children, but an unfinished child belongs to the queue in which it runs.
-    const isOwn = ({ queue, finishedAt }: StoredStatus) =>
-      queue === this.#scope.queue || finishedAt !== undefined;
     for (const state of STATES[list]) {
-      for await (const statuses of this.#trackedUntil(state, untilMs))
-        yield await this.#removeTracked(statuses.filter(isOwn).slice(0, room()));
+      yield* this.#tracked.until(state, untilMs, room);
       for await (const jobs of plain.until(state, untilMs))
-        yield (await plain.remove(jobs.slice(0, room()), REASON)).map(({ status }) => status.id);
+        for (const slice of inSlices(jobs, room))
+          yield (await plain.remove(slice, REASON)).map(({ status }) => status.id);
     }
   }
 
-  async *#trackedUntil(state: JobState, untilMs: number): AsyncGenerator<StoredStatus[]> {
-    const { stored } = this.#scope.others;
-    const { counts, claimable } = await stored.topic.count();
-    for await (const statuses of batchesOf(stored.ticketed(state), counts[state] - claimable[state])) {
-      yield statuses.filter((job) => (job.finishedAt ?? job.startedAt ?? job.addedAt) <= untilMs);
-      if ((statuses.at(-1)?.finishedAt ?? 0) > untilMs) return;
-    }
-  }
-
-  /** The dead letters go first, so that a repeated call finds whatever an interrupted one has left. */
-  async #removeTracked(statuses: readonly StoredStatus[]): Promise<string[]> {
-    const { calls, stored } = this.#scope.others;
-    const dead = statuses.filter(({ tracking }) => tracking.isDead);
-    const tokens = new Set(dead.map(({ tracking }) => tracking.token));
-    for (const queue of new Set(dead.map((status) => status.queue)))
-      await removeDeadLetters(calls, queue, 'purge', { ids: dead.map(({ id }) => id) }, {}, tokens);
-    const removed = await Promise.all(statuses.map((status) => stored.topic.cleanOne(status)));
-    return statuses.flatMap(({ id }, at) => (removed[at] ? id : []));
+  get #tracked(): TrackedRemoval {
+    return new TrackedRemoval(this.#scope.others.calls, this.#scope.queue);
   }
 
   async #withQueue<T>(use: (queue: Queue) => Promise<T>): Promise<T> {

@@ -121,7 +121,7 @@ export class OtherJobs {
     }
   }
 
-  /** A queue with only plain jobs has no owner to give the hint. An unrelated topic of its name has no jobs. */
+  /** A queue with only plain jobs has no owner to give the hint, and an older owner gives none. An unrelated topic of its name has no jobs. */
   async #isQueue(): Promise<boolean> {
     return (
       (await findTopic(this.calls, this.#queue)) !== undefined &&

@@ -26,8 +26,8 @@ const calls = array(call, JOB_CALL_LIMITS.calls);
 /** The results of the first calls, as JSON. The other calls have not run, because the request had cost enough. */
 const results = array(string(JOB_CALL_LIMITS.bytes));
 
-/** True if the queue may have jobs that are not claimable. It spares BullMQ's calls the search for them. */
-const hasOtherJobs = bool().optional().sinceProtocol(FEATURE_LEVEL.allJobs, { ignorable: true });
+/** True if the queue may have jobs that are not claimable. It spares BullMQ's calls the search for them. Null means unknown. */
+const hasOtherJobs = bool().nullable().optional().sinceProtocol(FEATURE_LEVEL.allJobs, { ignorable: true });
 
 const batch = struct({
   /** Names a sender that has one batch in flight. If it is empty, a retry runs the calls again. */

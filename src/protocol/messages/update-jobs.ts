@@ -147,6 +147,7 @@ export const jobCommand = struct({
   isSerialized: bool().optional(),
   /** For `start`, the longest postponement that the verdict `early` may ask for. Workers of earlier releases omit it. */
   delayMs: int64().optional(),
+  /** For `rerun` and the `clean` of one job: its `addedAt`, or 0 for any. Owners of earlier releases ignore that. */
   dueAt: int64().optional(),
   /** The record's tracking header. A worker of an earlier release sends it only with `start`. */
   tracking: string(1024).optional(),

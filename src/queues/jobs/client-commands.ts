@@ -102,6 +102,7 @@ export class ClientCommands {
     if (machine.store.requests.has(request)) return this.#repeated(request);
     const job = machine.store.byToken(token);
     if (job?.id !== id || !allows(job, type, machine.nowMs)) return IGNORED;
+    if (type === JOB_COMMAND.rerun && wasRetried(job, command)) return IGNORED;
     const problem = checkPlace(job, command);
     if (problem) return problem;
     if (!job.hasContent && command.jobs.length === 0) return withoutContent(job);
@@ -131,7 +132,7 @@ export class ClientCommands {
     const { text, delayMs } = command;
     if (text?.startsWith(ONE_JOB)) {
       const job = store.byToken(command.token);
-      if (!job || text !== ONE_JOB + job.state) return [];
+      if (!job || text !== ONE_JOB + job.state || wasRetried(job, command)) return [];
       return job.isFinished && (store.isNeeded(job) || job.unsent) ? [] : [job];
     }
     const [state, isHeld] = [text as JobState, text === HELD_JOBS];
@@ -245,6 +246,10 @@ export class ClientCommands {
     return atMs > nowMs ? atMs : undefined;
   }
 }
+
+/** True if the job has started over since the client read it. It keeps its token then, and may be in the same state again. */
+const wasRetried = ({ addedAt }: TrackedJob, { dueAt }: JobCommand): boolean =>
+  dueAt !== 0 && dueAt !== Math.floor(addedAt);
 
 function allows({ state, isFinished, dueAt = 0 }: TrackedJob, type: number, nowMs: number): boolean {
   if (type === JOB_COMMAND.rerun || isFinished) return type === JOB_COMMAND.rerun && isFinished;

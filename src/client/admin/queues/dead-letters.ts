@@ -105,13 +105,18 @@ async function jobPartitions(calls: AdminCalls, queue: string): Promise<Partitio
   return topics.flatMap(partitionsOf);
 }
 
+interface RemovalOptions extends RemoveDeadLettersOptions {
+  /** Gets each dead letter that this call has removed, and none that another operator took first. */
+  readonly onRemoved?: ((letter: DeadLetter) => void) | undefined;
+}
+
 /** With `tokens`, only the dead letters of those tracked jobs are removed. */
 export async function removeDeadLetters(
   calls: AdminCalls,
   queue: string,
   action: 'redrive' | 'purge',
   selection: DeadLetterSelection,
-  { onProgress }: RemoveDeadLettersOptions,
+  { onProgress, onRemoved }: RemovalOptions,
   tokens?: ReadonlySet<string>,
 ): Promise<RemovedDeadLetters> {
   checkQueueName(queue);
@@ -133,12 +138,13 @@ export async function removeDeadLetters(
     return false;
   };
   /** Returns false if a job is too large for its topic. */
-  const tryRemove = (batch: readonly Found[], form?: 'compressed' | 'bare') =>
-    log
+  const tryRemove = (batch: readonly Found[], form?: 'compressed' | 'bare') => {
+    let remaining = batch;
+    return log
       .update(
         async (current): Promise<Removal> => {
           // Another operator may have removed some of the batch since it was read.
-          const remaining = batch.filter(({ partition, offset }) => !current[partition]?.removed.has(offset));
+          remaining = batch.filter(({ partition, offset }) => !current[partition]?.removed.has(offset));
           const letters = targets ? remaining.map(({ letter }) => letter) : [];
           return {
             partitions: await Promise.all(current.map((each) => without(calls, each, remaining))),
@@ -152,10 +158,12 @@ export async function removeDeadLetters(
       .then(
         (count) => {
           result.count += count;
+          for (const { letter } of remaining) onRemoved?.(letter);
           return true;
         },
         (error: unknown) => (targets && isTooLarge(error) ? false : Promise.reject(error)),
       );
+  };
   const remove = async (batch: readonly Found[]): Promise<void> => {
     if (await tryRemove(batch)) return;
     const half = batch.length >> 1;
@@ -173,7 +181,7 @@ export async function removeDeadLetters(
   } catch (error) {
     if (!(await log.isOutdated().catch(() => false))) throw error;
     // A planned switch has aborted the transaction. The new primary has all earlier ones.
-    const options = { onProgress: (count: number) => onProgress?.(result.count + count) };
+    const options = { onProgress: (count: number) => onProgress?.(result.count + count), onRemoved };
     const rest = await removeDeadLetters(calls, queue, action, selection, options, tokens);
     return { ...rest, count: result.count + rest.count };
   }

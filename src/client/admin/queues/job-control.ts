@@ -158,7 +158,7 @@ async function drainHeld(calls: AdminCalls, queue: string, { delayed }: DrainOpt
   const owner = new StatusTopic(calls, queue);
   const { held = 0, claimable } = (await owner.countIfSupported()) ?? {};
   let count = await owner.clean(HELD_JOBS, 0, held);
-  if (delayed && claimable) count += await owner.removeDelayedClaimable(claimable.delayed);
+  if (delayed && claimable) count += await owner.cleanClaimable('delayed', claimable.delayed);
   await owner.flush();
   return count;
 }
@@ -297,16 +297,23 @@ export async function locate(
   const job = named && (await jobAt(calls, queue, named, Number(offset)));
   if (job?.id === id) return { job };
   let scanned = 0;
+  const giveUp = () => {
+    if (calls.cluster.runtime.allJobs)
+      calls.cluster.warnOnce(
+        `A search by id has stopped after ${scanMax} jobs of ${queue}, so a job that is not tracked may exist although it was not found; use admin.findJob or admin.cancelJob, which search all, or add such jobs with a jobId`,
+      );
+    return {};
+  };
   for await (const entry of hasDelays ? delayEntries(calls, queue, 'jobs', id) : []) {
     if (delayedIdOf(entry) === id || readUtf8(headerOf(entry.headers, JOB_ID_HEADER) ?? entry.key) === id)
       return { entry };
-    if (++scanned >= scanMax) return {};
+    if (++scanned >= scanMax) return giveUp();
   }
   // A job returns from a long backoff, or from the dead letters, to the end of its own partition.
   for (const of of named ? [named] : partitions)
     for await (const each of jobsIn(calls, queue, of, named ? Number(offset) : 0, undefined)) {
       if (each.id === id) return { job: each };
-      if (++scanned >= scanMax) return {};
+      if (++scanned >= scanMax) return giveUp();
     }
   return {};
 }

@@ -59,3 +59,12 @@ export async function* batchesOf<Job>(
     from = next;
   }
 }
+
+/** Yields slices of at most `room()` jobs, so that further jobs replace those that a removal had to leave. */
+export function* inSlices<Job>(jobs: readonly Job[], room = () => jobs.length): Generator<Job[]> {
+  for (let at = 0; at < jobs.length && room() > 0; ) {
+    const slice = jobs.slice(at, at + Math.ceil(room()));
+    at += slice.length;
+    yield slice;
+  }
+}

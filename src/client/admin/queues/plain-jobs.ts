@@ -121,9 +121,10 @@ export class PlainJobs {
   /** Removes jobs, given in the order of their list. Returns those that had not started meanwhile. */
   async remove(jobs: readonly PlainJob[], reason: string): Promise<PlainJob[]> {
     const letters = jobs.flatMap(({ letter }) => letter ?? []);
-    const hasPurged =
-      letters.length > 0 &&
-      (await removeDeadLetters(this.#calls, this.#queue, 'purge', letters, {})).count > 0;
+    const purged = new Set<string>();
+    const onRemoved = ({ position }: DeadLetter) => purged.add(position);
+    if (letters.length > 0)
+      await removeDeadLetters(this.#calls, this.#queue, 'purge', letters, { onRemoved });
     const partitions = new Map<string, ListedJob[]>();
     for (const job of jobs.flatMap(({ job }) => job ?? [])) {
       const key = `${job.topic}-${job.partition}`;
@@ -136,7 +137,9 @@ export class PlainJobs {
         ...Array.from(partitions.values(), (listed) => remover.fromQueue(listed)),
       ]);
       const removed = new Set<unknown>(gone.flat());
-      return jobs.filter(({ job, entry, letter }) => (letter ? hasPurged : removed.has(job ?? entry)));
+      return jobs.filter(({ job, entry, letter }) =>
+        letter ? purged.has(letter.position) : removed.has(job ?? entry),
+      );
     } finally {
       await remover.close();
     }

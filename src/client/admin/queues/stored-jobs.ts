@@ -11,7 +11,7 @@ import {
   type TopicCounts,
 } from '../../queue/status-topic.ts';
 import type { AdminCalls } from '../calls.ts';
-import type { Pages } from './pages.ts';
+import { batchesOf, type Pages } from './pages.ts';
 
 const NO_CONTENT: JobContent = { key: null, value: null, headers: [] };
 /** An owner lists its claimable jobs after the others, by rank. */
@@ -61,6 +61,15 @@ export class StoredJobs {
         next: next?.includes(CLAIMABLE_TOKEN_PREFIX) ? undefined : next,
       };
     };
+  }
+
+  /** Yields those of the other tracked jobs that had entered a state by a time. */
+  async *until(state: JobState, untilMs: number): AsyncGenerator<StoredStatus[]> {
+    const { counts, claimable } = await this.topic.count();
+    for await (const statuses of batchesOf(this.ticketed(state), counts[state] - claimable[state])) {
+      yield statuses.filter((job) => (job.finishedAt ?? job.startedAt ?? job.addedAt) <= untilMs);
+      if ((statuses.at(-1)?.finishedAt ?? 0) > untilMs) return;
+    }
   }
 
   withContents(pages: Pages<StoredStatus>, isWanted = (_: StoredStatus) => true): Pages<StoredJob> {

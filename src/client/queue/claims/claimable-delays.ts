@@ -70,7 +70,9 @@ export class ClaimableDelays<V> {
   }
 
   async #hasSchedules(): Promise<boolean> {
-    return Boolean((await this.#count())?.backlog?.schedules);
+    const { backlog, claimable = {} } = (await this.#count()) ?? {};
+    // Below the feature level of that count, the next job of a scheduler shows that there may be one.
+    return backlog ? backlog.schedules > 0 : Object.values(claimable).some(Boolean);
   }
 
   async #read(id: string): Promise<JobSchedule<V> | undefined> {

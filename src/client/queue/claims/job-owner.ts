@@ -54,7 +54,7 @@ const waitCounts = new WeakMap<Cluster, number[]>();
 export class JobOwner {
   readonly cluster: Cluster;
   readonly queue: string;
-  /** The hint of the latest response. It is undefined while the queue has no status topic. */
+  /** The hint of the latest response. It is undefined while the queue has no status topic, or if its owner is too old. */
   hasOtherJobs: boolean | undefined = false;
   readonly #topic: string;
   readonly #replicationFactor: () => number | undefined;
@@ -84,15 +84,15 @@ export class JobOwner {
       const {
         batches: all,
         outboxes,
-        hasOtherJobs = false,
+        hasOtherJobs,
       } = await toLeader(this, topic, RunJobCalls, { topic, batches }, attempt);
-      this.hasOtherJobs = hasOtherJobs;
+      this.hasOtherJobs = hasOtherJobs ?? undefined;
       return all.map(({ results }) => ({ results, outboxes }));
     }
     const request = { topic, calls: batches[0]?.calls ?? [], waitMs };
     if (waitMs === 0) {
-      const { results, hasOtherJobs = false } = await toLeader(this, topic, QueryJobs, request, attempt);
-      this.hasOtherJobs = hasOtherJobs;
+      const { results, hasOtherJobs } = await toLeader(this, topic, QueryJobs, request, attempt);
+      this.hasOtherJobs = hasOtherJobs ?? undefined;
       return [{ results, outboxes: [] }];
     }
     const counts = waitCounts.get(cluster) ?? [];
