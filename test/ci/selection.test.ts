@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
 import { longTestFiles, readDurations } from './long-tests.ts';
-import { ALWAYS_RUN, POSTGRES_18, splitIntoShards, TIME_BOUNDED } from './selection.ts';
+import { ALWAYS_RUN, POSTGRES_18, SHARDS, splitIntoShards, TIME_BOUNDED } from './selection.ts';
 import { allStages, type Stages, shardStages } from './stages.ts';
 
 const files = [...longTestFiles(), 'test/unrecorded.long.test.ts'].sort();
-const shards = [1, 2, 3].map((shard) => shardStages(files, readDurations(), shard, 7));
+const numbers = Array.from({ length: SHARDS }, (_, at) => at + 1);
+const shards = numbers.map((shard) => shardStages(files, readDurations(), shard, 7));
 const stagesOf = ({ tests, simulations, alone }: Stages) => [...tests, ...simulations, ...alone];
 const filesIn = (stages: Stages['tests']) =>
   stages
@@ -14,19 +15,25 @@ const filesIn = (stages: Stages['tests']) =>
 const shardsWith = (text: string) =>
   shards.filter((shard) => stagesOf(shard).some(({ command }) => command.includes(text))).length;
 
-test('the three shards together, and make test-all, run every long test', () => {
-  expect(filesIn(shards.flatMap(stagesOf))).toEqual([...files, ...ALWAYS_RUN, ...ALWAYS_RUN].sort());
+test('the shards together, and make test-all, run every long test', () => {
+  expect(filesIn(shards.flatMap(stagesOf))).toEqual(
+    [...files, ...numbers.slice(1).flatMap(() => ALWAYS_RUN)].sort(),
+  );
   expect(filesIn(stagesOf(allStages(files, 7)))).toEqual(files);
 });
 
 test.each(['make test', 'stored-data/', 'replay.long', 'KEPT=1', 'make chaos MINUTES=1', 'SCENARIO=all'])(
   'every shard runs %s',
-  (text) => expect(shardsWith(text)).toBe(3),
+  (text) => expect(shardsWith(text)).toBe(SHARDS),
 );
 
-test.each(['make fuzz', 'postgres18', 'NODE=22', 'NODE=24', 'SHARD=1/3', 'SHARD=2/3', 'SHARD=3/3'])(
+test.each(['make fuzz', 'postgres18', ...numbers.map((shard) => `SHARD=${shard}/${SHARDS}`)])(
   'one shard runs %s',
   (text) => expect(shardsWith(text)).toBe(1),
+);
+
+test.each(['NODE=22', 'NODE=24'])('a third of the shards use %s', (text) =>
+  expect(shardsWith(text)).toBe(SHARDS / 3),
 );
 
 test('each test with time bounds has the machine to itself', () => {

@@ -13,7 +13,7 @@ import type { Stage } from './stage.ts';
 const RANDOM_PLANS = 12;
 /** `make sim` checks the coverage of faults, workloads and situations from this many plans on. */
 const COVERING_PLANS = 200;
-/** The major version of Node.js for the quick tests of each shard. The first uses the installed one. */
+/** The major versions of Node.js for the quick tests, which the shards use in turn. The first is the installed one. */
 const NODE_VERSIONS = [undefined, 22, 24];
 
 export interface Stages {
@@ -34,7 +34,7 @@ export function shardStages(
 ): Stages {
   const { names } = splitIntoShards(files, durations)[shard - 1];
   return {
-    tests: [quickTests(NODE_VERSIONS[shard - 1]), ...longStages(files, names, seed)],
+    tests: [quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]), ...longStages(files, names, seed)],
     simulations: [
       KEPT_PLANS,
       { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
