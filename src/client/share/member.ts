@@ -12,7 +12,7 @@ import { uuidFrom } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { closedError } from '../errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../waiting.ts';
-import { idleBackoffFactor, memberNumbersOf } from './crowd.ts';
+import { alignPause, idleBackoffFactor, memberNumbersOf } from './crowd.ts';
 import { isSamePartition, type SharePartition } from './delivery.ts';
 import { DeliveryBuffer } from './delivery-buffer.ts';
 import { LEASE_RENEWAL_MS } from './locks.ts';
@@ -47,10 +47,6 @@ const CLOSE_TIMEOUT_MS = 10_000;
 const ALL_PRIORITIES = Number.POSITIVE_INFINITY;
 /** A connection has at most 64 requests in flight, and long polls must leave room for acknowledgements. */
 const MEMBERS_PER_CONNECTION = 16;
-/** The periodic requests of this many members leave together, so they share system calls and warm caches. */
-const MEMBERS_PER_BURST = 4 * MEMBERS_PER_CONNECTION;
-/** The golden ratio spreads any number of bursts evenly over their period. */
-const BURST_PHASE = 0.618;
 
 export class ShareMember {
   readonly buffer = new DeliveryBuffer();
@@ -94,11 +90,7 @@ export class ShareMember {
       channel: `shares ${Math.floor(number / MEMBERS_PER_CONNECTION)}`,
       renewsLocks: options.renewsLocks,
       hasLeases: false,
-      align: (pauseMs) => {
-        if (numbers.size === 1) return pauseMs;
-        const phaseMs = Math.floor(number / MEMBERS_PER_BURST) * BURST_PHASE * pauseMs;
-        return Math.ceil(pauseMs - ((cluster.runtime.realTime.clock.monotonicMs() + phaseMs) % pauseMs));
-      },
+      align: (pauseMs) => alignPause(cluster, number, pauseMs),
       backoffFactor: () =>
         [...this.#sessions.values()].every(({ locks }) => locks.isEmpty) ? idleBackoffFactor(cluster) : 1,
       hasOtherWork: () => this.#suspects.members.size > 1 || this.#leaders().length > 1,

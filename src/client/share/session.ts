@@ -37,7 +37,7 @@ export interface SessionHost {
   hasLeases: boolean;
   /** Shortens the pause before a periodic request, so that it ends together with those of the client's other members. */
   align(pauseMs: number): number;
-  /** Multiplies the backoff. It is 1 while the member holds locks, which a late retry could lose. */
+  /** Multiplies the backoff and the long polls. It is 1 while the member holds locks, which a late retry could lose. */
   backoffFactor(): number;
   /** Returns the limit with which a leader rejects the member, if one does. */
   exceededLimit?(): string | undefined;
@@ -76,6 +76,8 @@ const WAIT_MS_MAX = 500;
 /** With leases, empty long polls grow to this length. An idle queue then costs little, but notices a hung leader later. */
 const IDLE_WAIT_MS_MAX = 20_000;
 const IDLE_WAIT_GROWTH = 4;
+/** Among many members, some poll always ends soon and reveals a hung leader, so each may wait as long as nodes allow. */
+const CROWDED_WAIT_MS_MAX = 60_000;
 /** Over WebSocket, the broker does not count session epochs. */
 const CONTINUE_EPOCH = 1;
 
@@ -176,10 +178,11 @@ export class ShareSession {
     this.fetching = plan;
     this.fetchedAtMs = this.#nowMs();
     try {
-      const waitMs = this.#waitMs;
+      const factor = this.#host.hasLeases && plan.waits ? this.#host.backoffFactor() : 1;
+      const waitMs = Math.min(CROWDED_WAIT_MS_MAX, Math.ceil(factor * this.#waitMs));
       const carried = this.locks.carry(partitions);
-      const request = this.#request(plan, partitions, carried);
-      const response = await this.#send(ShareFetch, request, waitMs);
+      const request = this.#request(plan, partitions, carried, waitMs);
+      const response = await this.#send(ShareFetch, request, factor > 1 ? request.maxWaitMs : waitMs);
       const runs = response.responses.flatMap((topic) => topic.partitions.flatMap(({ records }) => records));
       // If a codec cannot be loaded, decoding reports the error.
       for (const id of new Set(runs.flatMap((run) => [...compressionsIn(run)])))
@@ -245,6 +248,7 @@ export class ShareSession {
     plan: FetchPlan,
     partitions: readonly SharePartition[],
     carried: Carried | undefined,
+    waitMsMax: number,
   ): ShareFetchRequest {
     const wanted = new Map<string, SharePartition[]>();
     for (const each of partitions) addTo(wanted, each.topicId, each);
@@ -252,7 +256,7 @@ export class ShareSession {
     for (const { topicId, partition } of this.#registered ?? [])
       if (!wanted.get(topicId)?.some((each) => each.partition === partition))
         addTo(forgotten, topicId, partition);
-    const waitMs = this.#waitMs === IDLE_WAIT_MS_MAX ? this.#host.align(IDLE_WAIT_MS_MAX) : this.#waitMs;
+    const waitMs = this.#waitMs === IDLE_WAIT_MS_MAX ? this.#host.align(waitMsMax) : waitMsMax;
     return {
       groupId: this.#host.groupId,
       memberId: this.#host.memberId,

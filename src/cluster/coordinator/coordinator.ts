@@ -188,7 +188,7 @@ export class GroupCoordinator {
     return this.#handle(ShareGroupHeartbeat, request, async (term) => {
       const decision = this.#core.shareHeartbeat(term.log.image(), request, client, this.#now());
       if (decision.exceeded) this.#failures.reportLimit(decision.exceeded, { groupId: request.groupId });
-      return await this.#advance(term, request, { ...decision, responses: [] });
+      return await this.#advance(term, request, { responses: [], ...decision });
     });
   }
 

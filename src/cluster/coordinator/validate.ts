@@ -126,8 +126,9 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
 export function checkShareHeartbeat(request: ShareGroupHeartbeatRequest, limits: GroupLimits): void {
   if (request.memberEpoch === JOIN_EPOCH && !request.subscribedTopicNames?.length)
     throw new KafkaError('INVALID_REQUEST', 'a join must name the subscribed topics');
+  // V8 creates a hidden class for each object that adds fields after a leading spread.
   checkHeartbeat(
-    { ...request, instanceId: null, rebalanceTimeoutMs: -1, serverAssignor: null, topicPartitions: null },
+    { instanceId: null, rebalanceTimeoutMs: -1, serverAssignor: null, topicPartitions: null, ...request },
     limits,
   );
 }

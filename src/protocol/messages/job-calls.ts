@@ -6,6 +6,8 @@ import { array, bool, type Infer, int32, int64, string, struct } from '../schema
 
 /** The limits of one request, and of the arguments or the result of one call as JSON. */
 export const JOB_CALL_LIMITS = { batches: 64, calls: 1_000, bytes: 32 * 2 ** 20, waitMs: 30_000 } as const;
+/** The longest wait, for the idle workers of a client that has very many. Older nodes end it after `waitMs`. */
+export const IDLE_WAIT_MS_MAX = 120_000;
 /** The number of jobs in one `add` call. */
 export const JOBS_ADDED_MAX = 10_000;
 /** The tokens of claimable jobs start with this, which no other token contains. */

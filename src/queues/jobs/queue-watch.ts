@@ -4,7 +4,7 @@
  */
 
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import type { GroupImage, MetadataImage } from '../../cluster/metadata/image.ts';
 import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import {
   isFinished,
@@ -218,8 +218,8 @@ export class QueueWatch {
         names: targets.flatMap((name) => (name.startsWith('dlq.') ? name.slice(4) : [])),
       };
     for (const name of this.#queues.names) {
-      let hasOthers = !image.shareStates.has(name);
-      for (const member of image.groups.get(name)?.members.values() ?? []) hasOthers ||= !hasLeases(member);
+      const group = image.groups.get(name);
+      const hasOthers = !image.shareStates.has(name) || (group !== undefined && !hasOnlyWorkers(group));
       if (hasOthers) this.#unreportedInPass.set(name, this.#pass);
     }
   }
@@ -243,6 +243,14 @@ export class QueueWatch {
     }
     this.#orphans.set(job.token, job.turn);
   }
+}
+
+/** Saves every tick a visit to all members of all queues. */
+const groupsOfWorkers = new WeakSet<GroupImage>();
+
+function hasOnlyWorkers(group: GroupImage): boolean {
+  if (!groupsOfWorkers.has(group) && group.members.every(hasLeases)) groupsOfWorkers.add(group);
+  return groupsOfWorkers.has(group);
 }
 
 type Position = Pick<TrackedJob, 'queue' | 'topic' | 'partition' | 'offset'>;

@@ -97,6 +97,8 @@ interface Acknowledged {
 const OPEN_RETRY_MS = 20;
 /** The periodic check reads the clock, so a longer gap between two readings means that the process was stalled. */
 const STALL_MS_MIN = 1.5 * TICK_MS;
+/** The number of long polls that the first tick without a lease ends, and its growth with each further tick. */
+const ENDED_FETCHES = { first: 100, growth: 4 };
 
 export class ShareService {
   /** The share sessions of this node. */
@@ -112,6 +114,7 @@ export class ShareService {
   readonly #polls: SharedTimers;
   #clockReadAtMs = 0;
   #stalledMs = 0;
+  #ticksWithoutLease = 0;
   #applied: MetadataImage;
   #timer: Timer | undefined;
   #isClosed = false;
@@ -217,13 +220,13 @@ export class ShareService {
     const { hasSuspects = false, rateLimitedMs = 0, waitedMs = 0 } = waited ?? {};
     const { deliveryCountLimit } = shareConfigOf(this.#host.image(), session.groupId);
     return {
-      ...this.#success(session, request),
       responses,
       hasSuspects,
       rateLimitedMs,
       waitedMs,
       deliveryCountLimit,
       confirmedNumber: session.confirmations.announce(),
+      ...this.#success(session, request),
     };
   }
 
@@ -502,10 +505,19 @@ export class ShareService {
       this.#host.jobClock.nowMs();
       this.#partitions.tick();
       this.sessions.expire(this.#host.clock.monotonicMs());
-      if (!this.#options.hasLease())
-        for (const session of this.sessions.all()) if (session.leaseId) session.endFetch();
+      this.#ticksWithoutLease = this.#options.hasLease() ? 0 : this.#ticksWithoutLease + 1;
+      if (this.#ticksWithoutLease > 0) this.#endFetches();
       this.#scheduleTick();
     });
+  }
+
+  /**
+   * Makes members look for a new leader. A short stall also costs the lease, and the responses and new requests of
+   * thousands of members would cause the next stall, so it starts with a few.
+   */
+  #endFetches(): void {
+    let left = ENDED_FETCHES.first * ENDED_FETCHES.growth ** (this.#ticksWithoutLease - 1);
+    for (const session of this.sessions.all()) if (session.leaseId && left-- > 0) session.endFetch();
   }
 
   #backlog(groupId: string, replica: Partition): Backlog {

@@ -8,6 +8,7 @@ import { ShareMember } from '../../../src/client/share/member.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
 import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
+import { ShareSession } from '../../../src/queues/share/sessions.ts';
 import { SharePartition } from '../../../src/queues/share/share-partition.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
@@ -166,6 +167,51 @@ describe('a further instance', () => {
       2, 3, 4,
     ]);
     expect(sent).toHaveBeenCalledTimes(4 * 9);
+  });
+
+  test('polls less often among 1,000 idle workers, and still starts a job at once', async () => {
+    const { run, wait, start, sent, countOf, client } = await withTenants(4);
+    for (const number of range(1_000)) memberNumbersOf(client.internalCluster()).add(number);
+    await run(start());
+    await wait(100_000);
+    expect(countOf('QueryJobs')).toBe(4);
+    sent.mockClear();
+    await wait(120_000);
+    expect(['QueryJobs', 'ShareFetch', 'ShareGroupHeartbeat'].map((api) => countOf(api) / 4)).toEqual([
+      1, 2, 8,
+    ]);
+    expect(await run(client.queue('q3').request(0, { jobId: 'a', timeoutMs: 500 }))).toBe('done');
+  });
+
+  test.each([1, 2, 3])('leaves the frozen node %i before its long polls end', async (id) => {
+    const { run, wait, program, cluster, client } = await simulatedQueue(3);
+    const crowded = program('instance', undefined, 2027).client;
+    for (const number of range(1_000)) memberNumbersOf(crowded.internalCluster()).add(number);
+    const names = ['a', 'b', 'c'];
+    for (const name of names)
+      await run(
+        crowded
+          .queue(name)
+          .work(() => 'done')
+          .ready(),
+      );
+    await wait(70_000);
+    cluster.member(id).machine.pause();
+    const results = names.map((name) => client.queue(name).request(0, { jobId: 'a', timeoutMs: 40_000 }));
+    expect(await run(Promise.all(results))).toEqual(names.map(() => 'done'));
+  });
+
+  test('does not have to repeat all its long polls after a short stall of the node', async () => {
+    const { run, wait, cluster, client } = await withTenants(1);
+    const queue = client.queue('q0');
+    await run(Promise.all(range(150).map(() => queue.work(() => {}).ready())));
+    await wait(7_000);
+    const ended = vi.spyOn(ShareSession.prototype, 'endFetch');
+    cluster.member(1).machine.pause();
+    await wait(2_500);
+    cluster.member(1).machine.resume();
+    await wait(100);
+    expect(new Set(ended.mock.contexts).size).toBe(100);
   });
 
   test('retries less often the more idle workers it has, and recovers from a restart', async () => {

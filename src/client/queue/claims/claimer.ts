@@ -4,9 +4,10 @@ import { asError } from '../../../platform/as-error.ts';
 import { atMost } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import type { ClaimableJobView } from '../../../protocol/job-calls.ts';
-import { JOB_CALL_LIMITS } from '../../../protocol/messages/job-calls.ts';
+import { IDLE_WAIT_MS_MAX, JOB_CALL_LIMITS } from '../../../protocol/messages/job-calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import { closedError, isRetriable } from '../../errors.ts';
+import { idleBackoffFactor } from '../../share/crowd.ts';
 import { Alarm, ChangeSignal } from '../../waiting.ts';
 import type { JobHandler, WorkerOptions } from '../types.ts';
 import { ClaimClient, type ClaimSession } from './claim-client.ts';
@@ -56,7 +57,7 @@ export class Claimer<V, R> {
   #isRenewing = false;
   #isEnabled = true;
   /** True while the queue needs no upkeep. The owner ends the wait when that changes. */
-  #isIdle = false;
+  #isIdle: boolean;
 
   constructor(host: ClaimerHost<V, R>, handler: JobHandler<V, R>, options: WorkerOptions) {
     const { cluster, name } = host.queue;
@@ -65,6 +66,8 @@ export class Claimer<V, R> {
     this.#timeoutMs = options.timeoutMs;
     this.#lockMs = options.lockDurationMs ?? LOCK_MS;
     this.#id = host.newLease();
+    // Thousands of first checks would overload a node, which objects at once if the queue is not idle.
+    this.#isIdle = idleBackoffFactor(cluster) > 1;
     this.#session = ClaimClient.of(cluster).session(name, {
       timeoutMs: Math.max(LOCK_MS, this.#lockMs),
       mayCreate: false,
@@ -173,7 +176,8 @@ export class Claimer<V, R> {
   async #wait(): Promise<void> {
     const { clock } = this.#host.queue.cluster.runtime;
     const leftMs = () => (this.#dueAt ?? Number.POSITIVE_INFINITY) - clock.wallMs();
-    const waitMs = Math.ceil(Math.min(JOB_CALL_LIMITS.waitMs, leftMs()));
+    const factor = this.#isIdle ? idleBackoffFactor(this.#host.queue.cluster) : 1;
+    const waitMs = Math.ceil(Math.min(factor * JOB_CALL_LIMITS.waitMs, IDLE_WAIT_MS_MAX, leftMs()));
     const upkeep = { name: CLIENT_NAME, isIdle: this.#isIdle };
     const args = { client: this.#id, dueAt: this.#dueAt, knowsPlainJobs: true, upkeep };
     const work = waitMs > 0 && (await this.#session.wait('work', args, waitMs, this.#stop.signal));

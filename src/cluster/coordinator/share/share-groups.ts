@@ -76,13 +76,13 @@ export class ShareGroups {
     const isNews = member.memberEpoch !== memberEpoch || request.subscribedTopicNames !== null;
     const assignment = isNews ? assignmentOf(member) : null;
     const reply = {
+      hasLeases: hasLeases(member) && request.wantsLeases === true,
       ...replyTo(request),
       memberEpoch: member.memberEpoch,
       heartbeatIntervalMs,
       assignment,
-      hasLeases: hasLeases(member) && request.wantsLeases === true,
     };
-    return { ...decision, reply };
+    return { reply, ...decision };
   }
 
   newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {

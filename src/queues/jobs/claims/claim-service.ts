@@ -10,7 +10,7 @@ import type { JobQueryResults, QueryArgs } from '../../../protocol/job-calls.ts'
 import {
   type CallBatch,
   type EncodedCall,
-  JOB_CALL_LIMITS,
+  IDLE_WAIT_MS_MAX,
   type RunJobCalls,
 } from '../../../protocol/messages/job-calls.ts';
 import { loadCron } from '../../scheduler/cron.ts';
@@ -51,6 +51,8 @@ export class ClaimService {
   readonly #waiters = new Set<Waiter>();
   /** Those that have attended last come last. */
   readonly #clients = new Map<string, { name: string; isWorker: boolean; atMs: number }>();
+  /** The number of waiters that only a claimable job or a message concerns. */
+  #claimWaits = 0;
   #hasCron = false;
 
   constructor(
@@ -133,7 +135,7 @@ export class ClaimService {
       maps.cost += results.at(-1)?.length ?? 0;
     }
     if (query && waitMs > 0 && results.length === 1 && results[0] === 'null') {
-      if (!this.#owesUpkeep(query)) await this.#wait(query, Math.min(waitMs, JOB_CALL_LIMITS.waitMs), onWait);
+      if (!this.#owesUpkeep(query)) await this.#wait(query, Math.min(waitMs, IDLE_WAIT_MS_MAX), onWait);
       results[0] = JSON.stringify(this.#read(query) ?? this.#upkeepResult(query));
     }
     if (query?.name !== 'work' || calls.length > 1) await this.#log.commit([]);
@@ -144,7 +146,9 @@ export class ClaimService {
   wake(): void {
     this.#limits.update();
     let jobs = this.table.store.lists.waiting.size;
-    const { events } = this.table.store;
+    const { events, lists } = this.table.store;
+    if (this.#waiters.size === 0) return;
+    if (this.#waiters.size === this.#claimWaits && jobs + lists.delayed.size === 0 && this.#isIdle) return;
     for (const waiter of this.#waiters) {
       const { name, args } = waiter.query;
       const work = name === 'work' && this.table.query(name, args);
@@ -211,18 +215,22 @@ export class ClaimService {
       const end = () => this.#end(waiter);
       const waiter: Waiter = { query, resolve, deadline: this.#deadlines.set(waitMs, end) };
       this.#waiters.add(waiter);
+      if (isClaimWait(query)) this.#claimWaits++;
       onWait(end);
     });
     this.#log.checkLeading();
   }
 
   #end(waiter: Waiter): void {
+    if (this.#waiters.has(waiter) && isClaimWait(waiter.query)) this.#claimWaits--;
     // The client stays listed until its next wait arrives.
     if (this.#waiters.delete(waiter)) this.#attendFor(waiter);
     this.#deadlines.cancel(waiter.deadline);
     waiter.resolve();
   }
 }
+
+const isClaimWait = ({ name, args }: ParsedQuery): boolean => name === 'work' && args.knowsPlainJobs === true;
 
 /** Such a request does not wait for a cascade, because its worker would give up the jobs that it runs. */
 export const onlyRenews = (batches: readonly CallBatch[]): boolean =>

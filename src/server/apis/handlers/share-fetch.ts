@@ -173,5 +173,5 @@ function withLeaders<Response extends ShareAcknowledgeResponse>(
       leaders.add(leader.leaderId);
     }
   }
-  return { ...response, nodeEndpoints: leaderEndpoints(context, leaders, from) };
+  return Object.assign(response, { nodeEndpoints: leaderEndpoints(context, leaders, from) });
 }

@@ -30,7 +30,7 @@ export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, async (context, r
   const limit = workerLimitIn(response.errorMessage ?? `limits.${request.exceededLimit}`);
   if (limit) context.shares.rejectedWorkers.add(request.groupId, limit);
   return request.wantsLeases && mayClaim(context, request.groupId, from)
-    ? { ...response, mayClaim: true }
+    ? { mayClaim: true, ...response }
     : response;
 });
 
