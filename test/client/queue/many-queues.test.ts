@@ -10,6 +10,7 @@ import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts
 import { ShareService } from '../../../src/queues/share/service.ts';
 import { ShareSession } from '../../../src/queues/share/sessions.ts';
 import { SharePartition } from '../../../src/queues/share/share-partition.ts';
+import { BrokerLifecycle } from '../../../src/server/broker-lifecycle.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
@@ -201,17 +202,17 @@ describe('a further instance', () => {
     expect(await run(Promise.all(results))).toEqual(names.map(() => 'done'));
   });
 
-  test('does not have to repeat all its long polls after a short stall of the node', async () => {
-    const { run, wait, cluster, client } = await withTenants(1);
+  test('repeats its long polls gradually while the node has no lease', async () => {
+    const { run, wait, client } = await withTenants(1);
     const queue = client.queue('q0');
     await run(Promise.all(range(150).map(() => queue.work(() => {}).ready())));
     await wait(7_000);
     const ended = vi.spyOn(ShareSession.prototype, 'endFetch');
-    cluster.member(1).machine.pause();
-    await wait(2_500);
-    cluster.member(1).machine.resume();
-    await wait(100);
-    expect(new Set(ended.mock.contexts).size).toBe(100);
+    vi.spyOn(BrokerLifecycle.prototype, 'sessionAgeMs', 'get').mockReturnValue(60_000);
+    for (const count of [100, 150]) {
+      await wait(1_000);
+      expect(new Set(ended.mock.contexts).size).toBe(count);
+    }
   });
 
   test('retries less often the more idle workers it has, and recovers from a restart', async () => {
