@@ -16,7 +16,6 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
@@ -160,7 +159,6 @@ export class JobTracker {
   hasOtherJobs(topicId: string): boolean {
     const image = this.#host.image();
     const jobs = this.#owners.assigned.get(topicId)?.replica.jobs;
-    if (image.featureLevel < FEATURE_LEVEL.allJobs) return false;
     if (!jobs || jobs.tracked.store.unfinishedCount + jobs.tracked.store.finishedCount > 0) return true;
     const { queue } = jobs;
     if (image.topicByName(queue)?.config.queueGroup !== queue) return false;
