@@ -229,8 +229,9 @@ export class DeliveryReporter<V, R> implements Reporter<V, R> {
     this.#postponement = postponement;
     const delivery = this.#delivery;
     if (postponement?.scope === 'key' && delivery.record.key) {
-      delivery.postponedKey = keyHashOf(delivery.record.key);
-      this.#host.holdBack(delivery.postponedKey, postponement.delayMs);
+      const key = keyHashOf(delivery.record.key);
+      delivery.postponeKey(key, postponement.delayMs);
+      this.#host.holdBack(key, postponement.delayMs);
     }
     const isCommitted = this.#isCommitted;
     const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);

@@ -56,6 +56,10 @@ const LEAVE_MS = { max: 10_000, min: 1_000 };
 /** The time for which free slots wait for a fetched job that had to be returned, before claimable jobs get them. */
 const REFETCH_MS_MAX = 500;
 
+/** Another worker may have postponed the key of an overdue job, so the job stays buffered until the member returns it. */
+const mayBePostponed = ({ source }: Delivery, isOverdue: boolean): boolean =>
+  isOverdue && source.isFair === true;
+
 /** The workers of these handlers run no claimable jobs, because a BullMQ worker beside them does. */
 export const unclaimingHandlers = new WeakSet<object>();
 
@@ -288,7 +292,7 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
       if (buffer.size === 0) return;
       const nowMs = isFirst ? firstMs : this.time.clock.monotonicMs();
       if (nowMs >= (this.#turnEndMs ?? this.#beginTurn(nowMs))) return;
-      const delivery = buffer.take(nowMs);
+      const delivery = buffer.take(nowMs, mayBePostponed);
       if (delivery === undefined) {
         // Whatever keeps the buffered jobs from starting must not hold up the claimable ones.
         if (this.#claimer?.isReady) this.#claimer.claim();

@@ -124,7 +124,7 @@ export interface Job<V = unknown> {
 
 /** The options of `context.postpone()`. */
 export interface PostponeOptions {
-  /** With `key`, no job with this job's key starts during the delay. That requires `fairness: 'key'`. Default `job`. */
+  /** With `key`, no job with this job's key is delivered during the delay. That requires `fairness: 'key'`. Default `job`. */
   readonly scope?: 'job' | 'key';
 }
 

@@ -41,11 +41,11 @@ export class DeliveryBuffer {
   }
 
   /** Removes and returns the next record whose lock is still valid, unless it `mustWait`. */
-  take(nowMs: number, mustWait?: (next: Delivery) => boolean): Delivery | undefined {
+  take(nowMs: number, mustWait?: (next: Delivery, isOverdue: boolean) => boolean): Delivery | undefined {
     for (let group = this.#groups[0]; group !== undefined; group = this.#groups[0]) {
       const delivery = group.deliveries.at(-1);
       assert(delivery && this.size > 0, 'the buffer counts its records, and keeps no empty group');
-      if (mustWait?.(delivery)) return undefined;
+      if (mustWait?.(delivery, nowMs >= group.releaseAtMs)) return undefined;
       group.deliveries.pop();
       if (group.deliveries.length === 0) this.#groups.shift();
       this.#count(delivery, -1);

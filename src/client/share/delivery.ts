@@ -104,6 +104,17 @@ export class Delivery {
     this.acknowledge(ACKNOWLEDGE_TYPE.postpone, reason);
   }
 
+  /**
+   * Has the leader postpone the record's key now, with a renewal. The acknowledgement repeats that, but it may first
+   * wait for earlier ones or for the status of a tracked job, while other members receive the key's records.
+   */
+  postponeKey(key: number, delayMs: number): void {
+    if (this.state !== 'held') return;
+    this.postponedKey = key;
+    this.delayMs = delayMs;
+    this.source.locks.confirm(this).catch(() => {});
+  }
+
   /** Ends the delivery: with a confirmed acknowledgement or, given a `cause`, with a lost lock. */
   settle(cause?: Error): void {
     if (this.state === 'settled') return;

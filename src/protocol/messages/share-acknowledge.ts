@@ -54,7 +54,7 @@ export const acknowledgementBatches = () =>
       leaderEpoch: int32().notInKafka().optional().sinceProtocol(LEASES),
       /** The time for which the records are postponed. */
       delayMs: int64().notInKafka().optional().sinceProtocol(LEASES),
-      /** The `keyHashOf` the records' key if its other records are postponed too, and otherwise -1. */
+      /** The `keyHashOf` the records' key if its other records are postponed too, and otherwise -1. A renewal can have it. */
       postponedKey: int64().default(-1).notInKafka().optional().sinceProtocol(FEATURE_LEVEL.keyFairness),
     }),
   );

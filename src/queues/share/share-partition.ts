@@ -393,7 +393,8 @@ export class SharePartition implements MoveSource {
     }
     for (const each of acknowledgements) {
       const { type, postponedKey = -1, delayMs = 0 } = each;
-      if (type === ACKNOWLEDGE_TYPE.postpone && postponedKey >= 0 && overlapping(notHeld, each).length === 0)
+      const mayPostpone = type === ACKNOWLEDGE_TYPE.postpone || isRenewal(each);
+      if (mayPostpone && postponedKey >= 0 && overlapping(notHeld, each).length === 0)
         this.fair?.postpone(postponedKey, now.jobTimeMs + delayMs);
     }
     for (const each of acknowledgements)
