@@ -155,6 +155,8 @@ export class BatchCache {
     if (!first || !last) return;
     // Keys that take turns are read at many places, so they may use most of the node's budget.
     if (this.#bytes > (this.rules.isFair ? 0.75 * this.#budget.bytesMax : PARTITION_BYTES_MAX)) this.clear();
+    // Each of these scattered reads would retain a buffer of 256 KiB or more, however little it has returned.
+    if (this.rules.isFair) for (const batch of batches) batch.detach();
     const from = indexAt(this.#batches, first.firstOffset);
     let to = from;
     while ((this.#batches[to]?.firstOffset ?? Number.POSITIVE_INFINITY) <= last.lastOffset) to++;

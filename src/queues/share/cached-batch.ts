@@ -48,7 +48,7 @@ export class CachedBatch implements OffsetRange {
   readonly lastOffset: number;
   /** True if the group receives none of the batch's records. */
   readonly isSkipped: boolean;
-  readonly #bytes: Uint8Array;
+  #bytes: Uint8Array;
   readonly #header: RecordBatchHeader;
   readonly #rules: ReadRules;
   readonly #onGrown: (bytes: number) => void;
@@ -81,6 +81,11 @@ export class CachedBatch implements OffsetRange {
   /** The newest timestamp in the batch. */
   get timestamp(): number {
     return this.#header.maxTimestamp;
+  }
+
+  /** Copies the batch out of a larger buffer, so that it retains only `sizeBytes`. Call it before reading records. */
+  detach(): void {
+    if (this.#bytes.buffer.byteLength > this.sizeBytes) this.#bytes = new Uint8Array(this.#bytes);
   }
 
   /** Returns a cursor before the first record. */

@@ -1,9 +1,10 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
+import type { Timers } from '../../../src/platform/ports.ts';
 import { javascriptCodecs } from '../../../src/protocol/codecs/javascript.ts';
 import { COMPRESSION, hasCodec, setCodecLoader } from '../../../src/protocol/compression.ts';
 import { RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/record-batch.ts';
-import { readBatches } from '../../../src/queues/share/batch-cache.ts';
+import { BatchCache, readBatches } from '../../../src/queues/share/batch-cache.ts';
 import { withRecords } from '../../../src/server/apis/compression/batch-rewrite.ts';
 import type { ReplicaLog } from '../../../src/storage/replication/types.ts';
 import { batch } from '../../server/support/kafka-listener.ts';
@@ -22,3 +23,20 @@ test('a new leader loads the codec of the batches that it reads', async () => {
   });
   expect(read?.runAt(0)).toMatchObject({ lastOffset: 1, hasRecords: true });
 });
+
+test.each([100, 20_000, 270_000])(
+  'the cache of a fair queue is charged for all that a job of %i bytes retains',
+  (size) => {
+    const bytes = batch(['x'.repeat(size)]);
+    const slab = Buffer.alloc(2 ** 19);
+    slab.set(bytes);
+    const records = [slab.subarray(0, bytes.length)];
+    const log = { highWatermark: 1, read: () => ({ records, nextOffset: 1 }) } as unknown as ReplicaLog;
+    const rules = { isReadCommitted: false, isFair: true, isOrdered: false, isQueue: true };
+    const budget = { bytesMax: 2 ** 23, bytes: 0, caches: new Set<BatchCache>() };
+    const cache = new BatchCache(log, rules, budget, {} as Timers, () => {});
+    const kept = cache.batchAt(0)?.containing([{ firstOffset: 0, lastOffset: 0 }]) as Uint8Array;
+    expect(Buffer.compare(kept, bytes)).toBe(0);
+    expect(kept.buffer.byteLength).toBeLessThanOrEqual(budget.bytes);
+  },
+);

@@ -1,6 +1,7 @@
 /** Keys that take turns and have their own limits, through the public API. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { KeyTurns } from '../../../src/queues/share/fairness/key-turns.ts';
 import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
 
 const jobsOf = (key: string, count: number) => range(count).map(() => ({ value: key, key }));
@@ -88,6 +89,51 @@ test('a worker starts no prefetched job of the key that it has postponed', async
   await sim.until(() => w.completed.length === 1000);
 });
 
+describe('other workers stop starting the jobs of a postponed key', () => {
+  test('within 250 ms, although the status of the postponing job cannot be stored', async () => {
+    const sim = await simulatedQueue(3);
+    await sim.run(sim.queue.add('limited', { key: 'a', jobId: 'limited' }));
+    const [status] = await sim.run(sim.client.admin().describeTopics(['jobs.status']));
+    const owner = sim.cluster.member(status?.partitions[0]?.leader ?? -1);
+    expect(owner.id).not.toBe((await sim.leader()).id);
+    let respond = () => {};
+    const response = new Promise<void>((resolve) => {
+      respond = resolve;
+    });
+    const first = sim.work((_, { postpone }) => response.then(() => postpone(5_000, { scope: 'key' })), {
+      fairness: 'key',
+    });
+    await sim.until(() => first.started.length === 1);
+    first.worker.pause();
+    await sim.run(sim.queue.addMany(jobsOf('a', 500)));
+    const other = sim.work(() => sim.sleep(5));
+    await sim.until(() => other.started.length >= 100);
+    const heal = sim.world.network.stall(first.machine.name, owner.machine.name);
+    respond();
+    await sim.wait(250);
+    const { length } = other.started;
+    await sim.wait(2_000);
+    expect(other.started.length).toBe(length);
+    heal();
+    await sim.until(() => other.completed.length === 501);
+  });
+
+  test('that they had prefetched before their event loop was blocked', async () => {
+    const sim = await simulatedQueue();
+    await sim.run(sim.queue.addMany(jobsOf('a', 500)));
+    const other = sim.work(
+      (): Promise<void> =>
+        other.started.length === 100 ? sim.sleep(1).then(() => other.block(800)) : sim.sleep(2),
+      { fairness: 'key' },
+    );
+    await sim.until(() => other.started.length === 100);
+    const first = sim.work((_, { postpone }) => postpone(5_000, { scope: 'key' }));
+    await sim.until(() => first.started.length === 1, 500);
+    await sim.wait(2_000);
+    expect(other.started.length).toBe(100);
+  });
+});
+
 test.each([
   [{}, { key: 'a' }, "only in a queue with fairness: 'key'"],
   [{ fairness: 'key' }, {}, 'the job has no key'],
@@ -145,6 +191,30 @@ test('all jobs run if the keys exceed the limits of the node', async () => {
   await sim.wait(1_500);
   expect(w.started.length).toBeLessThan(5000);
   await sim.until(() => w.completed.length === 8000);
+});
+
+test('a new leader serves a new tenant before it has read a backlog of large jobs, whose keys then take turns', async () => {
+  const limits = { shareCacheBytesMax: 2 ** 23, tailCacheBytesMax: 0 };
+  const sim = await simulatedQueue(1, {}, { limits });
+  const value = { text: 'x'.repeat(900_000) };
+  for (const key of 'abcd') await sim.run(sim.queue.addMany(range(20).map(() => ({ value, key }))));
+  await sim.run(sim.queue.add({}, { key: 'new' }));
+  const index = vi.spyOn(KeyTurns.prototype, 'index');
+  onTestFinished(() => index.mockRestore());
+  const keys: (string | null)[] = [];
+  let indexedOffset: number | undefined;
+  sim.work(
+    ({ key }) => {
+      keys.push(key);
+      if (key === 'new') indexedOffset = index.mock.lastCall?.[0].lastOffset;
+      return sim.sleep(1_000);
+    },
+    { fairness: 'key', concurrency: 20 },
+  );
+  await sim.until(() => keys.length >= 40);
+  expect(indexedOffset).toBeLessThan(60);
+  for (const key of 'abcd')
+    expect(keys.slice(20, 40).filter((each) => each === key).length).toBeGreaterThan(3);
 });
 
 test('the retries of limited keys do not fill the window', async () => {

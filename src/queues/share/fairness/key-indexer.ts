@@ -5,10 +5,13 @@ import { RecordBatchError } from '../../../protocol/record-batch.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import { readableEndOf, readBatches } from '../batch-cache.ts';
 import type { CachedBatch, ReadRules } from '../cached-batch.ts';
-import { NO_KEY } from '../range-list.ts';
+import { NO_KEY, sizeOf } from '../range-list.ts';
 import type { KeyTurns } from './key-turns.ts';
 
-const READ_BYTES = 512 * 2 ** 10;
+/** With one large record per read, the index would hardly get ahead of the deliveries, and find the other keys late. */
+const READ = { records: 16, bytesMin: 512 * 2 ** 10, bytesMax: 2 * 2 ** 20 };
+/** The weight of the latest read in the mean size of a record. A read may have only a transaction marker. */
+const WEIGHT = 0.25;
 /** A step yields to the event loop after it has parsed or decompressed this much. */
 const STEP_BYTES_MAX = 4 * 2 ** 20;
 
@@ -64,7 +67,9 @@ export class KeyIndexer {
     if (reads.running < READS_MAX) reads.running++;
     else await new Promise<void>((resolve) => reads.waiting.push(resolve));
     try {
-      const batches = await readBatches(log, offset, READ_BYTES, rules, (bytes) => {
+      const wantedBytes = Math.ceil(READ.records * this.#turns.recordBytes);
+      const bytesMax = Math.min(READ.bytesMax, Math.max(READ.bytesMin, wantedBytes));
+      const batches = await readBatches(log, offset, bytesMax, rules, (bytes) => {
         this.#parsedBytes += bytes;
       });
       if (batches.length === 0) this.failure = new KafkaError('OFFSET_NOT_AVAILABLE');
@@ -84,6 +89,7 @@ export class KeyIndexer {
     const skipTo = (offset: number) =>
       turns.index({ lastOffset: offset - 1, hasRecords: false, key: NO_KEY, attempts: 0 });
     this.#parsedBytes = 0;
+    let [bytes, offsets] = [0, 0];
     skipTo(readOffset);
     try {
       for (const batch of batches) {
@@ -91,11 +97,15 @@ export class KeyIndexer {
         skipTo(batch.firstOffset);
         for (let offset = turns.nextOffset(); offset <= batch.lastOffset; offset = turns.nextOffset())
           turns.index(batch.runAt(offset));
+        bytes += batch.sizeBytes;
+        offsets += sizeOf(batch);
       }
     } catch (error) {
       if (!(error instanceof RecordBatchError)) throw error;
       this.failure = error;
     }
+    if (offsets > 0)
+      turns.recordBytes += WEIGHT * ((bytes + this.#parsedBytes) / offsets - turns.recordBytes);
     this.isBusy = false;
     this.#host.onIndexed();
   }

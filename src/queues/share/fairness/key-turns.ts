@@ -31,6 +31,9 @@ const SWEEP_AFTER = 8;
 /** While the index is this many offsets behind, the newest `PREVIEW_OFFSETS` are searched for new keys. */
 const PREVIEW_LAG = 50_000;
 const PREVIEW_OFFSETS = 1_000;
+/** The same two limits for large records, of which a few thousand take as long to read as millions of small ones. */
+const PREVIEW_LAG_BYTES = 32 * 2 ** 20;
+const PREVIEW_BYTES = 8 * 2 ** 20;
 
 /** What the limits of a key allow at present. */
 export interface Allowance {
@@ -53,6 +56,8 @@ export class KeyTurns {
   rotation = new Rotation();
   /** If set, a parked record gets its turn only if this returns true, so that the stored state does not grow. */
   mayUnpark: ((offset: number) => boolean) | undefined;
+  /** The mean size of the records that were indexed recently. */
+  recordBytes = 0;
   readonly #list: RangeList;
   /** Invariant: each parked record below this offset is in the line of its key. */
   #indexedOffset = 0;
@@ -98,10 +103,12 @@ export class KeyTurns {
    * backlog. The backlog may have older records with such a key, so key order forbids this.
    */
   preview(source: RecordSource, endOffset: number, { isOrdered, windowRecordsMax }: SelectionLimits): void {
-    if (isOrdered || endOffset - this.nextOffset() < PREVIEW_LAG) return;
+    const lagMin = Math.min(PREVIEW_LAG, PREVIEW_LAG_BYTES / this.recordBytes);
+    if (isOrdered || endOffset - this.nextOffset() < lagMin) return;
+    const count = Math.min(PREVIEW_OFFSETS, Math.ceil(PREVIEW_BYTES / this.recordBytes));
     const list = this.#list;
     while (this.#previewedOffset < endOffset && list.items.length < windowRecordsMax / 4) {
-      const offset = Math.max(this.#previewedOffset, endOffset - PREVIEW_OFFSETS);
+      const offset = Math.max(this.#previewedOffset, endOffset - count);
       const run = source.runAt(offset);
       if (!run) return;
       this.#previewedOffset = run.lastOffset + 1;
