@@ -19,7 +19,7 @@ import { JobRecords } from './job-records.ts';
 import { JobRunner, type WorkerSpec } from './job-runner.ts';
 import { checkQueueName } from './names.ts';
 import { REQUEST_TIMEOUT_MS, Requester } from './replies.ts';
-import { configureQueue } from './settings.ts';
+import { reconfigureQueue } from './settings.ts';
 import { type Subscribe, TrackedJobs } from './tracked-jobs.ts';
 import type { QueueOptions, QueueSettings, RequestOptions, WaitForJobOptions } from './types.ts';
 
@@ -57,7 +57,7 @@ export class QueueEngine<V, R> {
   }
 
   async configure(settings: QueueSettings): Promise<void> {
-    await configureQueue(this.#context, settings);
+    await reconfigureQueue(this.#context, settings);
   }
 
   addFlow(flow: Flow<V>, options: QueueAddOptions, deadline?: WriteDeadline): Promise<AddedFlow> {

@@ -205,11 +205,12 @@ export class JobRecords<V, R> {
     const { clock, timers } = this.#queue.cluster.runtime;
     const letters = this.#letters.get(queue) ?? new LetterRetries(this.#calls, queue);
     this.#letters.set(queue, letters);
+    const isCurrent = async () => !job || (await this.#tracked.topicOf().isUnchanged(job.status));
     for (const endMs = clock.monotonicMs() + LETTER_WAIT_MS; state === 'failed'; ) {
       const isLast = !tracking?.isDead || clock.monotonicMs() >= endMs;
       const isPending =
         isLast && job && tracking?.isDead && (await awaitsDeadLetter(this.#calls, job.status));
-      const outcome = await letters.retry(id, tracking?.token);
+      const outcome = await letters.retry({ id, token: tracking?.token, isCurrent });
       if (outcome !== 'missing') return outcome === 'redriven';
       // The dead letter is written just after the job has failed.
       if (isPending)
@@ -219,7 +220,7 @@ export class JobRecords<V, R> {
       if (isLast) break;
       await sleep(timers, LETTER_WAIT_MS / 20);
       // A concurrent retry may have taken the dead letter.
-      if (job && !(await this.#tracked.topicOf().isUnchanged(job.status))) return false;
+      if (!(await isCurrent())) return false;
     }
     if (!job) return false;
     await this.#tracked.topicOf().requireRecords();

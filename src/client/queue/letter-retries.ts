@@ -8,13 +8,15 @@ import type { AdminCalls } from '../admin/calls.ts';
 import { listDeadLetters, removeDeadLetters } from '../admin/queues/dead-letters.ts';
 import type { DeadLetter } from '../admin/queues/types.ts';
 
-/** `skipped` means that the dead letter stays, because it has no payload or is too large. */
+/** `skipped` means that the dead letter stays, because it has no payload, is too large, or is of a later failure. */
 export type RetryOutcome = 'redriven' | 'skipped' | 'missing';
 
 interface Wanted {
   readonly id: string;
   /** The token of a tracked job. Without it, the newest dead letter with the id is meant. */
   readonly token: string | undefined;
+  /** Called once a dead letter is found. It returns false if another retry has overtaken this one. */
+  isCurrent(): Promise<boolean>;
 }
 
 export class LetterRetries {
@@ -28,28 +30,33 @@ export class LetterRetries {
     this.#queue = queue;
   }
 
-  async retry(id: string, token: string | undefined): Promise<RetryOutcome> {
+  async retry(letter: Wanted): Promise<RetryOutcome> {
     if (!this.#next) {
       const wanted: Wanted[] = [];
       const outcomes = this.#current.then(() => this.#redrive(wanted));
       this.#next = { wanted, outcomes };
       this.#current = outcomes.catch(() => {});
     }
-    const at = this.#next.wanted.push({ id, token }) - 1;
+    const at = this.#next.wanted.push(letter) - 1;
     return (await this.#next.outcomes)[at] ?? 'missing';
   }
 
   async #redrive(wanted: readonly Wanted[]): Promise<RetryOutcome[]> {
     this.#next = undefined;
     const positions = await this.#find(wanted);
-    const found = positions.filter((position) => position !== undefined);
+    const areCurrent = await Promise.all(
+      wanted.map((each, at) => positions[at] !== undefined && each.isCurrent()),
+    );
+    const found = positions.flatMap((position, at) =>
+      position !== undefined && areCurrent[at] ? position : [],
+    );
     const { skipped } =
       found.length > 0
         ? await removeDeadLetters(this.#calls, this.#queue, 'redrive', { positions: found }, {})
         : { skipped: 0 };
     const left = new Set(skipped > 0 ? await this.#find(wanted) : []);
-    return positions.map((position) =>
-      position === undefined ? 'missing' : left.has(position) ? 'skipped' : 'redriven',
+    return positions.map((position, at) =>
+      position === undefined ? 'missing' : left.has(position) || !areCurrent[at] ? 'skipped' : 'redriven',
     );
   }
 

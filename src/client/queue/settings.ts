@@ -97,9 +97,14 @@ export async function configureQueue(
       `work: the queue ${queue.name} keeps stored settings that this worker does not name: ${unnamed.map(({ name, value }) => `${name}=${value}`).join(', ')}. They still apply. If one is left from an earlier deployment, remove it with admin.alterConfigs({ group }, { [name]: null })`,
     );
   if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes);
+  return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
+}
+
+/** Also removes the limits that BullMQ has set. A worker does not, or each restart would undo an operator's limit. */
+export async function reconfigureQueue(queue: QueueContext, settings: QueueSettings): Promise<void> {
+  await configureQueue(queue, settings);
   const removed = QUEUE_LIMITS.filter(({ option }) => settings[option] === null);
   await removeOtherLimits(new AdminCalls(queue.cluster, {}), queue.name, removed, 'BullMQ');
-  return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
 }
 
 /** Omits the documentation, which is most of a full description. */

@@ -55,6 +55,8 @@ export class Delivery {
   delayMs = 0;
   /** The hash of the record's key if a postponement applies to all its records, and otherwise -1. */
   postponedKey = -1;
+  /** True once the leader has postponed that key. Further renewals must not extend the postponement. */
+  isKeyPostponed = false;
   /** The request whose response decides the acknowledgement. */
   request: object | undefined;
   /** True if an earlier request may have applied the acknowledgement. */
@@ -112,7 +114,10 @@ export class Delivery {
     if (this.state !== 'held') return;
     this.postponedKey = key;
     this.delayMs = delayMs;
-    this.source.locks.confirm(this).catch(() => {});
+    this.source.locks.confirm(this).then(
+      () => (this.isKeyPostponed = true),
+      () => {},
+    );
   }
 
   /** Ends the delivery: with a confirmed acknowledgement or, given a `cause`, with a lost lock. */

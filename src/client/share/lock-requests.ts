@@ -53,7 +53,8 @@ export function batchesOf(
     const error = isRenewal ? null : (delivery.reason?.slice(0, ACKNOWLEDGEMENT_ERROR_CHARS_MAX) ?? null);
     const deliveryCount = hasLeases ? delivery.deliveryCount : 0;
     const leaderEpoch = hasLeases ? delivery.leaderEpoch : 0;
-    const { delayMs, postponedKey } = delivery;
+    const { delayMs } = delivery;
+    const postponedKey = isRenewal && delivery.isKeyPostponed ? -1 : delivery.postponedKey;
     if (
       last?.lastOffset === offset - 1 &&
       last.acknowledgeTypes[0] === type &&

@@ -2,6 +2,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { PlainJobs } from '../../../src/client/admin/queues/plain-jobs.ts';
 import { UnrecoverableError } from '../../../src/client/node.ts';
+import { LetterRetries } from '../../../src/client/queue/letter-retries.ts';
 import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { fill, type Scene, sceneOn, soon } from './origins.ts';
@@ -53,6 +54,13 @@ describe.each([
     await remove(s);
     expect([warnings(), await s.theirs.getGlobalConcurrency()]).toEqual([2, 1]);
   });
+});
+
+test('the start of a worker without limits keeps those of BullMQ', async () => {
+  const { ours, theirs } = sceneOn(bull.cluster());
+  await theirs.setGlobalConcurrency(1);
+  await ours.work(() => {}, { globalConcurrency: null }).ready();
+  expect(await theirs.getGlobalConcurrency()).toBe(1);
 });
 
 test('below feature level 23, a call covers every job or fails', async () => {
@@ -138,6 +146,27 @@ test('the owner rejects a retry that another one has overtaken', async () => {
   });
   onTestFinished(() => spy.mockRestore());
   expect(await ours.retry('t')).toBe(false);
+});
+
+test('an overtaken retry leaves the dead letter of the later failure', async () => {
+  const { ours } = sceneOn(bull.cluster());
+  const handler = vi.fn(fail);
+  const untilDead = (runs: number) =>
+    soon(async () => [handler.mock.calls.length, (await ours.describe()).dead]).toEqual([runs, 1]);
+  ours.work(handler);
+  await ours.add(value, { jobId: 't' });
+  await untilDead(1);
+  const spy = vi.spyOn(LetterRetries.prototype, 'retry').mockImplementationOnce(async function (
+    this: LetterRetries,
+    ...args
+  ) {
+    await ours.retry('t');
+    await untilDead(2);
+    return await this.retry(...args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await ours.retry('t')).toBe(false);
+  await untilDead(2);
 });
 
 test('clean replaces a dead letter that is redriven meanwhile with the next one', async () => {

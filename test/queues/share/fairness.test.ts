@@ -114,6 +114,7 @@ describe('other workers stop starting the jobs of a postponed key', () => {
     const { length } = other.started;
     await sim.wait(2_000);
     expect(other.started.length).toBe(length);
+    await sim.until(() => other.started.length > length, 3_500);
     heal();
     await sim.until(() => other.completed.length === 501);
   });
