@@ -9,7 +9,7 @@
  * Membership is the group coordinator's job, and authorization is the broker's.
  */
 
-import { changedQueues } from '../../cluster/metadata/changed-queues.ts';
+import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
 import { deltaOf } from '../../cluster/metadata/delta.ts';
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
@@ -463,7 +463,12 @@ export class ShareService {
   #announceTopics(before: MetadataImage['topics']): void {
     const { topics, groups } = this.#host.image();
     if (topics === before || this.sessions.size === 0) return;
-    const changed = new Set(deltaOf(before, topics).changed.map(({ name }) => name));
+    // A heartbeat also tells the workers of a queue that it has got a status topic, and so may have claimable jobs.
+    const changed = new Set(
+      deltaOf(before, topics).changed.flatMap(({ id, name, config }) =>
+        config.jobs && !before.has(id) ? [name, ...queuesNamedBy(name)] : name,
+      ),
+    );
     for (const session of this.#subscribed
       .of(groups, changed)
       .flatMap((id) => [...this.sessions.ofGroup(id)])) {

@@ -121,6 +121,21 @@ describe('a client with many queues', () => {
     expect([...visited]).toEqual(['q99']);
   });
 
+  test('waits for claimable jobs as soon as another client has created the status topic', async () => {
+    const { run, wait, client, program } = await simulatedQueue();
+    await run(
+      client
+        .queue('q')
+        .work(() => {})
+        .ready(),
+    );
+    await wait(2_000);
+    const sent = vi.spyOn(NodeLinks.prototype, 'send');
+    await run(program('other').client.queue('q', { track: true }).configure({}));
+    await wait(1_000);
+    expect(sent.mock.calls.map(([, { name }]) => name)).toContain('QueryJobs');
+  });
+
   test('notices a topic that another client adds to one of them', async () => {
     const { run, program } = await withWorkers(10);
     const queue = program('other').client.queue('q3');
