@@ -3,7 +3,7 @@ import '../../src/client/admin/operations.ts';
 import { type ClientEvents, OdradekClient, type SaslOptions } from '../../src/client/index.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/sasl-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';
 import type { SimNode } from '../sim/node.ts';
 import type { SimWorld } from '../sim/world.ts';
 

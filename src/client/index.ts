@@ -15,7 +15,7 @@ import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Clock, Dialer, Digests, Isolate, Logger, Random, Timers } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
 import { type CodecLoader, setCodecLoader } from '../protocol/compression.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../transport/rpc/sasl-client.ts';
 import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from './admin/types.ts';
 import type { ClientEvents } from './client-events.ts';

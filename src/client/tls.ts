@@ -2,8 +2,8 @@
 
 import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Dialer, Logger } from '../platform/ports.ts';
-import { checkPem, type Pem } from '../transport/tls.ts';
-import { WsDialer } from '../transport/ws-dialer.ts';
+import { checkPem, type Pem } from '../transport/tcp/tls.ts';
+import { WsDialer } from '../transport/websocket/ws-dialer.ts';
 import { ClientError } from './errors.ts';
 import type { ClientOptions } from './options.ts';
 

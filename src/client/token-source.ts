@@ -11,7 +11,7 @@ import {
   type ClientAuthenticator,
   type CredentialSource,
   saslAuthenticator,
-} from '../transport/sasl-client.ts';
+} from '../transport/rpc/sasl-client.ts';
 import type { ClientRuntime } from './cluster/rpc.ts';
 import { ClientError, closedError } from './errors.ts';
 import type { SaslTokenOptions } from './options.ts';

@@ -7,7 +7,7 @@ import type { Connection, Dialer } from '../platform/ports.ts';
 import { currentRequest, workerdTimers } from '../platform/workerd.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { COMPRESSION, type CodecLoader } from '../protocol/compression.ts';
-import { WebSocketDialer } from '../transport/web-socket-dialer.ts';
+import { WebSocketDialer } from '../transport/websocket/web-socket-dialer.ts';
 import { ClientError } from './errors.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
 import type { OdradekOptions } from './options.ts';

@@ -3,7 +3,7 @@ import { connectionRateOf } from '../cluster/metadata/client-quotas.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { minIsrForReplicas, TOPIC_CONFIGS } from '../cluster/metadata/topic-config.ts';
 import { OPEN_LISTENERS } from '../protocol/messages/describe-configs.ts';
-import type { ConnectionLimits } from '../transport/connection-limiter.ts';
+import type { ConnectionLimits } from '../transport/limits/connection-limiter.ts';
 import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from './apis/context.ts';
 import { METADATA_VERSION } from './apis/features.ts';
 import type { NodeConfig } from './config.ts';

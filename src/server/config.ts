@@ -7,7 +7,7 @@ import * as z from 'zod';
 import { EDITION } from '../platform/editions.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
-import { subnetOf } from '../transport/trusted-proxies.ts';
+import { subnetOf } from '../transport/tcp/trusted-proxies.ts';
 import { count, limits, ms } from './limits-config.ts';
 import {
   additionalListeners,

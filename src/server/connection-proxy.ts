@@ -5,7 +5,7 @@
  */
 
 import type { Connection, ConnectionHandlers, Logger } from '../platform/ports.ts';
-import { PROXIED_CALLER_TIMED_OUT } from '../transport/close-reason.ts';
+import { PROXIED_CALLER_TIMED_OUT } from '../transport/tcp/close-reason.ts';
 import type { Peers } from './peers.ts';
 
 /**

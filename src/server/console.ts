@@ -1,7 +1,7 @@
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { pointsTo } from '../platform/text/address.ts';
-import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
-import { StaticFiles } from '../transport/static-files.ts';
+import type { HttpCall, HttpRoute } from '../transport/http/http-router.ts';
+import { StaticFiles } from '../transport/http/static-files.ts';
 import { NODE_LISTENER } from './listener-config.ts';
 
 /**

@@ -1,6 +1,6 @@
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { RpcError } from '../transport/rpc-error.ts';
+import { RpcError } from '../transport/rpc/rpc-error.ts';
 import type { Channel, Peers } from './peers.ts';
 
 export interface ControllerLinkOptions {

@@ -2,9 +2,9 @@
 
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { HttpRequest, HttpResponse, Platform } from '../platform/ports.ts';
-import { addressOf } from '../transport/connection-limiter.ts';
-import type { HttpRouter } from '../transport/http-router.ts';
-import type { RpcServer } from '../transport/rpc-server.ts';
+import type { HttpRouter } from '../transport/http/http-router.ts';
+import { addressOf } from '../transport/limits/connection-limiter.ts';
+import type { RpcServer } from '../transport/rpc/rpc-server.ts';
 import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
 import type { NodeConfig } from './config.ts';
 import type { HttpApi } from './http/api.ts';

@@ -5,7 +5,7 @@
  */
 import * as z from 'zod';
 import type { Encoding } from '../protocol/encoding.ts';
-import type { ProxyProtocol } from '../transport/listener-front.ts';
+import type { ProxyProtocol } from '../transport/tcp/listener-front.ts';
 
 export const port = z.int().min(0).max(65_535);
 export const advertisedPort = port.min(1);

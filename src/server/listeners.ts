@@ -1,9 +1,9 @@
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { Listener, ListenOptions, Platform } from '../platform/ports.ts';
 import { addressText, isLoopback } from '../platform/text/address.ts';
-import { kafkaWire } from '../transport/kafka-wire.ts';
-import { msgpackWire } from '../transport/msgpack-wire.ts';
-import type { RpcServer } from '../transport/rpc-server.ts';
+import { kafkaWire } from '../transport/kafka/kafka-wire.ts';
+import { msgpackWire } from '../transport/rpc/msgpack-wire.ts';
+import type { RpcServer } from '../transport/rpc/rpc-server.ts';
 import type { NodeConfig } from './config.ts';
 import type { ListenerHttpHandler } from './http-api.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';

@@ -21,7 +21,7 @@ import { REPLICATION_METRICS } from '../storage/replication/metrics.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import { TIERING_METRICS } from '../storage/tiering/metrics.ts';
 import { REMOTE_READ_METRICS } from '../storage/tiering/read/metrics.ts';
-import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
+import type { HttpCall, HttpRoute } from '../transport/http/http-router.ts';
 import { TRANSPORT_METRICS } from '../transport/metrics.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
 import type { HttpAccess } from './apis/auth/http-access.ts';

@@ -6,7 +6,7 @@ import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { NODE } from '../security/principal.ts';
-import { RpcError } from '../transport/rpc-error.ts';
+import { RpcError } from '../transport/rpc/rpc-error.ts';
 import type { BrokerContext } from './apis/context.ts';
 import type { BrokerRoute, RequestContext } from './apis/request-context.ts';
 import { brokerRoutes } from './apis/routes.ts';

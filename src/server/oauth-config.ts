@@ -1,7 +1,7 @@
 /** The config keys for token authentication (SASL/OAUTHBEARER). */
 
 import * as z from 'zod';
-import { publicKeysIn } from '../transport/token-keys.ts';
+import { publicKeysIn } from '../transport/http/token-keys.ts';
 import { text } from './listener-config.ts';
 
 export const oauthBearer = z.strictObject({

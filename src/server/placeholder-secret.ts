@@ -5,7 +5,7 @@
 
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { Logger, Random, Timer, Timers } from '../platform/ports.ts';
-import type { ClientAuthenticator } from '../transport/sasl-client.ts';
+import type { ClientAuthenticator } from '../transport/rpc/sasl-client.ts';
 import type { NodeConfig } from './config.ts';
 import type { NodeService } from './node-service.ts';
 import { secretAuthentication } from './security-settings.ts';

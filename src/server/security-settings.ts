@@ -6,9 +6,9 @@ import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principa
 import { ScramClient } from '../security/scram-client.ts';
 import { escapedTwice } from '../security/subject-names.ts';
 import type { TokenCheck } from '../security/tokens.ts';
-import { issuerKeys } from '../transport/issuer-keys.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
-import { configuredKeys } from '../transport/token-keys.ts';
+import { issuerKeys } from '../transport/http/issuer-keys.ts';
+import { configuredKeys } from '../transport/http/token-keys.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../transport/rpc/sasl-client.ts';
 import type { AccessControlOptions } from './apis/auth/access-control.ts';
 import type { PlaintextRule } from './apis/auth/authenticator.ts';
 import type { NodeConfig } from './config.ts';

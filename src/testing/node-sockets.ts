@@ -2,7 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { nodeRandom } from '../platform/crypto/random.ts';
 import { retry } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
-import type { ListenAddress, Sockets } from '../transport/sockets.ts';
+import type { ListenAddress, Sockets } from '../transport/tcp/sockets.ts';
 
 /**
  * Ports are chosen below the ephemeral range, so that an outgoing connection cannot take the port of a

@@ -21,7 +21,7 @@ import { errorFor } from '../../src/protocol/errors.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
-import { KafkaClient } from '../../src/transport/kafka-client.ts';
+import { KafkaClient } from '../../src/transport/kafka/kafka-client.ts';
 import { figureText } from './compare/table.ts';
 import { jsonValue } from './json-value.ts';
 import { clusterOf, costsOf } from './node-costs.ts';

@@ -15,7 +15,7 @@ import { Heartbeat } from '../../src/protocol/messages/heartbeat.ts';
 import { JoinGroup } from '../../src/protocol/messages/join-group.ts';
 import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
 import { SyncGroup } from '../../src/protocol/messages/sync-group.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const CONSUMERS = 100;

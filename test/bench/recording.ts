@@ -10,7 +10,7 @@ import { nodeClock } from '../../src/platform/time/clock.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { LOG_METRICS } from '../../src/storage/log/metrics.ts';
 import { REPLICATION_METRICS } from '../../src/storage/replication/metrics.ts';
-import { RpcMetrics } from '../../src/transport/rpc-metrics.ts';
+import { RpcMetrics } from '../../src/transport/rpc/rpc-metrics.ts';
 
 export interface RecordingFigures {
   /** The CPU time spent recording the metrics of one produce request. */

@@ -6,7 +6,7 @@ import type { ConnectionHandlers, Dialer } from '../../src/platform/ports.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 
 const cluster = await startCluster({ topics: ['events'] });
 const { bootstrap } = cluster;

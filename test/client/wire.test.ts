@@ -14,8 +14,8 @@ import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
-import { type Route, route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { type Route, route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 import { declaredApis } from '../protocol/support/declared-apis.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 

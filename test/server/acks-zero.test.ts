@@ -9,7 +9,7 @@ import { encodeRequest } from '../../src/protocol/codec.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { hasKcat, run } from '../compat/support.ts';
 import { batch, produceOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

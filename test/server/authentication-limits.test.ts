@@ -11,9 +11,9 @@ import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import { attributesOf, textOf } from '../../src/protocol/scram.ts';
 import { FailureLimiter, TooManyFailuresError } from '../../src/server/apis/auth/failure-limiter.ts';
 import { type ClusterNode, type ClusterOptions, startCluster } from '../../src/testing/index.ts';
-import { issuerKeys } from '../../src/transport/issuer-keys.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { issuerKeys } from '../../src/transport/http/issuer-keys.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { owner, security } from './support/owner.ts';
 

@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 
 test('the partitions of auto-created topics count against the mutation quota', async () => {
   const world = new SimWorld({ seed: 1 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { consoleRoutes } from '../../src/server/console.ts';
-import { HttpRouter } from '../../src/transport/http-router.ts';
+import { HttpRouter } from '../../src/transport/http/http-router.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-console-'));
 writeFileSync(join(dir, 'index.html'), '<title>Odradek</title>');

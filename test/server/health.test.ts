@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { healthRoutes } from '../../src/server/health/routes.ts';
-import { HttpRouter } from '../../src/transport/http-router.ts';
+import { HttpRouter } from '../../src/transport/http/http-router.ts';
 
 test('a node is in sync once it is ready and all of its replicas are in sync', async () => {
   const ask = (url: string, waitingFor: string | undefined, isr: number[]) => {

@@ -5,7 +5,7 @@ import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { nodeConfig } from '../../src/server/config-check.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { configuredKeys } from '../../src/transport/token-keys.ts';
+import { configuredKeys } from '../../src/transport/http/token-keys.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const secret = 'a secret of at least thirty-two characters';

@@ -15,7 +15,7 @@ import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import { holdFreePort } from '../../src/testing/node-sockets.ts';
 import { openStorage } from '../../src/testing/node-storage.ts';
 import { SkippedTime } from '../../src/testing/test-clock.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 
 const minimal = { nodeId: 1, dataDir: 'd', voters: ['1@127.0.0.1:7001'] };

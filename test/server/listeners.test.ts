@@ -14,7 +14,7 @@ import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import { type HeldPort, holdFreePort } from '../../src/testing/node-sockets.ts';
 import { openStorage } from '../../src/testing/node-storage.ts';
 import { SkippedTime } from '../../src/testing/test-clock.ts';
-import type { RpcServer } from '../../src/transport/rpc-server.ts';
+import type { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 import { TcpProxy } from '../browser/support/tcp-proxy.ts';
 import { batch, metadataOf, produceOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

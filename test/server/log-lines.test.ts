@@ -7,8 +7,8 @@ import { Produce } from '../../src/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { STEADY_LIMITS } from './support/steady-cluster.ts';
 
 interface Line {

@@ -9,7 +9,7 @@ import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { ListOffsets } from '../../src/protocol/messages/list-offsets.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { batch, errorName, fetchOf } from './support/kafka-listener.ts';
 
 /** Node 4 leads the new partitions. It receives metadata 40 ms late, and takes 20 ms to sync. */

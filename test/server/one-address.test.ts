@@ -6,8 +6,8 @@ import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { ProxyConnection } from '../../src/protocol/messages/proxy-connection.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { owner, security } from './support/owner.ts';
 import { untilApplied } from './support/steady-cluster.ts';
 

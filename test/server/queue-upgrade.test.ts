@@ -9,7 +9,7 @@ import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
 import { ShareGroupHeartbeat } from '../../src/protocol/messages/share-group-heartbeat.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 
 test('share groups and queues are rejected until the last node is upgraded, and then work', async () => {
   const world = new SimWorld({ seed: 1 });

@@ -5,7 +5,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { batch, errorName, fetchOf, produceOf } from './support/kafka-listener.ts';
 
 const QUOTA = 5000;

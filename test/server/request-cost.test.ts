@@ -16,8 +16,8 @@ import { ListTransactions } from '../../src/protocol/messages/list-transactions.
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { errorName } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 

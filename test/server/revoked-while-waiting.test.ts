@@ -8,7 +8,7 @@ import type { NewAclEntry } from '../../src/client/index.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { ShareFetch, type ShareFetchRequest } from '../../src/protocol/messages/share-fetch.ts';
 import { KeyLookups } from '../../src/server/apis/key-lookups.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { start } from '../connectors/backup/backed-up-cluster.ts';
 import { errorName, fetchOf } from './support/kafka-listener.ts';
 

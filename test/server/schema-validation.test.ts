@@ -7,7 +7,7 @@ import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { idIn, tagOf } from '../../src/schemas/serdes/wire-format.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { errorName, produceOf } from './support/kafka-listener.ts';
 
 const configs = { 'confluent.value.schema.validation': 'true' };

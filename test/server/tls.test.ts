@@ -15,9 +15,9 @@ import { QuorumHello } from '../../src/protocol/messages/quorum-hello.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { TlsIdentity } from '../../src/transport/tls.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { TlsIdentity } from '../../src/transport/tcp/tls.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 
@@ -159,7 +159,7 @@ describe.skipIf(!hasOpenssl)('a certificate (needs openssl)', () => {
     take(first);
     const identity = new TlsIdentity(files, silentLogger);
     const { createServer } = await import('node:net');
-    const { tlsFrontServer } = await import('../../src/transport/tls.ts');
+    const { tlsFrontServer } = await import('../../src/transport/tcp/tls.ts');
     const acceptance = { identity, isRequired: true, clientCertificates: 'none' } as const;
     const server = tlsFrontServer(
       createServer((socket) => socket.resume()),

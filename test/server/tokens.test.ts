@@ -4,7 +4,7 @@ import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import { bearerMessage } from '../../src/security/token-client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { issuerKeys } from '../../src/transport/issuer-keys.ts';
+import { issuerKeys } from '../../src/transport/http/issuer-keys.ts';
 import { AUDIENCE, Issuer } from './support/issuer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 

@@ -13,7 +13,7 @@ import { Odradek, type OdradekOptions, type Producer, string } from '../../src/c
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import { nodeConfig } from '../../src/server/config-check.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 
 const TOPIC = 'orders';
 const PAUSE_MS = 20;

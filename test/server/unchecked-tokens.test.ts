@@ -7,7 +7,7 @@ import type { Timers } from '../../src/platform/ports.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { TokenUncheckedError } from '../../src/security/tokens.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { issuerKeys } from '../../src/transport/issuer-keys.ts';
+import { issuerKeys } from '../../src/transport/http/issuer-keys.ts';
 import { kafkaLogin, RawClient } from './support/end-users.ts';
 import { AUDIENCE, Issuer } from './support/issuer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

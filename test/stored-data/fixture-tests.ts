@@ -27,7 +27,7 @@ import { ownedProducerId, storedProducerId } from '../../src/security/producer-i
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import { writeAtomically } from '../../src/storage/log/file-helpers.ts';
 import * as dsl from '../../src/streams/index.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { produceOf } from '../server/support/kafka-listener.ts';
 
 interface StoredRecord {

@@ -6,12 +6,12 @@ import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { ANONYMOUS } from '../../src/security/principal.ts';
-import { ConnectionLimiter } from '../../src/transport/connection-limiter.ts';
-import { KafkaNetwork } from '../../src/transport/kafka-network.ts';
-import { kafkaWire } from '../../src/transport/kafka-wire.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { KafkaNetwork } from '../../src/transport/kafka/kafka-network.ts';
+import { kafkaWire } from '../../src/transport/kafka/kafka-wire.ts';
+import { ConnectionLimiter } from '../../src/transport/limits/connection-limiter.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 const LIMITS = {

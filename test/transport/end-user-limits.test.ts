@@ -13,10 +13,10 @@ import {
   type EndUserLimits,
 } from '../../src/security/end-user-limiter.ts';
 import { PrincipalLogLimiter } from '../../src/security/principal-log-limiter.ts';
-import { BufferBudget } from '../../src/transport/buffer-budget.ts';
-import { Groups } from '../../src/transport/groups.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
+import { Groups } from '../../src/transport/limits/groups.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** An event loop in virtual time. Handlers take time by advancing `nowMs`. */

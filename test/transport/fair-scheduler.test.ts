@@ -3,9 +3,9 @@ import type { Acceptor, Connection, ConnectionHandlers, Timers } from '../../src
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { encodeRequest } from '../../src/protocol/codec.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { FairScheduler } from '../../src/transport/fair-scheduler.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { FairScheduler } from '../../src/transport/limits/fair-scheduler.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** Starts a server whose connections and event loop iterations the test controls. */

@@ -1,6 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { HostResolver, LOOKUP_TIMEOUT_MS, type LookupProblem } from '../../src/transport/host-resolver.ts';
+import {
+  HostResolver,
+  LOOKUP_TIMEOUT_MS,
+  type LookupProblem,
+} from '../../src/transport/tcp/host-resolver.ts';
 
 function setUp() {
   const world = new SimWorld({ seed: 1 });

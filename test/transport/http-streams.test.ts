@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { ListenOptions } from '../../src/platform/ports.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { BufferBudget } from '../../src/transport/buffer-budget.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 import { echoServers } from './support/echo-servers.ts';
 
 const { cleanups, echoServer } = echoServers();

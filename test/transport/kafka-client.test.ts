@@ -6,7 +6,7 @@ import { Odradek } from '../../src/client/node.ts';
 import { decodeKafkaRequestHeader, encodeKafkaResponse } from '../../src/protocol/kafka-codec.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { KafkaClient } from '../../src/transport/kafka-client.ts';
+import { KafkaClient } from '../../src/transport/kafka/kafka-client.ts';
 
 const EMPTY = { throttleTimeMs: 0, errorCode: 0, groups: [] };
 const VERSIONS = {

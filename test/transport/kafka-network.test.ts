@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { CloseReason, Connection, Logger } from '../../src/platform/ports.ts';
-import { FrameError, FrameReader } from '../../src/transport/kafka-frames.ts';
-import { KafkaNetwork } from '../../src/transport/kafka-network.ts';
+import { FrameError, FrameReader } from '../../src/transport/kafka/kafka-frames.ts';
+import { KafkaNetwork } from '../../src/transport/kafka/kafka-network.ts';
 import { PATIENCE } from '../patience.ts';
 
 const eventually = (check: () => unknown) => vi.waitFor(check, PATIENCE);

@@ -4,12 +4,12 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { CloseReason } from '../../src/platform/ports.ts';
-import { KafkaNetwork } from '../../src/transport/kafka-network.ts';
-import type { Sockets } from '../../src/transport/sockets.ts';
-import { TlsIdentity } from '../../src/transport/tls.ts';
-import { TrustedProxies } from '../../src/transport/trusted-proxies.ts';
-import { WsDialer } from '../../src/transport/ws-dialer.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { KafkaNetwork } from '../../src/transport/kafka/kafka-network.ts';
+import type { Sockets } from '../../src/transport/tcp/sockets.ts';
+import { TlsIdentity } from '../../src/transport/tcp/tls.ts';
+import { TrustedProxies } from '../../src/transport/tcp/trusted-proxies.ts';
+import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 import { hasOpenssl, testCertificate } from './support/certificates.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 

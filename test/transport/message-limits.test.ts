@@ -11,7 +11,7 @@ import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { FrameReader } from '../../src/transport/kafka-frames.ts';
+import { FrameReader } from '../../src/transport/kafka/kafka-frames.ts';
 import { batch, errorName, header, hello, produceOf } from '../server/support/kafka-listener.ts';
 import { KafkaPeer } from '../server/support/kafka-peer.ts';
 import { owner, security } from '../server/support/owner.ts';

@@ -4,10 +4,10 @@ import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 
 test("a request above the server's size limit fails with MESSAGE_TOO_LARGE", async () => {
   const logger = createLogger({ level: 'silent' });

@@ -4,9 +4,9 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import type { OriginalCaller } from '../../src/protocol/messages/proxy-connection.ts';
 import { NODE } from '../../src/security/principal.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { type Caller, route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { type Caller, route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** Returns the callers that the server sees before and after a ProxyConnection request. */

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
-import { parseProxyHeader } from '../../src/transport/proxy-protocol.ts';
-import { subnetOf, TrustedProxies } from '../../src/transport/trusted-proxies.ts';
+import { parseProxyHeader } from '../../src/transport/tcp/proxy-protocol.ts';
+import { subnetOf, TrustedProxies } from '../../src/transport/tcp/trusted-proxies.ts';
 import { proxyV2 } from './support/proxy-v2.ts';
 
 const proxies = new TrustedProxies(['10.0.0.0/24', 'fd00::/8']);

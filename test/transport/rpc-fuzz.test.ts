@@ -6,9 +6,9 @@ import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { FindCoordinator } from '../../src/protocol/messages/find-coordinator.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 
 const hello = { clientSoftwareName: 'fuzz', clientSoftwareVersion: '1', catalogueVersion: 1 };
 

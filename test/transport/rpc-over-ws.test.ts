@@ -4,10 +4,10 @@ import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { encodeRequest } from '../../src/protocol/codec.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../src/protocol/messages/fetch.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA';
 const logger = createLogger({ level: 'silent' });

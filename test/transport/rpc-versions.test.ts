@@ -3,9 +3,9 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import type { Dialer } from '../../src/platform/ports.ts';
 import { api } from '../../src/protocol/api.ts';
 import { int32, struct } from '../../src/protocol/schema.ts';
-import { RpcClient } from '../../src/transport/rpc-client.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
 
 const fields = struct({
   id: int32(),

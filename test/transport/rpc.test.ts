@@ -6,10 +6,10 @@ import { KafkaError } from '../../src/protocol/errors.ts';
 import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../src/protocol/messages/produce.ts';
-import { RpcClient, type RpcClientOptions } from '../../src/transport/rpc-client.ts';
-import { RpcFailure } from '../../src/transport/rpc-error.ts';
-import { type Handler, type Route, route } from '../../src/transport/rpc-route.ts';
-import { RpcServer, type RpcServerOptions } from '../../src/transport/rpc-server.ts';
+import { RpcClient, type RpcClientOptions } from '../../src/transport/rpc/rpc-client.ts';
+import { RpcFailure } from '../../src/transport/rpc/rpc-error.ts';
+import { type Handler, type Route, route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer, type RpcServerOptions } from '../../src/transport/rpc/rpc-server.ts';
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA';
 const listGroups: RequestOf<typeof ListGroups> = { statesFilter: [], typesFilter: [] };

@@ -7,8 +7,8 @@ import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodePlatform } from '../../src/platform/node-platform.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { Peers } from '../../src/server/peers.ts';
-import { HostResolver } from '../../src/transport/host-resolver.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { HostResolver } from '../../src/transport/tcp/host-resolver.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 
 const logger = createLogger({ level: 'silent' });
 

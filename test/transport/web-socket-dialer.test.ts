@@ -3,7 +3,7 @@ import { createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import type { CloseReason } from '../../src/platform/ports.ts';
-import { WebSocketDialer } from '../../src/transport/web-socket-dialer.ts';
+import { WebSocketDialer } from '../../src/transport/websocket/web-socket-dialer.ts';
 import { echoServers } from './support/echo-servers.ts';
 
 const { cleanups, echoServer } = echoServers();

@@ -2,7 +2,7 @@ import type { Writable } from 'node:stream';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as ws from 'ws';
-import { interceptPlainFrames, type Receiver, wholeFrame } from '../../src/transport/ws-frames.ts';
+import { interceptPlainFrames, type Receiver, wholeFrame } from '../../src/transport/websocket/ws-frames.ts';
 
 const internals = ws as unknown as {
   Receiver: new (options: object) => Receiver & Writable;

@@ -6,10 +6,10 @@ import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { encodeRequest } from '../../src/protocol/codec.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { BufferBudget } from '../../src/transport/buffer-budget.ts';
-import { route } from '../../src/transport/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc-server.ts';
-import { WsNetwork, type WsNetworkOptions } from '../../src/transport/ws-network.ts';
+import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
+import { route } from '../../src/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { WsNetwork, type WsNetworkOptions } from '../../src/transport/websocket/ws-network.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** Tests a node's defenses against cross-origin pages, malformed input and clients that do not read. */

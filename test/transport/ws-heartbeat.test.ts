@@ -2,12 +2,12 @@ import { EventEmitter } from 'node:events';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { WebSocket } from 'ws';
 import type { ConnectionUse, Timers } from '../../src/platform/ports.ts';
-import { WsConnection } from '../../src/transport/ws-connection.ts';
+import { WsConnection } from '../../src/transport/websocket/ws-connection.ts';
 import {
   CALLER_SILENCE_MS_MAX,
   Heartbeat,
   type MonitoredConnection,
-} from '../../src/transport/ws-heartbeat.ts';
+} from '../../src/transport/websocket/ws-heartbeat.ts';
 
 /** Uses the global timers, since Vitest cannot fake `nodeTimers`. */
 const timers: Timers = {

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { Timers } from '../../src/platform/ports.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 
 /** A real network whose heartbeat advances only with `beat`. */
 function manualNetwork() {

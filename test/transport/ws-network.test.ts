@@ -4,7 +4,7 @@ import { createServer, type Socket, connect as tcpConnect } from 'node:net';
 import { describe, expect, test, vi } from 'vitest';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { CloseReason } from '../../src/platform/ports.ts';
-import { WsNetwork } from '../../src/transport/ws-network.ts';
+import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 import { echoServers } from './support/echo-servers.ts';
 
 const { network, cleanups, echoServer } = echoServers();

@@ -55,7 +55,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'last address is forgotten',
     row: 'no election while the name server is down',
-    file: 'src/transport/host-resolver.ts',
+    file: 'src/transport/tcp/host-resolver.ts',
     replace: 'host.address = address;',
     by: '',
     scenario: 'slowLookups',

@@ -28,7 +28,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'slab given back before its records are sent',
     row: 'use after free',
-    file: 'src/transport/rpc-connection.ts',
+    file: 'src/transport/rpc/rpc-connection.ts',
     replace: 'this.#connection.send(outcome, onSent);',
     by: 'this.#connection.send(outcome); onSent?.();',
     scenario: 'short',

@@ -8,7 +8,7 @@ import {
   type PushMessage,
   Unsubscribe,
 } from '../../protocol/messages/subscribe.ts';
-import type { RpcClient } from '../../transport/rpc-client.ts';
+import type { RpcClient } from '../../transport/rpc/rpc-client.ts';
 
 export interface PushListener {
   onPartition(entry: PushedPartition): void;

@@ -10,7 +10,7 @@ import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { fetchRequest } from '../../protocol/read-requests.ts';
 import { compressionsIn } from '../../protocol/record-batch.ts';
-import { totalBytes } from '../../transport/ws-fragments.ts';
+import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { ResponseLimitError } from '../cluster/node-links.ts';

@@ -10,7 +10,7 @@ import { hasCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { FROM, type PushedPartition, Subscribe } from '../../protocol/messages/subscribe.ts';
 import { compressionsIn } from '../../protocol/record-batch.ts';
-import { totalBytes } from '../../transport/ws-fragments.ts';
+import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PushStream } from '../cluster/push-streams.ts';
 import { isRetriable, mustRejoin } from '../errors.ts';

@@ -3,7 +3,7 @@
 import { browserClock, browserRandom, browserTimers, onOnline } from '../../platform/browser.ts';
 import type { EditionOption } from '../../platform/editions.ts';
 import { javascriptCodecs } from '../../protocol/codecs/javascript.ts';
-import { WebSocketDialer } from '../../transport/web-socket-dialer.ts';
+import { WebSocketDialer } from '../../transport/websocket/web-socket-dialer.ts';
 import { LiveClient, type LiveOptions } from './live-client.ts';
 
 export * from './live-client.ts';

@@ -12,8 +12,8 @@ import { Metadata, type MetadataResponse } from '../../protocol/messages/metadat
 import { Produce } from '../../protocol/messages/produce.ts';
 import { Subscribe, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
-import { RpcClient, type RpcClientOptions } from '../../transport/rpc-client.ts';
-import { RpcError } from '../../transport/rpc-error.ts';
+import { RpcClient, type RpcClientOptions } from '../../transport/rpc/rpc-client.ts';
+import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { compareHistory, extendHistory, NO_HISTORY } from '../cluster/history.ts';
 import { type PushListener, type PushStream, PushStreams } from '../cluster/push-streams.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';

@@ -9,7 +9,7 @@ import type { PushedPartition } from '../../protocol/messages/subscribe.ts';
 import { ATTRIBUTE, type RecordBatchHeader, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
 import { RecordBatchError } from '../../protocol/record-batch-error.ts';
 import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
-import { totalBytes } from '../../transport/ws-fragments.ts';
+import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { History } from '../cluster/history.ts';
 import type { PushStream } from '../cluster/push-streams.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';

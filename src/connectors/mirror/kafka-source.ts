@@ -4,9 +4,9 @@ import type { ClientRuntime } from '../../client/cluster/rpc.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
 import { type Login, ScramClient } from '../../security/scram-client.ts';
 import { BEARER, bearerMessage, SEPARATOR } from '../../security/token-client.ts';
-import { KafkaClient } from '../../transport/kafka-client.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../transport/sasl-client.ts';
-import type { Pem } from '../../transport/tls.ts';
+import { KafkaClient } from '../../transport/kafka/kafka-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../transport/rpc/sasl-client.ts';
+import type { Pem } from '../../transport/tcp/tls.ts';
 import { RemoteCluster } from './remote-cluster.ts';
 
 /** Kafka 3.1 has them all: topic ids, the check for divergence, and the lookup of many groups at once. */

@@ -1,6 +1,6 @@
 /** Response bodies that describe a schema. */
 
-import type { HttpCall } from '../../transport/http-router.ts';
+import type { HttpCall } from '../../transport/http/http-router.ts';
 import type { RegisteredSchema } from './schema.ts';
 
 type RequestHeaders = Pick<HttpCall, 'headers'>;

@@ -4,7 +4,7 @@
  */
 
 import { addTo } from '../../client/grouping.ts';
-import type { HttpCall, HttpRoute } from '../../transport/http-router.ts';
+import type { HttpCall, HttpRoute } from '../../transport/http/http-router.ts';
 import { deleteSubject, deleteVersion } from './deleting.ts';
 import { RegistryError, registryErrors } from './errors.ts';
 import { InvalidSchema, type SchemaType } from './formats/format.ts';

@@ -7,9 +7,9 @@ import { asError } from '../../platform/as-error.ts';
 import type { HttpRequest, HttpResponse, Listener, Platform } from '../../platform/ports.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
-import type { HttpRouter } from '../../transport/http-router.ts';
-import type { HttpListenOptions } from '../../transport/rpc-server.ts';
-import type { ClientAuthenticator } from '../../transport/sasl-client.ts';
+import type { HttpRouter } from '../../transport/http/http-router.ts';
+import type { HttpListenOptions } from '../../transport/rpc/rpc-server.ts';
+import type { ClientAuthenticator } from '../../transport/rpc/sasl-client.ts';
 import type { Registry } from './registry.ts';
 import type { IsRegistered } from './topic-subjects.ts';
 

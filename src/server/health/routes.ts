@@ -1,6 +1,6 @@
 import { isLost, type PartitionImage } from '../../cluster/metadata/image.ts';
 import type { HttpResponse } from '../../platform/ports.ts';
-import type { HttpRoute } from '../../transport/http-router.ts';
+import type { HttpRoute } from '../../transport/http/http-router.ts';
 
 interface Topic {
   readonly partitions: readonly Pick<PartitionImage, 'replicas' | 'isr' | 'reassignment'>[];

@@ -8,7 +8,7 @@ import { isFatal } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import type { HttpRequest, HttpResponse, Logger } from '../../platform/ports.ts';
 import { ANONYMOUS } from '../../security/principal.ts';
-import { matchRoute } from '../../transport/http-router.ts';
+import { matchRoute } from '../../transport/http/http-router.ts';
 import { loggable } from '../apis/logging/loggable.ts';
 import { authenticate, TOKEN_PARAMETER, unauthenticated } from './authentication.ts';
 import { Budgets } from './budget.ts';

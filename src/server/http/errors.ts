@@ -3,7 +3,7 @@
 import { ClientError } from '../../client/errors.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { SchemaRegistryError } from '../../schemas/serdes/registry-client.ts';
-import { RpcError } from '../../transport/rpc-error.ts';
+import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { ValueError } from '../../values/errors.ts';
 import { LostPosition } from '../apis/validation/continued-positions.ts';
 

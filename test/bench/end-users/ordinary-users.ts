@@ -8,8 +8,8 @@ import { asError } from '../../../src/platform/as-error.ts';
 import { nodeRandom } from '../../../src/platform/crypto/random.ts';
 import { nodeClock } from '../../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../../src/platform/time/timers.ts';
-import type { Pem } from '../../../src/transport/tls.ts';
-import { WsDialer } from '../../../src/transport/ws-dialer.ts';
+import type { Pem } from '../../../src/transport/tcp/tls.ts';
+import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
 import { addressOf, type Deployment, httpRequest, PROXY_ADDRESS, TOPIC, tokenOf } from './deployment.ts';
 
 const ROWS = 20;

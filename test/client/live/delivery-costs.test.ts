@@ -3,7 +3,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { afterEach, expect, test, vi } from 'vitest';
 import * as compression from '../../../src/protocol/compression.ts';
-import * as sessions from '../../../src/transport/rpc-session.ts';
+import * as sessions from '../../../src/transport/rpc/rpc-session.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';
 
 afterEach(() => void vi.restoreAllMocks());

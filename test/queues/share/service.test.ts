@@ -14,7 +14,7 @@ import {
 import { ShareFetch, type ShareFetchRequest } from '../../../src/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../../src/protocol/messages/share-group-heartbeat.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
-import { RpcClient } from '../../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
 import { simulated } from '../../client/support/simulated.ts';
 
 async function setUp(

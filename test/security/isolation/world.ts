@@ -6,8 +6,8 @@ import { COMPRESSION, type CompressionName } from '../../../src/protocol/compres
 import { DELAY_HEADER } from '../../../src/protocol/delay-headers.ts';
 import { listenerConfigs } from '../../../src/server/listener-config.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { type HttpRoute, HttpRouter } from '../../../src/transport/http-router.ts';
-import { RpcServer } from '../../../src/transport/rpc-server.ts';
+import { type HttpRoute, HttpRouter } from '../../../src/transport/http/http-router.ts';
+import { RpcServer } from '../../../src/transport/rpc/rpc-server.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { http, oauthBearer, originOf, tokenOf } from '../../server/http/support.ts';
 

@@ -5,7 +5,7 @@ import { DescribeTopicPartitions } from '../../../src/protocol/messages/describe
 import { ListConfigResources } from '../../../src/protocol/messages/list-config-resources.ts';
 import { UpdateFeatures } from '../../../src/protocol/messages/update-features.ts';
 import { FEATURES } from '../../../src/server/apis/features.ts';
-import { RpcError } from '../../../src/transport/rpc-error.ts';
+import { RpcError } from '../../../src/transport/rpc/rpc-error.ts';
 import { topicRecords } from '../../cluster/coordinator/support/fakes.ts';
 import {
   ask,

@@ -7,9 +7,9 @@ import { scramCredential } from '../../../src/protocol/scram.ts';
 import { ScramClient } from '../../../src/security/scram-client.ts';
 import { Authenticator } from '../../../src/server/apis/auth/authenticator.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';
-import { RpcClient } from '../../../src/transport/rpc-client.ts';
-import { RpcServer } from '../../../src/transport/rpc-server.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/sasl-client.ts';
+import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
+import { RpcServer } from '../../../src/transport/rpc/rpc-server.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/rpc/sasl-client.ts';
 import { resetWorld, world } from './support/fake-broker.ts';
 
 const LIFETIME_MS = 10_000;

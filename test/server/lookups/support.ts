@@ -12,7 +12,7 @@ import {
 import { splitBatches, verifyBatch } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
-import { RpcClient } from '../../../src/transport/rpc-client.ts';
+import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
 
 export const TOPIC = 'rows';
 export const bytesOf = (...texts: string[]): Uint8Array[] => texts.map((text) => Buffer.from(text));

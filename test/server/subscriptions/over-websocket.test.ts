@@ -6,8 +6,8 @@ import { nodeClock } from '../../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../../src/platform/time/timers.ts';
 import { BEARER, tokenMessages } from '../../../src/security/token-client.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/sasl-client.ts';
-import { WsDialer } from '../../../src/transport/ws-dialer.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/rpc/sasl-client.ts';
+import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
 import { keysOf, RawReader } from './support.ts';
 
 const secret = 'a secret of at least thirty-two characters';

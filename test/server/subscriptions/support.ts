@@ -16,7 +16,7 @@ import {
 import { splitBatches, verifyBatch } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
-import { RpcClient, type RpcClientOptions } from '../../../src/transport/rpc-client.ts';
+import { RpcClient, type RpcClientOptions } from '../../../src/transport/rpc/rpc-client.ts';
 
 export const TOPIC = 'events';
 export const keysOf = (...texts: string[]): Uint8Array[] => texts.map((text) => Buffer.from(text));

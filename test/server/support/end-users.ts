@@ -10,7 +10,7 @@ import { SaslAuthenticate } from '../../../src/protocol/messages/sasl-authentica
 import { SaslHandshake } from '../../../src/protocol/messages/sasl-handshake.ts';
 import { bearerMessage } from '../../../src/security/token-client.ts';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
-import { RpcFailure } from '../../../src/transport/rpc-error.ts';
+import { RpcFailure } from '../../../src/transport/rpc/rpc-error.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import type { KafkaPeer } from './kafka-peer.ts';
 import { security } from './owner.ts';

@@ -10,8 +10,8 @@ import { Produce } from '../../../src/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { startCluster } from '../../../src/testing/start-cluster.ts';
-import { RpcClient } from '../../../src/transport/rpc-client.ts';
-import { WsDialer } from '../../../src/transport/ws-dialer.ts';
+import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
 import { KafkaPeer } from './kafka-peer.ts';
 
 /** Starts one node with a topic `t` for a test file, and returns helpers that send requests to it. */

@@ -10,7 +10,7 @@ import { SaslHandshake } from '../../../src/protocol/messages/sasl-handshake.ts'
 import { PUSH_CORRELATION_ID } from '../../../src/protocol/messages/subscribe.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { BEARER, bearerMessage } from '../../../src/security/token-client.ts';
-import { RpcFailure } from '../../../src/transport/rpc-error.ts';
+import { RpcFailure } from '../../../src/transport/rpc/rpc-error.ts';
 
 /** Requests to one API as they appear on the wire. Sending them again costs only a write. */
 export interface Encoded {
