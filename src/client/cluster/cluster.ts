@@ -6,7 +6,6 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
-import { retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { Purpose } from '../../protocol/denials.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
@@ -14,13 +13,12 @@ import { Metadata, type MetadataRequest, type MetadataResponse } from '../../pro
 import type { ClientEvents } from '../client-events.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
-import { abortable, abortedError } from '../waiting.ts';
-import { retryDelayMs } from './backoff.ts';
 import { Coordinators } from './coordinators.ts';
 import { MetadataCache, type TopicMetadata } from './metadata-cache.ts';
 import { MetadataRefresh, type UpdateListener } from './metadata-refresh.ts';
 import { NodeChecks } from './node-checks.ts';
 import { NodeLinks } from './node-links.ts';
+import { retryUntil } from './retry.ts';
 import type { ClientRuntime, SendOptions } from './rpc.ts';
 import { ClientStats } from './stats.ts';
 
@@ -393,22 +391,7 @@ export class Cluster {
     attempt: (number: number) => Promise<T>,
     signal?: AbortSignal | undefined,
   ): Promise<T> {
-    const { clock, timers, random } = this.runtime;
-    const result = retry(
-      timers,
-      (failures) => {
-        if (this.#closed) throw closedError('client');
-        if (signal?.aborted) throw abortedError(signal);
-        return attempt(failures);
-      },
-      (error, failures) => {
-        const delayMs = retryDelayMs(this.limits, failures, random);
-        if (!isRetriable(error) || clock.monotonicMs() + delayMs >= deadlineMs) throw error;
-        this.noteRetry('call', error, failures);
-        return delayMs;
-      },
-    );
-    return abortable(result, signal);
+    return retryUntil(this, deadlineMs, attempt, signal);
   }
 
   /** Repeats an idempotent call if another cluster has taken over meanwhile, because that has other topic ids. */
