@@ -3,7 +3,7 @@
 import { browserClock, browserRandom } from '../platform/browser.ts';
 import type { EditionOption } from '../platform/editions.ts';
 import { zstdOfZlib } from '../platform/native-codecs.ts';
-import type { Connection, Dialer } from '../platform/ports.ts';
+import type { Connection, Dialer, Timer } from '../platform/ports.ts';
 import { currentRequest, workerdTimers } from '../platform/workerd.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { COMPRESSION, type CodecLoader } from '../protocol/compression.ts';
@@ -15,6 +15,10 @@ import type { OdradekOptions } from './options.ts';
 export * from './index.ts';
 
 const FACTORIES = ['producer', 'consumer', 'shareConsumer', 'queue', 'admin', 'subscribe', 'table'] as const;
+/** The methods of the client itself that use a connection. */
+const CALLS = ['get', 'getLast'] as const;
+/** The time without a call after which connections are closed. It grows for an object that is then used again. */
+const IDLE_MS = { first: 250, factor: 4, max: 600_000 };
 
 /** workerd cannot compile WebAssembly at run time, so zstd compression comes from its `node:zlib`. */
 const codecs: CodecLoader = async (id) => {
@@ -50,14 +54,28 @@ export class Odradek<E extends number = number> extends OdradekClient<E> {
       ...(options?.logger && { logger: options.logger }),
     };
     super(options, ports);
+    const connect = () => new OdradekClient(options, ports);
     for (const name of FACTORIES) {
       const create = (...args: unknown[]): object => {
-        const isCurrent = currentRequest();
-        if (!isCurrent) throw outsideRequest(name);
-        const own = this.#isOwnRequest?.() ? undefined : new OdradekClient(options, ports);
-        return confine(Reflect.apply(OdradekClient.prototype[name], own ?? this, args), name, isCurrent, own);
+        const make = (client: OdradekClient): object =>
+          Reflect.apply(OdradekClient.prototype[name], client, args);
+        const lease = new Lease(name, this.#isOwnRequest?.() ? undefined : connect, (own) =>
+          make(own ?? this),
+        );
+        if (keepsState(name, args[0])) lease.pin();
+        return confine(lease);
       };
       Object.defineProperty(this, name, { value: create });
+    }
+    // Only the latest request is remembered, which is enough for calls that are made together to share a connection.
+    let latest: Lease | undefined;
+    for (const name of CALLS) {
+      const call = async (...args: unknown[]): Promise<unknown> => {
+        if (this.#isOwnRequest?.()) return Reflect.apply(OdradekClient.prototype[name], this, args);
+        if (!latest?.isCurrent()) latest = new Lease(name, connect, (own) => own ?? this);
+        return latest.call(name, args);
+      };
+      Object.defineProperty(this, name, { value: call });
     }
   }
 
@@ -77,23 +95,91 @@ const outsideRequest = (factory: string): ClientError =>
     `workerd cannot share a connection between requests; call client.${factory}() inside each request handler`,
   );
 
-/** Makes the methods of `made` throw in another request, where they would hang. Closing it also closes `own`. */
-function confine(
-  made: object,
-  factory: string,
-  isCurrent: () => boolean,
-  own: OdradekClient | undefined,
-): object {
-  return new Proxy(made, {
-    get(target, key) {
-      const member: unknown = Reflect.get(target, key);
+/** True for the objects that cannot be replaced between two calls, because they have positions or transactions. */
+const keepsState = (factory: (typeof FACTORIES)[number], options: unknown): boolean =>
+  factory === 'producer'
+    ? Object(options).transactionalId !== undefined
+    : factory !== 'queue' && factory !== 'admin';
+
+/**
+ * An object that belongs to one request, and the client that was created for it. workerd does not report the end of a
+ * request, and keeps its sockets open. So an idle client is closed, and the next call creates both again.
+ */
+class Lease {
+  readonly isCurrent: () => boolean;
+  readonly #factory: string;
+  readonly #connect: (() => OdradekClient) | undefined;
+  readonly #make: (own: OdradekClient | undefined) => object;
+  #own: OdradekClient | undefined;
+  #made: object | undefined;
+  #pendingCalls = 0;
+  #isPinned: boolean;
+  #idleMs = IDLE_MS.first;
+  #idleTimer: Timer | undefined;
+
+  /** @param connect undefined if the object uses a client that the application closes */
+  constructor(
+    factory: string,
+    connect: (() => OdradekClient) | undefined,
+    make: (own: OdradekClient | undefined) => object,
+  ) {
+    const isCurrent = currentRequest();
+    if (!isCurrent) throw outsideRequest(factory);
+    this.isCurrent = isCurrent;
+    this.#factory = factory;
+    this.#connect = connect;
+    this.#make = make;
+    this.#isPinned = !connect;
+  }
+
+  get made(): object {
+    this.#own ??= this.#connect?.();
+    this.#made ??= this.#make(this.#own);
+    return this.#made;
+  }
+
+  /** Keeps the object and its connections until the application closes it. */
+  pin(): void {
+    this.#isPinned = true;
+  }
+
+  /** Calls a method. In another request, where the method would hang, it throws. */
+  call(method: string | symbol, args: unknown[]): unknown {
+    if (!this.isCurrent()) throw outsideRequest(this.#factory);
+    const { made } = this;
+    const result: unknown = Reflect.apply(Reflect.get(made, method), made, args);
+    if (this.#own && (method === 'close' || method === Symbol.asyncDispose)) {
+      this.pin();
+      return Promise.resolve(result).finally(() => this.#own?.close());
+    }
+    // A listener, a worker or an iterator outlives its call.
+    if (!(result instanceof Promise) && method !== 'metrics') this.pin();
+    if (this.#isPinned || !(result instanceof Promise)) return result;
+    this.#pendingCalls++;
+    if (this.#idleTimer) workerdTimers.clear(this.#idleTimer);
+    return result.finally(() => {
+      if (--this.#pendingCalls === 0) this.#idleTimer = workerdTimers.set(this.#idleMs, () => this.#onIdle());
+    });
+  }
+
+  #onIdle(): void {
+    if (this.#isPinned) return;
+    // Every call has already reported its outcome.
+    this.#own?.close().catch(() => {});
+    this.#own = this.#made = undefined;
+    this.#idleMs = Math.min(this.#idleMs * IDLE_MS.factor, IDLE_MS.max);
+  }
+}
+
+/** Returns a proxy for the current object of a lease. */
+function confine(lease: Lease): object {
+  return new Proxy(lease.made, {
+    get(_, key) {
+      const member: unknown = Reflect.get(lease.made, key);
+      // A part such as `queue.deadLetters` uses the connections without this proxy.
+      if (typeof member === 'object') lease.pin();
       if (typeof member !== 'function' || key === 'constructor') return member;
-      return (...args: unknown[]): unknown => {
-        if (!isCurrent()) throw outsideRequest(factory);
-        const result: unknown = member.apply(target, args);
-        const isClosing = key === 'close' || key === Symbol.asyncDispose;
-        return own && isClosing ? Promise.resolve(result).finally(() => own.close()) : result;
-      };
+      return (...args: unknown[]): unknown => lease.call(key, args);
     },
   });
 }

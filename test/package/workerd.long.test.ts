@@ -33,6 +33,19 @@ const WORKER = `
       return value.length;
     },
     add: () => client.queue('emails').add('hello').then(() => 'added'),
+    forget: async () => (await client.producer().send({ topic: 'keys', key: 'a', value: 'one' })).topic,
+    admin: async () => (await client.admin().describeCluster()).brokers.length,
+    lookUp: async () =>
+      (await Promise.all([client.get('keys', 'a'), client.getLast('keys', 'a', 1)])).flat().map(({ value }) => value),
+    async transaction() {
+      const producer = client.producer({ transactionalId: 'slow' });
+      await producer.transaction(async (transaction) => {
+        await client.queue('emails').add('hello', { jobId: 'slow', transaction });
+        await scheduler.wait(400);
+      });
+      await producer.close();
+      return (await client.queue('emails').getJob('slow')).state;
+    },
     async outbox() {
       const statements = [];
       const query = async (text) => [{ report: 'odradek.outbox {"rank":4,"hadXid":true,"tables":["a.b"]}', n: statements.push(text) }];
@@ -67,6 +80,9 @@ const configOf = (compatibility: string) => `
       (name = "internet", network = (allow = ["127.0.0.1/32"]))],
     sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "main")]);`;
 
+const connectionsIn = (metrics: string) =>
+  Number(/^odradek_connections\{listener="ws"\} (\d+)/m.exec(metrics)?.[1]);
+
 describe.skipIf(!project).each([
   ['compatibilityDate = "2026-12-01"', true],
   ['compatibilityDate = "2025-01-01", compatibilityFlags = ["nodejs_compat"]', true],
@@ -75,9 +91,17 @@ describe.skipIf(!project).each([
   let cluster: TestCluster;
   let port = 0;
   const get = async (path: string) => (await fetch(`http://127.0.0.1:${port}/${path}`)).json();
+  const untilDisconnected = () =>
+    expect
+      .poll(
+        async () =>
+          (await fetch(`${cluster.bootstrap.replace('ws', 'http')}/metrics`)).text().then(connectionsIn),
+        { timeout: 10_000 },
+      )
+      .toBe(0);
 
   beforeAll(async () => {
-    cluster = await startCluster({ topics: ['events'] });
+    cluster = await startCluster({ topics: ['events', 'keys'] });
     const dir = mkdtempSync(join(tmpdir(), 'odradek-workerd-'));
     await build({
       stdin: { contents: WORKER, resolveDir: resolve('.') },
@@ -107,6 +131,28 @@ describe.skipIf(!project).each([
     const offsets = await Promise.all(Array.from({ length: 8 }, () => get('send?compression=lz4')));
     expect(offsets.sort()).toEqual([2, 3, 4, 5, 6, 7, 8, 9]);
     expect([await get('add'), await get('add')]).toEqual(['added', 'added']);
+  });
+
+  test('requests that close nothing leave no connection open', async () => {
+    expect(await Promise.all(['forget', 'add', 'admin'].map(get))).toEqual(['keys', 'added', 1]);
+    await untilDisconnected();
+  });
+
+  test('consecutive and concurrent requests look up keys', async () => {
+    await get('forget');
+    const found = [await get('lookUp'), ...(await Promise.all([get('lookUp'), get('lookUp')]))];
+    expect(found).toEqual(Array(3).fill(['one', 'one']));
+    await untilDisconnected();
+  });
+
+  test('an object that has closed its idle connections works again', async () => {
+    const offset = Number(await get('durable'));
+    await untilDisconnected();
+    expect(await get('durable')).toBe(offset + 1);
+  });
+
+  test('a transaction outlasts the idle time of its queue', async () => {
+    expect(await get('transaction')).toBe('waiting');
   });
 
   test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])(
