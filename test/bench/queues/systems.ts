@@ -73,7 +73,7 @@ export async function startOdradek(nodes: number): Promise<QueueSystem> {
   return withClient(ODRADEK, cluster, ['odradek', resolve('.'), cluster.local.bootstrap]);
 }
 
-function bullMqProject(): string {
+export function bullMqProject(): string {
   const packages = npmProject(`bullmq@${BULLMQ_VERSION}`, 'ioredis@6.2.0');
   if (packages === undefined) throw new Error('npm could not install BullMQ');
   return packages;
