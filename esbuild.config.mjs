@@ -33,6 +33,10 @@ const EXPORTS = {
   'testing/index': 'testing/index',
 };
 
+const CLIENT = 'src/client/node.ts';
+/** The entry points that must not load the client. */
+const WITHOUT_CLIENT = /\/(live\/node|outbox\/index|serdes\/index|thread)\.ts$/;
+
 const PEERS = Object.keys(JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies);
 /** Packages with native addons, which no bundler can include. */
 const ADDONS = ['@node-rs/crc32', 'lmdb', 'lz4-napi', 'snappy'];
@@ -103,24 +107,51 @@ const liveByName = {
   },
 };
 
-/** Registers errors and value classes, so that `instanceof` also accepts those of another copy of the package. */
-const twinClasses = {
-  name: 'twin-classes',
+/** Appends to each source file what the given functions return for its text and path. */
+const appending = (...additions) => ({
+  name: 'appending',
   setup({ onLoad }) {
-    const registry = JSON.stringify(resolve('src/platform/process/twin-classes.ts'));
     onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, ({ path }) => {
       const source = readFileSync(path, 'utf8');
-      const calls = Array.from(source.matchAll(/^export (?:abstract )?class (\w+)([^{]*)/gm))
-        .filter(([, name, heritage]) => VALUE_CLASSES.includes(name) || /extends \w*Error\b/.test(heritage))
-        .map(([, name]) => `registerTwin('${name}', ${name});`);
-      if (calls.length === 0) return undefined;
       return {
-        contents: `${source}import { registerTwin } from ${registry};\n${calls.join('')}`,
+        contents: source + additions.map((addition) => addition(source, path)).join(''),
         loader: 'ts',
       };
     });
   },
-};
+});
+
+/** Registers errors and value classes, so that `instanceof` also accepts those of another copy of the package. */
+function twinClasses(source) {
+  const registry = JSON.stringify(resolve('src/platform/process/twin-classes.ts'));
+  const calls = Array.from(source.matchAll(/^export (?:abstract )?class (\w+)([^{]*)/gm))
+    .filter(([, name, heritage]) => VALUE_CLASSES.includes(name) || /extends \w*Error\b/.test(heritage))
+    .map(([, name]) => `registerTwin('${name}', ${name});`);
+  return calls.length === 0 ? '' : `import { registerTwin } from ${registry};\n${calls.join('')}`;
+}
+
+/**
+ * esbuild writes one chunk for each set of entry points and lazy modules that share code, and Node.js pays for each
+ * file. So those that only ever run beside the client import all of it. See docs/internals/tuning.md for the gain.
+ */
+function wholeClient({ inputs, outputs }) {
+  const reachable = (roots, follows) => {
+    const found = new Set(roots);
+    for (const file of found)
+      for (const { path, kind } of inputs[file]?.imports ?? []) if (follows(kind)) found.add(path);
+    return found;
+  };
+  const roots = Object.values(outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
+  const client = reachable([CLIENT], (kind) => kind !== 'dynamic-import');
+  const independent = reachable(
+    roots.filter((file) => WITHOUT_CLIENT.test(file)),
+    () => true,
+  );
+  const users = roots
+    .filter((file) => !client.has(file) && !independent.has(file))
+    .map((file) => resolve(file));
+  return (_, path) => (users.includes(path) ? `import ${JSON.stringify(resolve(CLIENT))};` : '');
+}
 
 /**
  * Rewrites the imports of optional packages, so that an application bundles without configuration. Addons are hidden
@@ -205,7 +236,7 @@ async function bundleNode(outdir = 'dist') {
   };
 
   const modulePaths = Object.entries(EXPORTS).filter(([path]) => !/^(otel|react)\//.test(path));
-  const modules = await build({
+  const moduleOptions = {
     ...options,
     entryPoints: {
       ...Object.fromEntries(modulePaths.map(([path, source]) => [path, `src/${source}.ts`])),
@@ -216,9 +247,10 @@ async function bundleNode(outdir = 'dist') {
     chunkNames: 'chunks/[name]-[hash]',
     splitting: true,
     format: 'esm',
-    plugins: [...options.plugins, twinClasses],
     write: false,
-  });
+  };
+  const additions = appending(twinClasses, wholeClient((await build(moduleOptions)).metafile));
+  const modules = await build({ ...moduleOptions, plugins: [...options.plugins, additions] });
   // A separate build, because all runtimes use this file and the shared chunks import Node.js modules.
   const otel = await build({
     ...options,
