@@ -1,5 +1,6 @@
 /** Runs the views of a case: a source, the instances of an application, a page and a sink, on one node. */
 
+import { vi } from 'vitest';
 import { json, OdradekLive, type Table } from '../../../src/client/live/node.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
@@ -7,6 +8,7 @@ import { removeSource, type SourceConfig, source } from '../../../src/connectors
 import { createLogger } from '../../../src/platform/logging/logger.ts';
 import { streams } from '../../../src/streams/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { PATIENCE } from '../../patience.ts';
 import { type Case, type Round, VIEWS } from './cases.ts';
 import type { Relation, Row, Rows } from './queries.ts';
 import { namesOf } from './schemas.ts';
@@ -37,6 +39,8 @@ export class Pipeline {
   readonly #browser: OdradekLive;
   readonly #admin;
   readonly #instances: Stop[] = [];
+  /** The queries of the instance that started last. */
+  #deployed: readonly Relation[] = [];
   #stopSource: Stop | undefined;
   #stopSink: Stop | undefined;
 
@@ -92,6 +96,8 @@ export class Pipeline {
           await this.#instances.shift()?.();
         }
         return;
+      case 'replace':
+        return this.#replace(instances);
       default:
         await this.#scale(0);
         if (disturbance.kind === 'edit and reset') await this.#admin.resetStreamsGroup('views');
@@ -142,12 +148,33 @@ export class Pipeline {
     this.#stopSink = this.#watch(client, running.done, () => running.stop());
   }
 
-  async #scale(instances: number): Promise<void> {
+  /**
+   * A version cannot drop a repartition topic that has unprocessed records. Correct results do not rule these out,
+   * because a change need not affect a result. The previous version then runs again, as the error advises.
+   */
+  async #replace(instances: number): Promise<void> {
+    const previous = this.#deployed;
+    const attempt = async () => {
+      await this.#scale(0);
+      await this.#scale(instances).catch(async (error) => {
+        // Any other error stays in `failures`, and fails the test.
+        if (!error.message.includes('records that are not processed yet')) return;
+        await this.#scale(0);
+        this.failures.splice(this.failures.indexOf(error), 1);
+        await this.#scale(1, previous);
+        throw error;
+      });
+    };
+    await vi.waitFor(attempt, { ...PATIENCE, interval: 2000 });
+  }
+
+  async #scale(instances: number, relations = this.#relations()): Promise<void> {
     await Promise.all(this.#instances.splice(instances).map((stop) => stop()));
     while (this.#instances.length < instances) {
       const client = this.#client();
       const app = streams(client, { applicationId: 'views', views: true, consistent: this.#case.consistent });
-      defineViews(this.#relations(), (table) => app.captured<Row>(`db.public.${table}`));
+      this.#deployed = [...relations];
+      defineViews(relations, (table) => app.captured<Row>(`db.public.${table}`));
       const isRunning = new Promise((resolve) =>
         app.on('state', ({ state }) => state === 'running' && resolve(true)),
       );
