@@ -54,10 +54,16 @@ export class Verdict implements Reporter {
 
 const pathOf = ({ moduleId }: TestModule): string => relative(process.cwd(), moduleId);
 
+/** Includes the causes, because the error of a property test says only that it failed. */
+function firstLines(error: { message?: string; cause?: object } | undefined, causesLeft = 2): string {
+  const line = String(error?.message?.split('\n')[0]?.slice(0, 300));
+  return error?.cause && causesLeft > 0 ? `${line}: ${firstLines(error.cause, causesLeft - 1)}` : line;
+}
+
 function summarize(file: TestModule): FileResult {
   const { duration, collectDuration } = file.diagnostic();
   const failures = [...file.children.allTests('failed')].map(
-    (test) => `${test.fullName}: ${test.result().errors?.[0]?.message.split('\n')[0]?.slice(0, 300)}`,
+    (test) => `${test.fullName}: ${firstLines(test.result().errors?.[0])}`,
   );
   return {
     path: pathOf(file),
