@@ -1,4 +1,5 @@
-import { RpcLink } from '../../src/client/cluster/node-links.ts';
+import { NodeDirectory } from '../../src/client/cluster/node-directory.ts';
+import { RpcLink } from '../../src/client/cluster/rpc-link.ts';
 import { KafkaError } from '../../src/client/index.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import { ERROR_CODE, errorFor } from '../../src/protocol/errors.ts';
@@ -32,8 +33,9 @@ export class SingleRequests {
   #link(url: string): RpcLink {
     const known = this.#links.get(url);
     if (known) return known;
-    const { network, clock, timers } = this.#client.machine.platform;
+    const { network, clock, timers, random, logger } = this.#client.machine.platform;
     const link = new RpcLink({
+      nodes: new NodeDirectory([url], { clock, random, warnings: logger }),
       dialer: network,
       clock,
       timers,

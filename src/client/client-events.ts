@@ -3,11 +3,26 @@
 import type { DeliveryError } from './errors.ts';
 import type { TopicPartition } from './topic-partition.ts';
 
+/** Whether a client can work, judged from all its connections. */
+export interface ClientStatus {
+  /**
+   * `ready` while the client is connected to a node that can reach a majority of the voters. After 4 seconds without
+   * such a connection it is `unavailable`, so a failover does not change it. `connecting` is only the initial state.
+   */
+  readonly state: 'connecting' | 'ready' | 'unavailable' | 'closed';
+  /** The id of the cluster, once it is known. */
+  readonly clusterId: string | undefined;
+  /** The latest failure, while the state is `unavailable`. */
+  readonly error: Error | undefined;
+}
+
 /**
  * The events of a client, which include those of its producers and consumers. Listeners are called
  * synchronously, and promises that they return are not awaited.
  */
 export type ClientEvents = {
+  /** The state in `client.status()` has changed. A listener makes the client connect, as that call does. */
+  readonly status: ClientStatus;
   /** A node sent its first response on a new connection. */
   readonly connected: {
     /** The URL of the node. */

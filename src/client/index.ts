@@ -13,16 +13,16 @@
 import { type WithoutSerde, withEdition } from '../platform/editions.ts';
 import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Clock, Dialer, Digests, Isolate, Logger, Random, Timers } from '../platform/ports.ts';
-import { nodeIn } from '../platform/text/address.ts';
 import { type CodecLoader, setCodecLoader } from '../protocol/compression.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../transport/rpc/sasl-client.ts';
+import type { ClientAuthenticator } from '../transport/rpc/sasl-client.ts';
 import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from './admin/types.ts';
-import type { ClientEvents } from './client-events.ts';
+import type { ClientEvents, ClientStatus } from './client-events.ts';
 import { type Closable, OpenParts } from './closing.ts';
 import { CLUSTER_DEFAULTS, Cluster } from './cluster/cluster.ts';
-import { RpcLink } from './cluster/node-links.ts';
+import { NodeDirectory } from './cluster/node-directory.ts';
 import { type ClientRuntime, silentLogger } from './cluster/rpc.ts';
+import { RpcLink } from './cluster/rpc-link.ts';
 import { Consumer } from './consumer/consumer.ts';
 import { consumerOptionsFor } from './consumer/edition.ts';
 import type { ConsumerOptions, ConsumerRecord, Deserializers } from './consumer/options.ts';
@@ -35,9 +35,10 @@ import { type CurrentRecord, type LookupOptions, Lookups } from './live/lookups.
 import type { DefaultValue, SubscribeOptions, TableOptions } from './live/options.ts';
 import { Subscription } from './live/subscription.ts';
 import { Table } from './live/table.ts';
+import { loginOf } from './login.ts';
 import type { ClientMetrics } from './metrics.ts';
 import { check, editionRule, knownOptions, ofType } from './option-rules.ts';
-import { addressesOf, type ClientOptions, type SaslOptions } from './options.ts';
+import { addressesOf, type ClientOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
@@ -60,7 +61,7 @@ export type * from './admin/queues/job-types.ts';
 export type { ListQueueKeysOptions, QueueKey, QueueKeys } from './admin/queues/keys.ts';
 export type * from './admin/queues/types.ts';
 export type * from './admin/types.ts';
-export type { ClientEvents } from './client-events.ts';
+export type { ClientEvents, ClientStatus } from './client-events.ts';
 export { Consumer, type PollOptions } from './consumer/consumer.ts';
 export type { OffsetAndTimestamp } from './consumer/offset-lookups.ts';
 export type {
@@ -101,7 +102,14 @@ export type {
 export { Subscription, type SubscriptionEvents } from './live/subscription.ts';
 export { Table, type TableEvents } from './live/table.ts';
 export type { ClientMetrics, ConsumerMetrics, Distribution, ProducerMetrics } from './metrics.ts';
-export type { ClientOptions, OdradekOptions, SaslOptions, SaslTokenOptions, TokenResult } from './options.ts';
+export type {
+  ClientOptions,
+  OdradekOptions,
+  SaslOptions,
+  SaslPasswordOptions,
+  SaslTokenOptions,
+  TokenResult,
+} from './options.ts';
 export { SendManyError } from './producer/delivery.ts';
 export type { Acks, ProducerLimits, ProducerOptions } from './producer/options.ts';
 export { type Partitioner, type PartitionerInput, roundRobin } from './producer/partitioning.ts';
@@ -183,8 +191,6 @@ export class OdradekClient<E extends number = number> {
   readonly #tokens: TokenSource | undefined;
   #live: LiveConnection | undefined;
   #keyLookups: Lookups | undefined;
-  /** The lost connections of `#live` when a lookup last requested its metadata. */
-  #lossesAtMetadata = -1;
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
@@ -200,7 +206,12 @@ export class OdradekClient<E extends number = number> {
     const { clientId = 'odradek-client', tracing, edition } = options;
     check(
       'client',
-      knownOptions({ json: jsonOptions, edition: editionRule, allJobs: ofType('boolean') }),
+      knownOptions({
+        json: jsonOptions,
+        edition: editionRule,
+        allJobs: ofType('boolean'),
+        clusterId: ofType('string'),
+      }),
       options,
     );
     this.edition = edition as E | undefined;
@@ -208,19 +219,19 @@ export class OdradekClient<E extends number = number> {
     if (tracing !== undefined && !tracing?.forClient)
       throw new ClientError('INVALID_CONFIG', 'client: tracing must be openTelemetry() from odradek/otel');
     const link = withLimits('client', LINK_DEFAULTS, options);
-    const sasl = checkedSasl(options.sasl);
-    let login: TokenSource | ClientAuthenticator | undefined;
-    if (sasl && 'token' in sasl) {
-      this.#tokens = new TokenSource(sasl, { ...ports, warnings });
-      login = this.#tokens;
-    } else if (sasl) login = scramAuthenticator(sasl, ports);
+    const login = loginOf(options.sasl, { ...ports, warnings });
+    if (login instanceof TokenSource) this.#tokens = login;
     const { oneAddress = false } = options;
     if (oneAddress && bootstrap.length > 1)
       throw new ClientError('INVALID_CONFIG', 'client: with oneAddress, bootstrap must be a single address');
-    const openLink = (url: string, onDisconnected: (reason: string) => void, mayIdle: () => boolean) => {
-      const serverId = nodeIn(url);
-      const requested = serverId === undefined ? {} : { serverId };
-      return new RpcLink({
+    const nodes = new NodeDirectory(
+      bootstrap,
+      { clock, random, warnings, dialer, oneAddress },
+      options.clusterId,
+    );
+    const openLink: ClientRuntime['openLink'] = (url, onDisconnected, mayIdle, directory) =>
+      new RpcLink({
+        nodes: directory,
         dialer,
         timers,
         clock,
@@ -231,12 +242,11 @@ export class OdradekClient<E extends number = number> {
         login: ports.loginFor?.(url) ?? login,
         onDisconnected,
         mayIdle,
-        ...requested,
         ...link,
       });
-    };
     const limits = withLimits('client', CLUSTER_DEFAULTS, options);
-    this.#cluster = new Cluster(bootstrap, limits, {
+    this.#cluster = new Cluster(limits, {
+      nodes,
       openLink,
       dialer,
       oneAddress,
@@ -258,6 +268,7 @@ export class OdradekClient<E extends number = number> {
       bootstrap,
       ...ports,
       ...link,
+      nodes,
       oneAddress,
       clientId,
       login,
@@ -435,7 +446,29 @@ export class OdradekClient<E extends number = number> {
    * removes the listener.
    */
   on<N extends keyof ClientEvents>(name: N, listener: (event: ClientEvents[N]) => void): () => void {
+    if (name === 'status') this.status();
     return this.#cluster.events.on(name, listener);
+  }
+
+  /**
+   * Returns whether the client can work, without a request. From the first call on, the client connects and reconnects
+   * by itself, so the result suits a readiness probe.
+   */
+  status(): ClientStatus {
+    return this.#cluster.status();
+  }
+
+  /**
+   * Resolves once a node has accepted the client, and a majority of the voters has responded to that node. It needs no
+   * permission. `timeoutMs` defaults to 5,000.
+   */
+  ping({ timeoutMs = 5_000, signal }: AdminOptions = {}): Promise<void> {
+    const cluster = this.#cluster;
+    return cluster.retry(
+      cluster.runtime.clock.monotonicMs() + timeoutMs,
+      () => cluster.confirmQuorum(),
+      signal,
+    );
   }
 
   /**
@@ -491,9 +524,6 @@ export class OdradekClient<E extends number = number> {
     this.#live ??= new LiveConnection(this.#liveRuntime);
     // The calls of a closed client reject instead of throwing, as other asynchronous calls do.
     if (this.#cluster.closed) this.#live.close();
-    // The metadata lists the other nodes, which can take over if the only bootstrap node fails.
-    if (this.#lossesAtMetadata !== this.#live.losses) this.#live.connect().catch(() => {});
-    this.#lossesAtMetadata = this.#live.losses;
     this.#keyLookups ??= new Lookups(this.#live);
     return this.#keyLookups;
   }
@@ -512,36 +542,8 @@ function withoutTimeout(dialer: Dialer): Dialer {
   return {
     ...(silenceMsMax !== undefined && { silenceMsMax }),
     prefetch: (url) => dialer.prefetch?.(url),
+    hasMonitoredSince: (wallMs) => dialer.hasMonitoredSince?.(wallMs) ?? false,
     connect: (url, options, handlers) =>
       dialer.connect(url, { ...options, connectTimeoutMs: TIMEOUT_MS_MAX }, handlers),
   };
 }
-
-function checkedSasl(sasl: ClientOptions['sasl']): ClientOptions['sasl'] {
-  if (sasl === undefined) return undefined;
-  const needed =
-    'token' in sasl ? [typeof sasl.token === 'function'] : [sasl.username, sasl.password].map(isText);
-  if (needed.includes(false))
-    throw new ClientError(
-      'INVALID_CONFIG',
-      'client: sasl must be { username, password } or { token: () => ... }',
-    );
-  return sasl;
-}
-
-/** Returns the SCRAM authenticator. All connections share it, so the salted password is computed only once. */
-function scramAuthenticator(sasl: SaslOptions, { random, digests }: ClientPorts): ClientAuthenticator {
-  let login: Promise<ClientAuthenticator> | undefined;
-  const load = async () => {
-    const { ScramClient, javascriptDigests } = await import('./security.ts');
-    const { mechanism = 'SCRAM-SHA-256', ...user } = sasl;
-    const scram = new ScramClient(user, digests ?? javascriptDigests, random);
-    return saslAuthenticator({ mechanism, messages: () => scram.messages() });
-  };
-  return async (send, serves) => {
-    login ??= load();
-    return (await login)(send, serves);
-  };
-}
-
-const isText = (value: unknown) => typeof value === 'string';

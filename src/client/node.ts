@@ -20,8 +20,11 @@ export type { TlsOptions } from './tls.ts';
 
 /** The options of `new Odradek`. Browsers have all of them except `tls`. */
 export interface OdradekOptions extends PortableOptions {
-  /** A private certificate authority, and a client certificate for mTLS. Requires `wss://` addresses. */
-  readonly tls?: TlsOptions | undefined;
+  /**
+   * A private certificate authority, and a client certificate for mTLS. Requires `wss://` addresses. A function is
+   * called for each connection, so that certificates can be renewed.
+   */
+  readonly tls?: TlsOptions | (() => TlsOptions) | undefined;
 }
 
 let triedNativeCrc32c = false;

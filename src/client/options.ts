@@ -20,6 +20,15 @@ export interface SaslOptions {
   readonly saltedPasswords?: Map<string, string>;
 }
 
+/** The credentials for SASL/SCRAM authentication with a password that changes. */
+export interface SaslPasswordOptions extends Pick<SaslOptions, 'username' | 'mechanism'> {
+  /**
+   * Returns the current password. It is called for each authentication. An exception or a call that hangs is retried
+   * with backoff, and reported as `TOKEN_UNAVAILABLE`.
+   */
+  readonly password: () => Promise<string> | string;
+}
+
 /** The token provider for SASL/OAUTHBEARER authentication. */
 export interface SaslTokenOptions {
   /**
@@ -55,18 +64,24 @@ export interface ClientOptions extends Partial<ClusterLimits>, EditionOption {
    * Opens all connections to the single bootstrap address, where the receiving node proxies them to the
    * target node. Use it when the nodes are not directly reachable, for example behind a reverse proxy or load
    * balancer. If the address belongs to a node, the client tries the other nodes directly while that node is
-   * down, except for subscriptions, tables and lookups. Default false.
+   * down. By default, the client does this only for a node whose advertised address has failed, and warns.
    */
   readonly oneAddress?: boolean;
+  /**
+   * The id of the only cluster that the client may use, even after a planned switch. No request is sent to another.
+   * By default, the client uses the cluster at its bootstrap addresses.
+   */
+  readonly clusterId?: string | undefined;
   /** The name that identifies this client in broker logs (Kafka: `client.id`). Default `odradek-client`. */
   readonly clientId?: string;
   /**
    * The credentials for SASL authentication: a username and password (SCRAM) or a token provider
    * (OAUTHBEARER). By default the client does not use SASL.
    */
-  readonly sasl?: SaslOptions | SaslTokenOptions;
+  readonly sasl?: SaslOptions | SaslPasswordOptions | SaslTokenOptions;
   /**
-   * The timeout for establishing a connection, in milliseconds (Kafka: `socket.connection.setup.timeout.ms`).
+   * The timeout for each step of establishing a connection, in milliseconds (Kafka:
+   * `socket.connection.setup.timeout.ms`). It doubles after each timeout, up to 30 seconds.
    * A DNS lookup has its own 10 seconds, except in browsers. Default 2,000, or 7,000 in browsers.
    */
   readonly connectTimeoutMs?: number;

@@ -29,7 +29,7 @@ const invalid = (problem: string) => new ClientError('INVALID_CONFIG', `client: 
  * @throws ClientError `INVALID_CONFIG` if `tls` is invalid, or has certificates for a `ws://` address
  */
 export function splitTls<Options extends Pick<ClientOptions, 'bootstrap'>>(
-  options: Options & { readonly tls?: TlsOptions | undefined },
+  options: Options & { readonly tls?: TlsOptions | (() => TlsOptions) | undefined },
   logger?: Logger,
 ): [Dialer, Options] {
   // Other clients switch TLS with a boolean, and JavaScript programs pass one here too. `true` selects the defaults.
@@ -38,18 +38,29 @@ export function splitTls<Options extends Pick<ClientOptions, 'bootstrap'>>(
   const others = { ...options, tls: undefined };
   if (tls === false || tls === null) return [new WsDialer(), others];
   const warnings = logger ?? consoleLogger;
-  const pem = tls === true ? {} : pemOf(tls, warnings);
+  const isFunction = typeof tls === 'function';
+  const pem = tls === true || isFunction ? {} : pemOf(tls, warnings);
   if (/(^|,)\s*ws:/i.test(String(options.bootstrap))) {
     // A caller that passes certificates expects encryption, so do not connect without it.
-    if (Object.keys(pem).length > 0)
+    if (isFunction || Object.keys(pem).length > 0)
       throw invalid('with tls, every bootstrap address must begin with wss://');
     warnings.warn({}, 'client: tls does nothing for a ws:// address, which is not encrypted; use wss://');
   }
-  return [new WsDialer({ identity: { pem } }), others];
+  const identity = {
+    // The dialer reads this for each connection, which fails if the function does.
+    get pem(): Pem {
+      return isFunction ? pemOf(tls(), warnings) : pem;
+    },
+  };
+  return [new WsDialer({ identity }), others];
 }
 
 function pemOf(tls: unknown, logger: Logger): Pem {
   if (typeof tls !== 'object' || tls === null) throw invalid('tls must be an object, { ca, cert, key }');
+  if (tls instanceof Promise) {
+    tls.catch(() => {});
+    throw invalid('tls must not be a promise; load the certificates beforehand, or use readFileSync');
+  }
   const pem: Record<string, string> = {};
   for (const [name, value] of Object.entries(tls)) {
     if (value === undefined) continue;

@@ -1,5 +1,5 @@
 /**
- * Obtains tokens from the application for all connections of a client. The token function usually calls a web server,
+ * Obtains tokens or passwords from the application for all connections of a client. The function usually calls a web server,
  * so it may be slow or fail for a while. Such a failure says nothing about the user, and is therefore retriable.
  */
 
@@ -40,9 +40,27 @@ interface Wait {
   reject(error: Error): void;
 }
 
+/** A kind of secret that a function of the application provides. */
+export interface SecretKind {
+  readonly noun: 'token' | 'password';
+  /** Matches the rejections that may pass within seconds, because the secret is being replaced. */
+  readonly outdated: RegExp;
+  /** Calls the function once. */
+  read(): Promise<string>;
+  authenticator(secret: string): ClientAuthenticator;
+}
+
+const bearerTokens = (provider: SaslTokenOptions): SecretKind => ({
+  noun: 'token',
+  outdated: EXPIRED,
+  read: () => tokenFrom(provider),
+  authenticator: (token) =>
+    saslAuthenticator({ mechanism: BEARER, messages: () => tokenMessages(() => token) }),
+});
+
 export class TokenSource implements CredentialSource {
   readonly sessions: CredentialSource['sessions'] = new Set();
-  readonly #provider: SaslTokenOptions;
+  readonly #kind: SecretKind;
   readonly #runtime: Runtime;
   #pending: Promise<string> | undefined;
   #wait: Wait | undefined;
@@ -53,14 +71,13 @@ export class TokenSource implements CredentialSource {
   #expiredSinceMs: number | undefined;
   #backoff: { readonly error: Error; readonly untilMs: number } | undefined;
 
-  constructor(provider: SaslTokenOptions, runtime: Runtime) {
-    this.#provider = provider;
+  constructor(provider: SaslTokenOptions | SecretKind, runtime: Runtime) {
+    this.#kind = 'token' in provider ? bearerTokens(provider) : provider;
     this.#runtime = runtime;
   }
 
   async obtain(): Promise<ClientAuthenticator> {
-    const token = await this.#token();
-    const authenticate = saslAuthenticator({ mechanism: BEARER, messages: () => tokenMessages(() => token) });
+    const authenticate = this.#kind.authenticator(await this.#token());
     return async (call, serves) => {
       this.#unused = undefined;
       try {
@@ -90,7 +107,7 @@ export class TokenSource implements CredentialSource {
 
   /** Returns whether a node's rejection may pass: it cannot check the token now, or a cached token has expired. */
   #mayPass({ retriable, message }: KafkaError): boolean {
-    if (!EXPIRED.test(message)) return retriable;
+    if (!this.#kind.outdated.test(message)) return retriable;
     const nowMs = this.#runtime.clock.monotonicMs();
     this.#expiredSinceMs ??= nowMs;
     return nowMs - this.#expiredSinceMs < EXPIRED_RETRY_MS;
@@ -102,7 +119,9 @@ export class TokenSource implements CredentialSource {
     if (this.#unused && clock.wallMs() < this.#unused.untilMs) return this.#unused.token;
     if (this.#backoff && clock.monotonicMs() < this.#backoff.untilMs) throw this.#backoff.error;
     this.#pending ??= new Promise((resolve, reject) => {
-      const timer = timers.set(WAIT_MS, () => this.#fail(unavailable(`has not returned in ${WAIT_MS} ms`)));
+      const timer = timers.set(WAIT_MS, () =>
+        this.#fail(unavailable(`has not returned in ${WAIT_MS} ms`, {}, this.#kind.noun)),
+      );
       this.#wait = { timer, resolve, reject };
       this.#call();
     });
@@ -112,7 +131,7 @@ export class TokenSource implements CredentialSource {
   /** Calls the token function. Its result counts even if the connections have stopped waiting for this call. */
   #call(): void {
     const refreshes = this.#refreshes;
-    tokenFrom(this.#provider).then(
+    this.#kind.read().then(
       (token) => {
         if (refreshes !== this.#refreshes) return;
         this.#unused = { token, untilMs: this.#runtime.clock.wallMs() + UNUSED_MS_MAX };
@@ -144,8 +163,8 @@ export class TokenSource implements CredentialSource {
   }
 }
 
-const unavailable = (what: string, options?: ErrorOptions) =>
-  new ClientError('TOKEN_UNAVAILABLE', `the token function ${what}`, { ...options, retriable: true });
+export const unavailable = (what: string, options?: ErrorOptions, noun = 'token'): ClientError =>
+  new ClientError('TOKEN_UNAVAILABLE', `the ${noun} function ${what}`, { ...options, retriable: true });
 
 const signedOut = (what: string) =>
   new KafkaError('SASL_AUTHENTICATION_FAILED', `the user is signed out: the token function ${what}`);

@@ -25,6 +25,7 @@ const client: Names<OdradekOptions> = {
   logger: 0,
   sasl: 0,
   oneAddress: 0,
+  clusterId: 0,
   tracing: 0,
   json: 0,
   allJobs: 0,

@@ -1,3 +1,4 @@
+import { redirectOf } from '../cluster/metadata/sections/freezes.ts';
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
 import { RAFT_APIS } from '../cluster/raft/wire.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
@@ -11,7 +12,7 @@ import { authenticated, guarded } from './apis/auth/access-control.ts';
 import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
 import type { BrokerContext } from './apis/context.ts';
 import { FEATURES } from './apis/features.ts';
-import { isPeerId } from './apis/request-context.ts';
+import { isApplication, isPeerId } from './apis/request-context.ts';
 import { brokerRoutes } from './apis/routes.ts';
 import { connectionLimitsIn } from './broker-config.ts';
 import type { NodeConfig } from './config.ts';
@@ -54,6 +55,7 @@ export function apiServer(
     limits,
     features: FEATURES,
     clusterId: () => context.clusterId(),
+    successorId: (from) => (isApplication(from) ? redirectOf(image())?.clusterId : undefined),
     connectionLimits: (address) => connectionLimitsIn(image(), nodeId, address),
     isPeer: isPeerId,
     isMember: (clientId) => {

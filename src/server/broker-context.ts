@@ -22,6 +22,7 @@ import { KeyedWrites } from './apis/keyed-writes.ts';
 import { Audit, type EndUserLines } from './apis/logging/audit.ts';
 import { Rejections } from './apis/logging/rejections.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
+import { NodeAnnouncements } from './apis/node-announcements.ts';
 import { OffsetsLog } from './apis/offsets-topic/log.ts';
 import { Subscribers } from './apis/subscribers.ts';
 import { SwitchArrivals } from './apis/switch-arrivals.ts';
@@ -72,7 +73,10 @@ interface Parts {
 }
 
 /** Creates the context, and the services that only request handlers use. */
-export function brokerContext(node: Services, parts: Parts): BrokerContext & { subscribers: Subscribers } {
+export function brokerContext(
+  node: Services,
+  parts: Parts,
+): BrokerContext & { subscribers: Subscribers; announcements: NodeAnnouncements } {
   const { ports, logLevels, access, quota } = parts;
   const { nodeId } = node.config;
   const { random, meter } = node.platform;
@@ -105,6 +109,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
     logLevels,
     fetchSessions,
     deadLetters: new DeadLetterIndexes(ports.timers),
+    announcements: new NodeAnnouncements(),
     arrivals: new SwitchArrivals(ports.clock),
     keyedWrites: new KeyedWrites(ports.clock, ports.timers),
     scheduler: node.scheduler,

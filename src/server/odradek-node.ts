@@ -288,6 +288,7 @@ export class OdradekNode {
       ...queues.services,
       this.subscribers,
       context.arrivals,
+      context.announcements,
       context.compressor,
       this.#tiering,
       hangingTransactions,

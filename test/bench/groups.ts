@@ -4,8 +4,11 @@
  * repeatedly changes a config.
  */
 import { readFileSync } from 'node:fs';
-import { RpcLink } from '../../src/client/cluster/node-links.ts';
+import { NodeDirectory } from '../../src/client/cluster/node-directory.ts';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { RpcLink } from '../../src/client/cluster/rpc-link.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { nodeRandom } from '../../src/platform/crypto/random.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import type { Api } from '../../src/protocol/api.ts';
@@ -59,7 +62,8 @@ process.exit(committed.perSecond >= GOALS.commits && beaten.core - beaten.idleCo
 function linkTo(url: string): RpcLink {
   const ports = { dialer: new WsDialer(), clock: nodeClock, timers: nodeTimers };
   const limits = { connectTimeoutMs: 5000, responseBytesMax: 1_000_000 };
-  return new RpcLink({ ...ports, ...limits, url, clientId: 'bench', onDisconnected: () => {} });
+  const nodes = new NodeDirectory([url], { ...ports, random: nodeRandom, warnings: silentLogger });
+  return new RpcLink({ nodes, ...ports, ...limits, url, clientId: 'bench', onDisconnected: () => {} });
 }
 
 async function ask<Request, Response>(at: number, api: Api<Request, Response>, request: Request) {

@@ -6,18 +6,22 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
-import type { Api } from '../../protocol/api.ts';
+import type { AnyApi, Api } from '../../protocol/api.ts';
 import type { Purpose } from '../../protocol/denials.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
-import { Metadata, type MetadataRequest, type MetadataResponse } from '../../protocol/messages/metadata.ts';
-import type { ClientEvents } from '../client-events.ts';
+import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
+import { Metadata, type MetadataResponse, NO_TOPICS } from '../../protocol/messages/metadata.ts';
+import type { ClientEvents, ClientStatus } from '../client-events.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
 import { Coordinators } from './coordinators.ts';
 import { MetadataCache, type TopicMetadata } from './metadata-cache.ts';
 import { MetadataRefresh, type UpdateListener } from './metadata-refresh.ts';
 import { NodeChecks } from './node-checks.ts';
-import { NodeLinks } from './node-links.ts';
+import { isRedirect, type NodeDirectory } from './node-directory.ts';
+import { channelOf, NodeLinks } from './node-links.ts';
+import { CONFIRMED, OwnChanges } from './own-changes.ts';
+import { Readiness } from './readiness.ts';
 import { retryUntil } from './retry.ts';
 import type { ClientRuntime, SendOptions } from './rpc.ts';
 import { ClientStats } from './stats.ts';
@@ -61,14 +65,13 @@ export const CLUSTER_DEFAULTS: ClusterLimits = {
   slowRequestMs: 1_000,
 };
 
-const NO_TOPICS: MetadataRequest = { topics: [], allowAutoTopicCreation: false };
-
 export class Cluster {
   readonly metadata = new MetadataCache();
   readonly events: Emitter<ClientEvents>;
   readonly stats = new ClientStats();
   readonly limits: ClusterLimits;
   readonly runtime: ClientRuntime;
+  readonly nodes: NodeDirectory;
   readonly coordinators = new Coordinators(this);
   readonly #warned = new Set<string>();
   readonly #resetListeners = new Set<(isSwitch: boolean) => void>();
@@ -76,35 +79,40 @@ export class Cluster {
   readonly #links: NodeLinks;
   readonly #refresh: MetadataRefresh;
   #closed = false;
-  /** The id of the cluster to which a planned switch is redirecting this client. */
-  #successorId: string | null = null;
+  readonly #changes = new OwnChanges();
+  readonly #readiness: Readiness;
 
-  constructor(bootstrap: readonly string[], limits: ClusterLimits, runtime: ClientRuntime) {
+  constructor(limits: ClusterLimits, runtime: ClientRuntime) {
     this.limits = limits;
     this.runtime = runtime;
+    this.nodes = runtime.nodes;
     this.events = new Emitter(runtime.warnings);
-    this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats, () =>
-      this.#refresh.resetBackoff(),
-    );
-    this.#refresh = new MetadataRefresh(this, this.#links);
-    this.events.on('disconnected', ({ node, reason }) => {
+    this.#links = new NodeLinks(runtime, this.events, this.stats, () => this.#refresh.resetBackoff());
+    this.#refresh = new MetadataRefresh(this);
+    this.#readiness = new Readiness(this.nodes, runtime, () => this.sendHedged(Metadata, NO_TOPICS));
+    this.#readiness.onChange = (status) => this.events.emit('status', status);
+    this.nodes.onReplaced = (clusterId, isSwitch) => {
+      this.metadata.replace(clusterId);
+      this.announceReset(isSwitch);
+    };
+    this.events.on('disconnected', ({ node }) => {
       this.#checks.onDisconnected(node);
-      // After a planned switch, the former primary serves only Metadata, which names the new one.
-      if (reason.includes('has moved')) this.#onRedirect();
+      this.#changes.onDisconnected(node);
     });
   }
 
-  #onRedirect(): void {
-    this.#links.isRedirected = true;
-    this.requestUpdate();
+  /** Returns the status, and keeps it current from now on. */
+  status(): ClientStatus {
+    // Frequent pings find a frozen node within seconds.
+    this.#links.mayIdle = false;
+    this.#readiness.observe();
+    return this.#readiness.status;
   }
 
-  /** A cluster that has moved in a planned switch names the nodes of its successor, and describes no topic. */
-  #noteMove({ controllerId, metadataOffset, brokers, clusterId }: MetadataResponse): boolean {
-    if (metadataOffset !== 0 || brokers.length === 0 || controllerId !== -1) return false;
-    this.#onRedirect();
-    if (clusterId !== this.metadata.history.clusterId) this.#successorId = clusterId;
-    return true;
+  /** Resolves if a node has confirmed its metadata with the quorum. */
+  async confirmQuorum(): Promise<void> {
+    const { controllerId } = await this.sendHedged(Metadata, CONFIRMED);
+    if (controllerId === -1) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster has no controller');
   }
 
   get closed(): boolean {
@@ -132,12 +140,10 @@ export class Cluster {
   }
 
   /** Notifies listeners if the last Metadata response revealed that the cluster was restored or replaced. */
-  announceReset(): void {
+  announceReset(isSwitch = false): void {
     const reason = this.metadata.takeReset();
     if (reason === undefined || this.#closed) return;
     const event = { reason, clusterId: this.metadata.history.clusterId ?? '' };
-    const isSwitch = event.clusterId === this.#successorId;
-    this.#successorId = null;
     for (const listener of [...this.#resetListeners]) listener(isSwitch);
     const { logger, warnings } = this.runtime;
     const hasListener = this.events.emit('clusterReset', event);
@@ -179,7 +185,10 @@ export class Cluster {
    * used.
    */
   leaderHint(topicId: string, partition: number, leaderId: number, leaderEpoch: number): void {
-    if (this.metadata.applyLeaderHint(topicId, partition, leaderId, leaderEpoch))
+    if (
+      this.nodes.urlOf(leaderId) &&
+      this.metadata.applyLeaderHint(topicId, partition, leaderId, leaderEpoch)
+    )
       this.#refresh.announceSoon();
     else this.requestUpdate();
   }
@@ -289,19 +298,19 @@ export class Cluster {
     request: Request,
     options: Partial<SendOptions> & { readonly slowMs?: number } = {},
   ): Promise<Response> {
-    const address = this.metadata.broker(nodeId);
-    if (address === undefined) {
+    const route = this.nodes.urlOf(nodeId);
+    if (route === undefined) {
       this.requestUpdate();
       return Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', `node ${nodeId} is not known`));
     }
-    const url = this.#links.urlOf(address);
-    const check = this.#checks.before(url, async () => {
-      const response = await this.#sendTo(url, Metadata, NO_TOPICS, {
-        timeoutMs: options.timeoutMs ?? this.limits.requestTimeoutMs,
-      });
-      this.#noteMove(response);
-      return response;
-    });
+    const main = this.#links.mainUrl(route);
+    const url = channelOf(api, options) ? route : main;
+    const check =
+      this.#checks.before(url, () =>
+        this.#sendTo(main, Metadata, NO_TOPICS, {
+          timeoutMs: options.timeoutMs ?? this.limits.requestTimeoutMs,
+        }),
+      ) ?? (api.key === DescribeConfigs.key ? this.#afterOwnChanges(api, url) : undefined);
     const send = () => this.#sendTo(url, api, request, options, nodeId);
     return check?.then(send) ?? send();
   }
@@ -317,7 +326,10 @@ export class Cluster {
     request: Request,
     isHurried = false,
   ): Promise<Response> {
-    const candidates = this.#links.candidates(this.metadata.brokers, isHurried);
+    // A new client stays on its first connection. Later the order is random, so that no outdated node is asked forever.
+    const candidates = this.#candidates(this.stats.metadataRefreshes + this.stats.retries === 0);
+    // Only the bootstrap addresses lead back if the cluster that has taken over is gone.
+    if (isHurried) candidates.push(...this.nodes.bootstrap.filter((url) => !candidates.includes(url)));
     const { timers } = this.runtime;
     return new Promise<Response>((resolve, reject) => {
       let next = 0;
@@ -341,17 +353,18 @@ export class Cluster {
         const goOn = (error?: unknown) => {
           running--;
           if (settled) return;
-          // Only a refresh can find the way back if the cluster that has taken over is gone.
-          if (this.#links.isRedirected && isRetriable(error)) this.requestUpdate();
+          if (this.nodes.isRedirected && isRetriable(error)) this.requestUpdate();
           if (next < candidates.length) tryNextNode();
           else if (running === 0 || (outdated && next > candidates.length))
             settle(outdated ?? (() => reject(error)));
         };
-        this.#unlessSuperseded(url, () => this.#links.send(url, api, request, options)).then((response) => {
-          const hasMoved = this.#noteMove(response as MetadataResponse);
+        const send = () => this.#unlessSuperseded(url, () => this.#links.send(url, api, request, options));
+        const isExempt = isHurried || request === NO_TOPICS || (request as typeof NO_TOPICS).isLinearizable;
+        ((isExempt ? undefined : this.#afterOwnChanges(api, url)?.then(send)) ?? send()).then((response) => {
           const { controllerId } = response as MetadataResponse;
           if (isHurried || controllerId !== -1) return settle(() => resolve(response));
-          if (hasMoved) return goOn(new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster has moved'));
+          if (isRedirect(response as MetadataResponse))
+            return goOn(new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster has moved'));
           outdated = () => resolve(response);
           goOn();
         }, goOn);
@@ -370,9 +383,23 @@ export class Cluster {
     attempt: number,
     options: Parameters<Cluster['send']>[3] = {},
   ): Promise<Response> {
-    const candidates = this.#links.candidates(this.metadata.brokers);
+    const candidates = this.#candidates(true);
     const url = candidates[attempt % candidates.length] as string;
-    return this.#unlessSuperseded(url, () => this.#sendTo(url, api, request, options));
+    return this.#unlessSuperseded(url, () => this.#sendTo(url, api, request, options)).finally(() =>
+      this.#changes.onEnded(api),
+    );
+  }
+
+  #candidates(prefersProven: boolean): string[] {
+    return [...new Set(this.nodes.candidates(prefersProven).map((route) => this.#links.mainUrl(route)))];
+  }
+
+  #afterOwnChanges(api: AnyApi, url: string): Promise<unknown> | undefined {
+    // A single node has applied a change before it responds.
+    if (this.nodes.nodeIds.length === 1) return undefined;
+    return this.#changes.before(api, url, () =>
+      this.#links.send(url, Metadata, CONFIRMED, { timeoutMs: this.limits.requestTimeoutMs }),
+    );
   }
 
   /** Calls `send`. After a quorum recovery, it first checks that `url` is not a node of the old quorum. */
@@ -412,6 +439,7 @@ export class Cluster {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#readiness.close();
     this.#links.close();
     this.#refresh.close();
   }

@@ -80,7 +80,6 @@ export class Coordinators {
   }
 
   async #lookUp(): Promise<number> {
-    const { metadata } = this.#nodes;
     const response = await this.#nodes.sendHedged(FindCoordinator, {
       keyType: GROUP_KEY_TYPE,
       // One node coordinates all groups and transactions, so any key finds it. Use a placeholder, because
@@ -90,9 +89,8 @@ export class Coordinators {
     const [found] = response.coordinators;
     if (found === undefined) throw new KafkaError('COORDINATOR_NOT_AVAILABLE');
     if (found.errorCode !== ERROR_CODE.NONE) throw errorFor(found.errorCode, found.errorMessage);
-    const { nodeId, host, port } = found;
-    if (metadata.broker(nodeId) === undefined) metadata.addBroker({ id: nodeId, host, port, rack: null });
-    return nodeId;
+    this.#nodes.runtime.nodes.add(found);
+    return found.nodeId;
   }
 
   /**

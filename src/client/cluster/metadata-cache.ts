@@ -1,5 +1,5 @@
 /**
- * Caches the metadata of brokers and of the topics that the client uses. It does no I/O.
+ * Caches the metadata of the topics that the client uses. It does no I/O.
  *
  * A lagging broker may still report a former leader, or the old id of a recreated topic. The cache ignores
  * such stale metadata. Otherwise a producer could report written records as failed, or report records as
@@ -10,13 +10,6 @@ import type { Explained, Purpose } from '../../protocol/denials.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { compareHistory, extendHistory, type History, NO_HISTORY, type ResetReason } from './history.ts';
-
-export interface BrokerAddress {
-  readonly id: number;
-  readonly host: string;
-  readonly port: number;
-  readonly rack: string | null;
-}
 
 export interface PartitionMetadata {
   readonly partition: number;
@@ -51,7 +44,6 @@ export interface LeaderMove {
 type WireTopic = MetadataResponse['topics'][number];
 
 export class MetadataCache {
-  #brokers = new Map<number, BrokerAddress>();
   readonly #topics = new Map<string, TopicMetadata>();
   /**
    * The error code of each topic whose last metadata lookup failed. The topic's previous metadata stays in
@@ -67,14 +59,6 @@ export class MetadataCache {
 
   get history(): History {
     return this.#history;
-  }
-
-  get brokers(): readonly BrokerAddress[] {
-    return [...this.#brokers.values()];
-  }
-
-  broker(id: number): BrokerAddress | undefined {
-    return this.#brokers.get(id);
   }
 
   get partitionCount(): number {
@@ -147,6 +131,12 @@ export class MetadataCache {
     return found !== 'undecided';
   }
 
+  /** Forgets everything, because the client now uses another cluster. */
+  replace(clusterId: string): void {
+    this.#forget('replaced');
+    this.#history = { ...this.#history, clusterId };
+  }
+
   #forget(reason: ResetReason): void {
     this.#reset = reason;
     this.#history = { ...NO_HISTORY, resets: this.#history.resets + 1 };
@@ -176,9 +166,6 @@ export class MetadataCache {
   apply(response: MetadataResponse, known = this.#history): void {
     if (known.resets !== this.#history.resets) return;
     this.observe(response, known);
-    this.#brokers = new Map(
-      response.brokers.map(({ nodeId, host, port, rack }) => [nodeId, { id: nodeId, host, port, rack }]),
-    );
     const { metadataOffset = -1 } = response;
     for (const topic of response.topics) {
       const { name } = topic;
@@ -195,17 +182,12 @@ export class MetadataCache {
   applyLeaderHint(topicId: string, partition: number, leaderId: number, leaderEpoch: number): boolean {
     const topic = this.topicById(topicId);
     const known = topic?.partitions[partition];
-    if (!topic || !known || leaderEpoch <= known.leaderEpoch || !this.#brokers.has(leaderId)) return false;
+    if (!topic || !known || leaderEpoch <= known.leaderEpoch) return false;
     const partitions = [...topic.partitions];
     partitions[partition] = { ...known, leaderId, leaderEpoch };
     this.#noteMove(topic.name, known, partitions[partition]);
     this.#topics.set(topic.name, { ...topic, partitions });
     return true;
-  }
-
-  /** Adds a broker that FindCoordinator returned but no Metadata response has listed yet. */
-  addBroker(address: BrokerAddress): void {
-    this.#brokers.set(address.id, address);
   }
 
   #applyTopic(wire: WireTopic & { readonly name: string }): void {

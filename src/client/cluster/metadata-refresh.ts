@@ -11,7 +11,6 @@ import type { Emitter } from '../emitter.ts';
 import { Alarm } from '../waiting.ts';
 import { type BackoffLimits, retryDelayMs } from './backoff.ts';
 import type { MetadataCache } from './metadata-cache.ts';
-import type { NodeLinks } from './node-links.ts';
 import type { ClientRuntime } from './rpc.ts';
 import type { ClientStats } from './stats.ts';
 
@@ -62,7 +61,6 @@ export type UpdateListener = (updated?: ReadonlySet<string>) => void;
 
 export class MetadataRefresh {
   readonly #cluster: RefreshedCluster;
-  readonly #links: NodeLinks;
   readonly #interest = new Set<string>();
   readonly #interestIds = new Set<string>();
   /** The topics that the application writes or reads, until the cluster first reports them. */
@@ -81,9 +79,8 @@ export class MetadataRefresh {
   #consecutiveRefreshes = 0;
   #hasHints = false;
 
-  constructor(cluster: RefreshedCluster, links: NodeLinks) {
+  constructor(cluster: RefreshedCluster) {
     this.#cluster = cluster;
-    this.#links = links;
     this.#alarm = new Alarm(cluster.runtime, () =>
       this.#state === 'pausing' ? void this.#refresh() : this.request(),
     );
@@ -188,6 +185,7 @@ export class MetadataRefresh {
     this.#lastRefreshMs = clock.monotonicMs();
     let isFresh = false;
     let hasNewTopics = false;
+    let isOvertaken = false;
     const requested = this.#toUse.size;
     const some =
       this.#wanted === 'all' || this.#lastRefreshMs >= this.#fullRefreshDueMs ? undefined : this.#wanted;
@@ -196,11 +194,12 @@ export class MetadataRefresh {
     try {
       const known = metadata.history;
       const response = await this.#cluster.sendHedged(Metadata, this.#metadataRequest(some), true);
+      // A reset has overtaken the response, so the cache ignores it.
+      isOvertaken = known.resets !== metadata.history.resets;
       metadata.apply(response, known);
       const names = some && response.topics.map(({ name }) => name ?? '');
       // An id that is still unknown has no name, and whoever waits for it must ask again.
       if (names && names.length >= some.size && !names.includes('')) updated = new Set(names);
-      this.#links.learn(metadata.brokers);
       hasNewTopics = this.#toUse.size > requested;
       for (const topic of this.#toUse) if (metadata.topic(topic)) this.#toUse.delete(topic);
       this.#failures = 0;
@@ -232,7 +231,8 @@ export class MetadataRefresh {
     if (!isFresh) return;
     this.#cluster.announceReset();
     this.#notify(updated);
-    if (hasNewTopics || (this.#wanted && this.#state === 'idle')) this.request([]);
+    if (isOvertaken) this.request();
+    else if (hasNewTopics || (this.#wanted && this.#state === 'idle')) this.request([]);
   }
 
   #notify(updated?: ReadonlySet<string>): void {

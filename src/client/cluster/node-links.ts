@@ -1,12 +1,10 @@
 /**
- * Opens the client's connections on demand and tracks which addresses have failed recently. Each address has
+ * Opens the client's connections on demand, and applies throttling and statistics to requests. Each address has
  * one connection for fetches and one for all other requests. A connection limits its in-flight requests, so
  * the long polls of many consumers would otherwise delay heartbeats and Produce requests. Share sessions have
  * their own connections for the same reason.
  */
 
-import type { Clock, ConnectionStep, Dialer, Timers } from '../../platform/ports.ts';
-import { addressOfNode, addressText, pointsTo } from '../../platform/text/address.ts';
 import { type Deadline, Deadlines } from '../../platform/time/deadlines.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
@@ -14,14 +12,9 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { Fetch } from '../../protocol/messages/fetch.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
-import { RpcClient } from '../../transport/rpc/rpc-client.ts';
-import { RpcError } from '../../transport/rpc/rpc-error.ts';
-import type { Login } from '../../transport/rpc/sasl-client.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError, isRetriable } from '../errors.ts';
-import type { BrokerAddress } from './metadata-cache.ts';
-import { PushStreams } from './push-streams.ts';
 import type { ClientRuntime, NodeLink, SendOptions } from './rpc.ts';
 import type { ClientStats } from './stats.ts';
 
@@ -32,20 +25,19 @@ interface SlowRequestWatch {
   readonly onSlowOrFailed: (hasFailed: boolean) => void;
 }
 
+/** Returns the name of the connection for a request, or undefined for the main connection. */
+export const channelOf = (api: AnyApi, { push, channel }: Partial<SendOptions>): string | undefined =>
+  api.key === Fetch.key || push ? 'fetches' : channel;
+
 export class NodeLinks {
-  /** True after a planned switch. The bootstrap addresses may then serve nothing but the redirect. */
-  isRedirected = false;
   /** Each gets the name of a lost connection, or undefined for a node's main connection. */
   readonly disconnectListeners = new Set<(channel: string | undefined) => void>();
-  readonly #bootstrap: readonly string[];
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
   readonly #stats: ClientStats;
   /** Called on the first failure of a previously healthy address. */
   readonly #onNewFailure: () => void;
   readonly #links = new Map<string, NodeLink>();
-  /** The URL of each broker. A new string for each request would be hashed by every lookup. */
-  readonly #urls = new WeakMap<BrokerAddress, string>();
   /** The keys of the entries in `#links` that have received a response on their current connection. */
   readonly #connected = new Set<string>();
   /**
@@ -55,31 +47,21 @@ export class NodeLinks {
   readonly #throttled = new Map<string, Pause>();
   /** The deadlines after which requests are reported as slow. */
   readonly #deadlines: Deadlines;
-  /** The monotonic time of each address's last failure. `candidates` lists addresses without a failure first. */
-  readonly #failedAtMs = new Map<string, number>();
-  /**
-   * True if the bootstrap address is a node's own address and not that of a load balancer. With the
-   * `oneAddress` option, all connections go through that node, so the client falls back to direct connections
-   * while it is down.
-   */
-  #isBootstrapANode = false;
   /**
    * True while the client only reads. A producer must find a half-open connection before its next send. A share
    * session ends with its connection, which survives a blocked event loop longer if the client has pinged recently.
    */
-  #mayIdle = true;
+  mayIdle = true;
   #closed = false;
   /** The last failure, unless a response has arrived since. */
   #lastFailure: { readonly error: unknown; readonly atMs: number } | undefined;
 
   constructor(
-    bootstrap: readonly string[],
     runtime: ClientRuntime,
     events: Emitter<ClientEvents>,
     stats: ClientStats,
     onNewFailure: () => void,
   ) {
-    this.#bootstrap = bootstrap;
     this.#runtime = runtime;
     this.#events = events;
     this.#stats = stats;
@@ -88,58 +70,13 @@ export class NodeLinks {
   }
 
   /**
-   * Returns the URL of a broker. Metadata contains only host and port, so the scheme (`ws:` or `wss:`) and
-   * path come from the first bootstrap address.
+   * Returns the URL of the main connection for a route. If a bootstrap address has led to the same node, its
+   * connection is reused, which saves a handshake. A route that has its own link keeps it, so requests stay in order.
    */
-  urlOf(broker: BrokerAddress): string {
-    const [address = ''] = this.#bootstrap;
-    let own = this.#urls.get(broker);
-    if (!own) {
-      own = address.replace(/(?<=:\/\/)[^/]+/, addressText(broker.host, broker.port));
-      this.#urls.set(broker, own);
-    }
-    if (!this.#runtime.oneAddress) return own;
-    const proxied = addressOfNode(address, broker.id);
-    return this.#isBootstrapANode && this.#failedAt(proxied) > this.#failedAt(own) ? own : proxied;
-  }
-
-  /**
-   * Detects whether the bootstrap address belongs to a node. An address that all nodes advertise is a load
-   * balancer. Also looks up all hosts in advance.
-   */
-  learn(brokers: readonly BrokerAddress[]): void {
-    const [address = ''] = this.#bootstrap;
-    const same = brokers.filter(({ host, port }) => pointsTo(address, host, port)).length;
-    this.#isBootstrapANode ||= same > 0 && same < brokers.length;
-    for (const url of this.#addresses(brokers)) this.#runtime.dialer?.prefetch?.(url);
-  }
-
-  /**
-   * Returns all known addresses: healthy ones first, in random order, then failed ones, oldest failure first. After a
-   * redirect, the bootstrap addresses are only the last resort of a metadata refresh.
-   */
-  candidates(brokers: readonly BrokerAddress[], isRefresh = false): string[] {
-    if (!this.isRedirected || brokers.length === 0) return this.#byHealth(this.#addresses(brokers));
-    const urls = this.#byHealth(brokers.map((broker) => this.urlOf(broker)));
-    return [...new Set(isRefresh ? [...urls, ...this.#bootstrap] : urls)];
-  }
-
-  #byHealth(urls: readonly string[]): string[] {
-    const { random } = this.#runtime;
-    return urls
-      .map((url) => ({ url, failedAtMs: this.#failedAt(url), draw: random.float() }))
-      .sort((a, b) =>
-        a.failedAtMs === b.failedAtMs ? a.draw - b.draw : a.failedAtMs < b.failedAtMs ? -1 : 1,
-      )
-      .map(({ url }) => url);
-  }
-
-  #addresses(brokers: readonly BrokerAddress[]): string[] {
-    return [...new Set([...brokers.map((broker) => this.urlOf(broker)), ...this.#bootstrap])];
-  }
-
-  #failedAt(url: string): number {
-    return this.#failedAtMs.get(url) ?? Number.NEGATIVE_INFINITY;
+  mainUrl(route: string): string {
+    if (this.#links.has(route)) return route;
+    const { nodes } = this.#runtime;
+    return nodes.bootstrap.find((url) => nodes.urlOf(this.#links.get(url)?.nodeId ?? -1) === route) ?? route;
   }
 
   /**
@@ -164,22 +101,22 @@ export class NodeLinks {
     const throttled = this.#throttled.size > 0 && this.#throttled.get(`${api.key} ${url}`)?.over;
     if (throttled) await throttled;
     if (this.#closed) throw closedError('client');
-    const { clock } = this.#runtime;
+    const { clock, nodes } = this.#runtime;
     const watchOn = (watch: SlowRequestWatch, afterMs: number): Deadline =>
       this.#deadlines.set(afterMs, () => {
         watch.onSlowOrFailed(false);
         slow = watchOn(watch, watch.slowMs / 2);
       });
     let slow = watch && watchOn(watch, watch.slowMs);
-    const name = api.key === Fetch.key || options.push ? 'fetches' : options.channel;
+    const name = channelOf(api, options);
     const channel = name === undefined ? url : `${url} ${name}`;
-    if (api.key === Produce.key || api.key === InitProducerId.key || options.channel) this.#mayIdle = false;
+    if (api.key === Produce.key || api.key === InitProducerId.key || options.channel) this.mayIdle = false;
     const sentAtMs = clock.monotonicMs();
     this.#stats.requests++;
     this.#stats.requestsInFlight++;
     try {
       const response = await this.#link(channel, url).send(api, request, options);
-      this.#failedAtMs.delete(url);
+      nodes.noteSuccess(url);
       this.#lastFailure = undefined;
       this.#onResponse(channel, url, api, response, clock.monotonicMs() - sentAtMs);
       return response;
@@ -187,8 +124,7 @@ export class NodeLinks {
       // A node that rejects a subscription, for example because it is too old, has not failed.
       if (options.push && !isRetriable(error)) throw error;
       this.#stats.requestsFailed++;
-      const isNew = !this.#failedAtMs.has(url);
-      this.#failedAtMs.set(url, clock.monotonicMs());
+      const isNew = nodes.noteFailure(url);
       this.#lastFailure = { error, atMs: clock.monotonicMs() };
       if (isNew) this.#onNewFailure();
       watch?.onSlowOrFailed(true);
@@ -244,143 +180,11 @@ export class NodeLinks {
       link = this.#runtime.openLink(
         url,
         (reason) => this.#onDisconnected(channel, url, reason),
-        () => this.#mayIdle,
+        () => this.mayIdle,
+        this.#runtime.nodes,
       );
       this.#links.set(channel, link);
     }
     return link;
-  }
-}
-
-interface RpcLinkOptions {
-  readonly dialer: Dialer;
-  readonly timers: Timers;
-  readonly clock: Clock;
-  readonly authenticationClock?: Clock;
-  readonly url: string;
-  readonly clientId: string | null;
-  readonly softwareName?: string | undefined;
-  readonly connectTimeoutMs: number;
-  readonly responseBytesMax: number;
-  readonly login?: Login | undefined;
-  readonly serverId?: number;
-  readonly mayIdle?: () => boolean;
-  readonly onDisconnected: (reason: string) => void;
-}
-
-/** A response exceeded `responseBytesMax`, so the connection was closed and all its pending requests failed. */
-export class ResponseLimitError extends KafkaError {
-  override readonly advice = 'Raise responseBytesMax of the client, or lower fetchBytesMax of the consumer.';
-
-  constructor({ url, responseBytesMax }: RpcLinkOptions, cause: RpcError) {
-    const message = `a response of ${url} is larger than ${responseBytesMax} bytes (responseBytesMax)`;
-    super('NETWORK_EXCEPTION', message, { cause });
-  }
-}
-
-/** A connection to one node that uses the transport's `RpcClient` and converts its errors to `KafkaError`s. */
-export class RpcLink implements NodeLink {
-  readonly #options: RpcLinkOptions;
-  readonly #streams = new PushStreams();
-  #client: RpcClient;
-  #lastResponseMs = Number.NEGATIVE_INFINITY;
-  /** The node that responded on the current connection, and the one that the last request for a node was meant for. */
-  #nodeId = -1;
-  #wantedId = -1;
-  #closed = false;
-
-  constructor(options: RpcLinkOptions) {
-    this.#options = options;
-    this.#client = this.#open();
-  }
-
-  get step(): ConnectionStep | undefined {
-    return this.#client.pendingRequests > 0 ? this.#client.step : undefined;
-  }
-
-  async send<Request, Response>(
-    api: Api<Request, Response>,
-    request: Request,
-    options: SendOptions,
-  ): Promise<Response> {
-    this.#wantedId = options.nodeId ?? this.#wantedId;
-    if (this.#client.connected) this.#checkNode();
-    const client = this.#client;
-    const sentAtMs = this.#options.clock.monotonicMs();
-    const stream = options.push && this.#streams.add(client, options.push);
-    try {
-      if (options.oneWay) {
-        await client.send(api, request, options);
-        return undefined as Response;
-      }
-      const response = await client.call(
-        api,
-        stream ? { ...request, subscriptionId: stream.id } : request,
-        options,
-      );
-      if (stream) options.push?.onOpen(stream);
-      this.#lastResponseMs = this.#options.clock.monotonicMs();
-      return response;
-    } catch (error) {
-      stream?.close();
-      if (error instanceof RpcError && error.code === 'timeout' && this.#lastResponseMs < sentAtMs) {
-        // Nothing has arrived for a whole timeout, so the connection may be half-open.
-        this.#renew(client, error.message);
-      }
-      throw this.#translate(error);
-    }
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.#client.close();
-  }
-
-  /**
-   * Replaces a connection that has reached the wrong node, as when nodes restart with each other's IP addresses. A
-   * request that any node can serve is exempt, because only new metadata can show that the node has moved.
-   */
-  #checkNode(): void {
-    const [found, wanted] = [this.#nodeId, this.#wantedId];
-    this.#wantedId = -1;
-    if (found >= 0 && wanted >= 0 && found !== wanted)
-      this.#renew(this.#client, `${this.#options.url} belongs to node ${found}, not node ${wanted}`);
-  }
-
-  #renew(client: RpcClient, reason: string): void {
-    if (client !== this.#client || this.#closed) return;
-    this.#client = this.#open();
-    client.close(reason);
-    this.#onDisconnected(reason);
-  }
-
-  #open(): RpcClient {
-    return new RpcClient({
-      ...this.#options,
-      isClient: true,
-      onOpen: (nodeId) => {
-        this.#nodeId = nodeId;
-        this.#checkNode();
-      },
-      onPush: (message) => this.#streams.onPush(message),
-      onClose: ({ message }) => this.#onDisconnected(message),
-    });
-  }
-
-  #onDisconnected(reason: string): void {
-    this.#options.onDisconnected(reason);
-    this.#streams.onDisconnected(
-      new KafkaError('NETWORK_EXCEPTION', `no connection to ${this.#options.url}: ${reason}`),
-    );
-  }
-
-  #translate(error: unknown): unknown {
-    if (!(error instanceof RpcError)) return error;
-    const { code, message, maybeExecuted } = error;
-    const options = { cause: error };
-    if (code === 'unsupported-version') return new KafkaError('UNSUPPORTED_VERSION', message, options);
-    if (maybeExecuted && error.reason?.isOverLimit) return new ResponseLimitError(this.#options, error);
-    if (!maybeExecuted) return new KafkaError('BROKER_NOT_AVAILABLE', message, options);
-    return new KafkaError(code === 'timeout' ? 'REQUEST_TIMED_OUT' : 'NETWORK_EXCEPTION', message, options);
   }
 }

@@ -4,6 +4,7 @@ import type { Clock, ConnectionStep, Dialer, Isolate, Logger, Random, Timers } f
 import type { Api } from '../../protocol/api.ts';
 import type { JsonOptions } from '../json-options.ts';
 import type { ClientTracer } from '../tracing.ts';
+import type { NodeDirectory } from './node-directory.ts';
 import type { PushListener, PushStream } from './push-streams.ts';
 
 export interface SendOptions {
@@ -25,6 +26,8 @@ export interface SendOptions {
 export interface NodeLink {
   /** What the link's pending requests are waiting for. Undefined if there are none. */
   readonly step?: ConnectionStep | undefined;
+  /** The node of the client's cluster that the link is connected to, if it is. */
+  readonly nodeId?: number | undefined;
   send<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -35,9 +38,14 @@ export interface NodeLink {
 
 /**
  * Opens a link to a WebSocket URL. `onClose` is called on every disconnect that `close` did not cause. `mayIdle`
- * returns whether liveness checks may slow down between requests.
+ * returns whether liveness checks may slow down between requests. The link reports to `nodes`.
  */
-type OpenLink = (url: string, onClose: (reason: string) => void, mayIdle: () => boolean) => NodeLink;
+type OpenLink = (
+  url: string,
+  onClose: (reason: string) => void,
+  mayIdle: () => boolean,
+  nodes: NodeDirectory,
+) => NodeLink;
 
 export interface Time {
   readonly clock: Clock;
@@ -50,6 +58,7 @@ export interface Time {
  */
 export interface ClientRuntime extends Time {
   readonly openLink: OpenLink;
+  readonly nodes: NodeDirectory;
   readonly dialer?: Pick<Dialer, 'prefetch'>;
   /** If true, connections to all nodes are proxied through the bootstrap address. */
   readonly oneAddress?: boolean;

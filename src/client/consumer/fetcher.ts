@@ -13,7 +13,7 @@ import { compressionsIn } from '../../protocol/record-batch.ts';
 import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
-import { ResponseLimitError } from '../cluster/node-links.ts';
+import { ResponseLimitError } from '../cluster/rpc-link.ts';
 import { addTo } from '../grouping.ts';
 import type { ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';

@@ -4,7 +4,6 @@
  */
 
 import type { ConnectionStep, Random } from '../../platform/ports.ts';
-import { addressOfNode, addressText } from '../../platform/text/address.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
 import type { Api, ResponseOf } from '../../protocol/api.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
@@ -12,12 +11,14 @@ import { Metadata, type MetadataResponse } from '../../protocol/messages/metadat
 import { Produce } from '../../protocol/messages/produce.ts';
 import { Subscribe, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
-import { RpcClient, type RpcClientOptions } from '../../transport/rpc/rpc-client.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { compareHistory, extendHistory, NO_HISTORY } from '../cluster/history.ts';
-import { type PushListener, type PushStream, PushStreams } from '../cluster/push-streams.ts';
+import { NodeDirectory } from '../cluster/node-directory.ts';
+import type { PushListener, PushStream } from '../cluster/push-streams.ts';
+import { Readiness } from '../cluster/readiness.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
-import { ClientError, closedError } from '../errors.ts';
+import { RpcLink, type RpcLinkOptions } from '../cluster/rpc-link.ts';
+import { closedError } from '../errors.ts';
 import { ChangeSignal } from '../waiting.ts';
 
 /** The upper bound of the first backoff. It spreads the readers of a failed node over this time. */
@@ -27,10 +28,14 @@ const BACKOFF_MS_MAX = 10_000;
 const DENIED_RETRY_MS = 30_000;
 
 export interface LiveRuntime
-  extends Omit<RpcClientOptions, 'url'>,
+  extends Omit<RpcLinkOptions, 'url' | 'nodes' | 'onDisconnected'>,
     Pick<ClientRuntime, 'warnings' | 'json' | 'edition' | 'captureContext'> {
   readonly bootstrap: readonly string[];
   readonly oneAddress: boolean;
+  readonly clusterId?: string | undefined;
+  /** The directory of the full client. The small client has no other part that would share one. */
+  readonly nodes?: NodeDirectory;
+  readonly requestTimeoutMs: number;
   readonly random: Random;
   readonly onOnline?: ((listener: () => void) => () => void) | undefined;
 }
@@ -45,16 +50,15 @@ export class LiveConnection {
   history = NO_HISTORY;
   /** The time of the last Push, including keepalives. It is wall-clock time, which advances while a device sleeps. */
   pushedAtMs = 0;
-  readonly #clients = new Map<string, RpcClient>();
-  /** The reason why each former client was closed. */
-  readonly #dropped = new WeakMap<RpcClient, string>();
-  readonly #streams = new PushStreams();
+  readonly #nodes: NodeDirectory;
+  readonly #readiness: Readiness | undefined;
+  readonly #links = new Map<string, RpcLink>();
   readonly #wakeUp: ChangeSignal;
   readonly #stopListening: (() => void) | undefined;
-  #brokers: MetadataResponse['brokers'] = [];
-  /** The addresses that have failed since all were last tried. */
-  #tried: string[] = [];
-  #home: string;
+  /** Chosen when it is first needed. */
+  #home: string | undefined;
+  /** Avoided for the next choice, even if it serves other parts of the client. */
+  #formerHome: string | undefined;
   #checked: Promise<unknown> | undefined;
   #failures = 0;
   #openedAtMs = Number.POSITIVE_INFINITY;
@@ -66,45 +70,40 @@ export class LiveConnection {
     this.runtime = runtime;
     this.deadlines = new Deadlines(runtime.clock, runtime.timers);
     this.#wakeUp = new ChangeSignal(runtime);
-    this.#home = this.#pickHome();
+    this.#nodes = runtime.nodes ?? new NodeDirectory(runtime.bootstrap, runtime, runtime.clusterId);
+    if (!runtime.nodes) this.#readiness = new Readiness(this.#nodes, runtime, () => this.connect());
     // A connection from the previous network is usually dead, but would take half a minute to time out.
     this.#stopListening = runtime.onOnline?.(() => this.move());
   }
 
   /** What a call to the home node is waiting for. */
   get step(): ConnectionStep {
-    return this.#clients.get(this.#home)?.step ?? 'connect';
+    return this.#links.get(this.#home ?? '')?.step ?? 'connect';
   }
 
   /** Returns the URL of a node, or undefined if the last Metadata response did not list it. */
   urlOf(nodeId: number): string | undefined {
-    const [address = ''] = this.runtime.bootstrap;
-    const broker = this.#brokers.find((each) => each.nodeId === nodeId);
-    if (broker === undefined) return undefined;
-    if (this.runtime.oneAddress) return addressOfNode(address, nodeId);
-    return address.replace(/\/\/[^/]+/, `//${addressText(broker.host, broker.port)}`);
+    const home = this.#links.get(this.#home ?? '');
+    return home?.nodeId === nodeId ? home.url : this.#nodes.urlOf(nodeId);
   }
 
   /** Sends a request to `url`, or to the home node once the reconnect backoff has passed. */
   async call<Q, R>(api: Api<Q, R>, request: Q, url?: string): Promise<R> {
     while (url === undefined && this.#nowMs() < this.#retryAtMs) await this.#wakeUp.next(this.#retryAtMs);
     if (api.key === Produce.key) this.#mayIdle = false;
-    const client = this.#client(url ?? this.#home);
+    const link = this.#link(url);
     try {
-      return await client.call(api, request);
-    } catch (cause) {
-      if (cause instanceof KafkaError || cause instanceof ClientError) throw cause;
-      // The connection was closed for another call, whose reason applies to this call too.
-      const message = this.#dropped.get(client) ?? (cause as Error).message;
-      if (cause instanceof RpcError && cause.code === 'unsupported-version')
-        throw new KafkaError('UNSUPPORTED_VERSION', message);
-      // A full queue says nothing about the connection.
-      if ((cause as RpcError).code !== 'overloaded') this.#drop(client, message);
+      return await link.send(api, request, { timeoutMs: this.runtime.requestTimeoutMs });
+    } catch (error) {
+      const { cause, retriable, message } = error as KafkaError;
+      if (!(retriable && cause instanceof RpcError)) throw error;
+      // Another node may respond in time.
+      if (cause.code === 'timeout') link.reset(message);
       throw new KafkaError('NETWORK_EXCEPTION', message, { cause });
     }
   }
 
-  /** Requests metadata. It also learns the other nodes, and counts a restore of the cluster in `history.resets`. */
+  /** Requests metadata. It counts a restore of the cluster in `history.resets`. */
   async metadata(...names: string[]): Promise<MetadataResponse> {
     const known = this.history;
     const topics = names.map((name) => ({ name, topicId: ZERO_UUID }));
@@ -115,8 +114,6 @@ export class LiveConnection {
     // Another cluster has other topic ids, so its nodes can tell which positions are still valid.
     if (found !== 'same') this.history = { ...NO_HISTORY, resets: known.resets + +(found === 'restored') };
     this.history = extendHistory(this.history, response);
-    this.#brokers = response.brokers;
-    for (const url of this.#addresses()) this.runtime.dialer.prefetch?.(url);
     return response;
   }
 
@@ -134,7 +131,7 @@ export class LiveConnection {
     request: Omit<SubscribeRequest, 'subscriptionId'>,
     listener: PushListener,
   ): [PushStream, Promise<ResponseOf<typeof Subscribe>>] {
-    const stream = this.#streams.add(this.#client(this.#home), listener);
+    const stream = this.#link().addStream(listener);
     return [stream, this.call(Subscribe, { ...request, subscriptionId: stream.id }, this.#home)];
   }
 
@@ -155,51 +152,51 @@ export class LiveConnection {
 
   /** Moves to another home node without a backoff. */
   move(reason = 'reconnecting'): void {
-    const client = this.#clients.get(this.#home);
-    if (client) this.#drop(client, reason);
+    const link = this.#links.get(this.#home ?? '');
+    link?.reset(`no connection to ${link.url}: ${reason} (step: ${this.step})`);
     this.#retryAtMs = 0;
     this.#wakeUp.notify();
   }
 
   close(): void {
     this.closed = true;
+    this.#readiness?.close();
     this.deadlines.clear();
     this.#stopListening?.();
     this.move();
-    for (const client of this.#clients.values()) client.close();
+    for (const link of this.#links.values()) link.close();
   }
 
-  #client(url: string): RpcClient {
+  /** Returns the link to an address, by default that of the home node. */
+  #link(address?: string): RpcLink {
     if (this.closed) throw closedError('client');
-    const client: RpcClient =
-      this.#clients.get(url) ??
-      new RpcClient({
-        ...this.runtime,
+    if (!address)
+      this.#home ??= this.#nodes.entryPoints().find((url) => url !== this.#formerHome) ?? this.#formerHome;
+    const url = address ?? (this.#home as string);
+    const link: RpcLink =
+      this.#links.get(url) ??
+      new RpcLink({
         url,
-        isClient: true,
+        ...this.runtime,
+        nodes: this.#nodes,
         mayIdle: () => this.#mayIdle,
         onOpen: () => {
           this.#openedAtMs = this.#nowMs();
         },
-        onPush: (message) => {
+        onPush: () => {
           this.pushedAtMs = this.runtime.clock.wallMs();
-          this.#streams.onPush(message);
         },
-        onClose: ({ message }) => this.#drop(client, message),
+        onDisconnected: () => this.#onLost(link),
       });
-    this.#clients.set(url, client);
-    return client;
+    this.#links.set(url, link);
+    return link;
   }
 
-  #drop(client: RpcClient, reason: string): void {
-    const { url } = client;
-    if (this.#clients.get(url) !== client) return;
-    this.#clients.delete(url);
-    this.#dropped.set(
-      client,
-      reason.includes(url) ? reason : `no connection to ${url}: ${reason} (step: ${client.step})`,
-    );
-    client.close();
+  #onLost(link: RpcLink): void {
+    const { url } = link;
+    link.close();
+    this.#links.delete(url);
+    this.#nodes.noteFailure(url);
     this.losses++;
     if (url !== this.#home) return;
     // Only a connection that lasted resets the backoff, because an overloaded node may accept and then close.
@@ -207,22 +204,8 @@ export class LiveConnection {
     this.#openedAtMs = Number.POSITIVE_INFINITY;
     this.#retryAtMs = this.#backoffEndMs(++this.#failures);
     this.#checked = undefined;
-    this.#tried.push(url);
-    this.#home = this.#pickHome();
-    this.#streams.onDisconnected(new KafkaError('NETWORK_EXCEPTION', `${url}: ${reason}`));
-  }
-
-  #addresses(): string[] {
-    const { bootstrap, oneAddress } = this.runtime;
-    const learned = oneAddress ? [] : this.#brokers.map(({ nodeId }) => this.urlOf(nodeId) as string);
-    return [...new Set([...bootstrap, ...learned])];
-  }
-
-  #pickHome(): string {
-    const all = this.#addresses();
-    if (all.every((url) => this.#tried.includes(url))) this.#tried = all.length > 1 ? [this.#home] : [];
-    const left = all.filter((url) => !this.#tried.includes(url));
-    return left[Math.floor(this.runtime.random.float() * left.length)] as string;
+    this.#home = undefined;
+    this.#formerHome = url;
   }
 
   /** Uses full jitter, because thousands of readers lose their node at the same instant. */

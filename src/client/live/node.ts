@@ -18,7 +18,9 @@ export class OdradekLive<E extends number = number> extends LiveClient<E> {
    * Creates a client, which connects when it is first used. Throws `INVALID_CONFIG` for an invalid option. The
    * option `tls` exists only in Node.js.
    */
-  constructor(options: LiveOptions & EditionOption<E> & { readonly tls?: TlsOptions | undefined }) {
+  constructor(
+    options: LiveOptions & EditionOption<E> & { readonly tls?: TlsOptions | (() => TlsOptions) | undefined },
+  ) {
     const [dialer, portable] = splitTls(options);
     super(portable, {
       dialer,

@@ -3,10 +3,10 @@
  * knows all topics, and never adopts another cluster that appears at the same address.
  */
 
+import { NodeDirectory } from '../../client/cluster/node-directory.ts';
+import { retryUntil } from '../../client/cluster/retry.ts';
 import type { ClientRuntime, NodeLink } from '../../client/cluster/rpc.ts';
 import { isRetriable } from '../../client/errors.ts';
-import { addressOfNode, addressText } from '../../platform/text/address.ts';
-import { backoffMs, retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
@@ -58,6 +58,7 @@ const CONTROL_TIMEOUT_MS = 4_000;
 const DATA_TIMEOUT_MS = 30_000;
 const WITHOUT_SESSION = -1;
 const RETRY_MS = 60_000;
+const BACKOFF = { retryBackoffMs: 50, retryBackoffMaxMs: 1_000 };
 /** `poll` lists all topics less often in a larger cluster, which bounds the cost for both sides. */
 const LISTING_MS_PER_PARTITION = 10;
 const LISTING_MS_MAX = 30_000;
@@ -69,10 +70,8 @@ export const STORED_WAIT_MS = 10_000;
 
 export class RemoteCluster {
   readonly runtime: ClientRuntime;
-  readonly #bootstrap: readonly string[];
+  readonly #nodes: NodeDirectory;
   readonly #links = new Map<string, NodeLink>();
-  readonly #failedMs = new Map<string, number>();
-  #urls = new Map<number, string>();
   #refreshing: Promise<void> | undefined;
   #nextListingMs = 0;
   #isClosed = false;
@@ -81,28 +80,28 @@ export class RemoteCluster {
   topics: ReadonlyMap<string, RemoteTopic> = new Map();
 
   constructor(bootstrap: readonly string[], runtime: ClientRuntime) {
-    this.#bootstrap = bootstrap;
+    this.#nodes = new NodeDirectory(bootstrap, runtime);
     this.runtime = runtime;
   }
 
   /** The bootstrap addresses, without any credentials or query. */
   get address(): string {
-    return this.#bootstrap.map((url) => new URL(url).host).join(',');
+    return this.#nodes.bootstrap.map((url) => new URL(url).host).join(',');
   }
 
   /** The first bootstrap address as a command takes it, without any credentials or query. */
   get url(): string {
-    const { protocol, host, pathname } = new URL(this.#bootstrap[0] as string);
+    const { protocol, host, pathname } = new URL(this.#nodes.bootstrap[0] as string);
     return `${protocol}//${host}${pathname === '/' ? '' : pathname}`;
   }
 
   /** True if the cluster is reached with Kafka's protocol. */
   get isKafka(): boolean {
-    return this.#bootstrap.some((url) => url.startsWith('kafka:'));
+    return this.#nodes.bootstrap.some((url) => url.startsWith('kafka:'));
   }
 
   get nodeIds(): number[] {
-    return [...this.#urls.keys()];
+    return this.#nodes.nodeIds;
   }
 
   /** Reads the brokers and all topics. Concurrent calls share one request. */
@@ -132,7 +131,7 @@ export class RemoteCluster {
         `${this.address} does not list the topic ${topic}; it was deleted or recreated, or an ACL hides it`,
       );
     const led = found.partitions[partition];
-    if (led && this.#urls.has(led.leaderId)) return led;
+    if (led && this.#nodes.urlOf(led.leaderId)) return led;
     throw new KafkaError('LEADER_NOT_AVAILABLE', `${topic}-${partition} has no leader at ${this.address}`);
   }
 
@@ -143,7 +142,7 @@ export class RemoteCluster {
     request: NoInfer<Request>,
     channel = 'requests',
   ): Promise<Response> {
-    const url = this.#urls.get(nodeId);
+    const url = this.#nodes.urlOf(nodeId);
     if (url === undefined) throw new KafkaError('BROKER_NOT_AVAILABLE', `node ${nodeId} is not known`);
     return await this.#send(url, api, request, channel, DATA_TIMEOUT_MS);
   }
@@ -155,17 +154,13 @@ export class RemoteCluster {
 
   /** Repeats `step` with fresh metadata while it fails retriably, by default for up to a minute. */
   retry<T>(step: () => Promise<T>, timeoutMs = RETRY_MS): Promise<T> {
-    const { clock, timers } = this.runtime;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
-    return retry(
-      timers,
+    const { runtime } = this;
+    return retryUntil(
+      { runtime, limits: BACKOFF, closed: false },
+      runtime.clock.monotonicMs() + timeoutMs,
       async (failures) => {
         if (failures > 0) await this.refresh();
         return step();
-      },
-      (error, failures) => {
-        if (!isRetriable(error) || clock.monotonicMs() > deadlineMs) throw error;
-        return backoffMs(failures, 50, 1000);
       },
     );
   }
@@ -237,29 +232,14 @@ export class RemoteCluster {
     this.#nextListingMs = startMs + Math.min(partitions * LISTING_MS_PER_PARTITION, LISTING_MS_MAX);
   }
 
-  /** Stores the brokers of a response, and returns its topics. */
+  /** Returns the topics of a response. */
   #learn(response: MetadataResponse): Map<string, RemoteTopic> {
     const { brokers, clusterId, topics } = succeeded(response);
     if (!clusterId || brokers.length === 0)
       throw new KafkaError('BROKER_NOT_AVAILABLE', `${this.address} is starting`);
-    if (this.clusterId !== '' && clusterId !== this.clusterId)
-      throw new MirrorError(
-        `${this.address} is now the cluster ${clusterId}, and no longer ${this.clusterId}`,
-      );
+    this.#checkCluster(clusterId);
     this.clusterId = clusterId;
-    const [first = ''] = this.#bootstrap;
-    this.#urls = new Map(
-      brokers.map(({ nodeId, host, port }) => [
-        nodeId,
-        this.runtime.oneAddress
-          ? addressOfNode(first, nodeId)
-          : first.replace(/(?<=:\/\/)[^/]+/, addressText(host, port)),
-      ]),
-    );
     for (const { partitions } of topics) partitions.sort((a, b) => a.partitionIndex - b.partitionIndex);
-    // A node that has failed gets another chance after a while.
-    for (const [url, failedMs] of this.#failedMs)
-      if (this.runtime.clock.monotonicMs() - failedMs > DATA_TIMEOUT_MS) this.#failedMs.delete(url);
     return new Map(
       topics
         .filter((topic): topic is RemoteTopic => topic.name !== null && topic.partitions.length > 0)
@@ -267,13 +247,16 @@ export class RemoteCluster {
     );
   }
 
+  #checkCluster(found = this.clusterId): void {
+    if (this.clusterId !== '' && found !== this.clusterId)
+      throw new MirrorError(`${this.address} is now the cluster ${found}, and no longer ${this.clusterId}`);
+  }
+
   async #atAnyNode<T>(step: (url: string) => Promise<T>): Promise<T> {
     // The order is random, so that an isolated node with stale metadata is not asked forever.
-    const urls = [...new Set([...this.#urls.values(), ...this.#bootstrap])]
-      .map((url) => ({ url, rank: this.#failedMs.get(url) ?? -1 - this.runtime.random.float() }))
-      .sort((a, b) => a.rank - b.rank);
+    const urls = this.#nodes.candidates(false);
     let failure: unknown;
-    for (const { url } of urls) {
+    for (const url of urls) {
       try {
         return await step(url);
       } catch (error) {
@@ -292,6 +275,7 @@ export class RemoteCluster {
     timeoutMs: number,
   ): Promise<Response> {
     if (this.#isClosed) throw new MirrorError('the mirror is shutting down');
+    if (api.key !== Metadata.key) this.#checkCluster(this.#nodes.clusterId);
     const key = `${url} ${channel}`;
     const link =
       this.#links.get(key) ??
@@ -299,14 +283,19 @@ export class RemoteCluster {
         url,
         () => {},
         () => false,
+        this.#nodes,
       );
     this.#links.set(key, link);
     try {
       const response = await link.send(api, request, { timeoutMs });
-      this.#failedMs.delete(url);
+      // A link with Kafka's protocol does not report to the directory itself.
+      const error =
+        api.key === Metadata.key && this.isKafka && this.#nodes.learn(url, response as MetadataResponse);
+      if (error) throw error;
+      this.#nodes.noteSuccess(url);
       return response;
     } catch (error) {
-      this.#failedMs.set(url, this.runtime.clock.monotonicMs());
+      this.#nodes.noteFailure(url);
       throw error;
     }
   }

@@ -44,6 +44,10 @@ export const ApiVersions = api({
     catalogueVersion: int32().notInKafka(),
     /** The id of the responding node. */
     nodeId: int32().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
+    /** The id of the node's cluster, which a client checks before it sends credentials. Empty until the node has joined one. */
+    clusterId: string().nullable().notInKafka().sinceProtocol(23, { ignorable: true }).optional(),
+    /** The id of the cluster to which a planned switch redirects this caller. Metadata then names its nodes. */
+    successorId: string().nullable().notInKafka().sinceProtocol(23, { ignorable: true }).optional(),
   }),
   // The only possible rejection is an unsupported version, which the listener handles itself (KIP-511).
   errorResponse: () => undefined,

@@ -27,6 +27,8 @@ export const Metadata = api({
     topicsToUse: array(string()).notInKafka().sinceProtocol(13, { ignorable: true }).optional(),
     /** The node first applies all committed metadata. Some nodes of protocol version 21 skip this field. */
     isLinearizable: bool().notInKafka().sinceProtocol(21, { ignorable: true }).optional(),
+    /** Asks for an announcement on this connection whenever a node appears, or the quorum is lost or regained. */
+    watchesNodes: bool().notInKafka().sinceProtocol(23, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32().since(3),
@@ -102,6 +104,12 @@ export const Metadata = api({
 
 export type MetadataRequest = RequestOf<typeof Metadata>;
 export type MetadataResponse = ResponseOf<typeof Metadata>;
+
+/** Requests only the cluster's id, brokers and controller. */
+export const NO_TOPICS: MetadataRequest = { topics: [], allowAutoTopicCreation: false };
+
+/** An announcement is a Metadata response without topics, with this correlation id. */
+export const ANNOUNCEMENT_CORRELATION_ID = 2 ** 31 - 2;
 
 /**
  * A quorum recovery continues the metadata log at the next multiple of this number, so `metadataOffset` shows which

@@ -21,7 +21,7 @@ export interface ClusterView {
  * Kafka clients still see a broker that was recently the coordinator. librdkafka and `@platformatic/kafka` look for
  * a new coordinator when they fail to connect to the old one, but wait forever if it is missing from the metadata.
  */
-export function viewOf(context: BrokerContext, from: RequestContext): ClusterView {
+export function viewOf(context: BrokerContext, from: Pick<RequestContext, 'caller'>): ClusterView {
   const image = context.image();
   const isListed = ({ id, fenced }: BrokerImage) =>
     from.caller.encoding === 'kafka'
@@ -82,4 +82,15 @@ export function describePartition(
     offlineReplicas: replicas.filter(isOffline),
     eligibleLeaderReplicas: partition.elr.slice(),
   };
+}
+
+/**
+ * Returns the broker that clients should send controller requests to. If they cannot reach the controller,
+ * this broker reports itself, because any broker can forward those requests.
+ */
+export function controllerFor(context: BrokerContext, { reachable }: ClusterView): number {
+  if (context.controller.isOutdated?.()) return -1;
+  const controllerId = context.controller.controllerId();
+  if (controllerId === undefined || reachable.has(controllerId)) return controllerId ?? -1;
+  return reachable.has(context.nodeId) ? context.nodeId : -1;
 }

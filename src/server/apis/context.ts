@@ -55,6 +55,9 @@ export interface BrokerContext {
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
   readonly arrivals: SwitchArrivals;
+  readonly announcements: {
+    watch(context: BrokerContext, caller: RequestContext['caller'], controllerId: number): void;
+  };
   readonly keyedWrites: KeyedWrites;
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
@@ -165,7 +168,7 @@ export const BROKER_DEFAULTS: BrokerConfig = {
 /** Returns the broker's listener with the same name as the one that the caller connected to, if it has one. */
 export function listenerOf(
   broker: BrokerImage,
-  from: RequestContext,
+  from: Pick<RequestContext, 'caller'>,
 ): { readonly host: string; readonly port: number } | undefined {
   return broker.listeners.find(({ name }) => name === from.caller.listener);
 }

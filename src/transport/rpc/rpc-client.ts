@@ -3,7 +3,7 @@ import { type Deadline, Deadlines } from '../../platform/time/deadlines.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { decodeResponseBody, type ResponseFrame } from '../../protocol/codec.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
-import { PUSH_CORRELATION_ID } from '../../protocol/messages/subscribe.ts';
+import { ANNOUNCEMENT_CORRELATION_ID } from '../../protocol/messages/metadata.ts';
 import { RpcError, RpcFailure } from './rpc-error.ts';
 import { RpcSession, type RpcSessionOptions, SESSION_DEFAULTS } from './rpc-session.ts';
 
@@ -27,7 +27,7 @@ const DEFAULTS = {
   bufferedBytesMax: 8 * 2 ** 20,
 };
 
-const CORRELATION_ID_MAX = PUSH_CORRELATION_ID - 1;
+const CORRELATION_ID_MAX = ANNOUNCEMENT_CORRELATION_ID - 1;
 
 /** A call that is queued or awaiting its response. */
 interface Call {
@@ -165,6 +165,7 @@ export class RpcClient {
     const session = this.#session;
     while (session?.isOpen && session === this.#session) {
       if (this.#inFlight.size >= inFlightRequestsMax || session.bufferedBytes > bufferedBytesMax) return;
+      if (this.#queue.length > 0 && session.awaitsProbe()) return;
       if (session.awaitsAuthentication()) return;
       const call = this.#queue.shift();
       if (call === undefined) return;

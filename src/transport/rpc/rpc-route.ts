@@ -61,7 +61,7 @@ export interface Caller {
   close(reason: string): void;
 }
 
-interface RequestContext {
+export interface RequestContext {
   readonly caller: Caller;
   readonly clientId: string | null;
   readonly apiVersion: number;

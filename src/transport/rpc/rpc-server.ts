@@ -42,7 +42,7 @@ import { msgpackWire } from './msgpack-wire.ts';
 import { limitedProxy, originalOf } from './proxied-connection.ts';
 import { type PeerRules, RpcConnection, type RpcLimits } from './rpc-connection.ts';
 import { RpcMetrics } from './rpc-metrics.ts';
-import { type Caller, type Route, route } from './rpc-route.ts';
+import { type Caller, type RequestContext, type Route, route } from './rpc-route.ts';
 import { CLIENT_SOFTWARE_NAME } from './rpc-session.ts';
 import type { Wire } from './wire.ts';
 
@@ -51,6 +51,8 @@ export interface RpcServerOptions {
   readonly nodeId?: number;
   /** Returns the id of the cluster, once the node knows it. */
   readonly clusterId?: () => string | undefined;
+  /** Returns the id of the cluster to which a planned switch redirects a caller. */
+  readonly successorId?: (from: RequestContext) => string | undefined;
   /** The network to listen on, unless `listen` is given another. */
   readonly network: Acceptor;
   readonly clock: Clock;
@@ -492,7 +494,8 @@ export class RpcServer {
     const served = this.#routes.filter(({ api }) => wire.servedVersions(api) !== undefined);
     const hello = route(
       ApiVersions,
-      ({ catalogueVersion, clientSoftwareName, ...expected }, { caller }): ApiVersionsResponse => {
+      ({ catalogueVersion, clientSoftwareName, ...expected }, from): ApiVersionsResponse => {
+        const { caller } = from;
         // Stale metadata can lead a client to an address that another node has taken over (KIP-1242).
         const clusterId = this.#options.clusterId?.() ?? expected.clusterId;
         if (expected.clusterId && (expected.clusterId !== clusterId || expected.nodeId !== nodeId)) {
@@ -505,7 +508,8 @@ export class RpcServer {
         const isConnector = clientSoftwareName === CONNECTOR_SOFTWARE_NAME;
         if (isConnector || clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient(isConnector);
         caller.negotiateVersion(catalogueVersion);
-        return response;
+        const successorId = this.#options.successorId?.(from) ?? null;
+        return { clusterId: this.#options.clusterId?.() ?? '', successorId, ...response };
       },
     );
     const all = [...served, hello];

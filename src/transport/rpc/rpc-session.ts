@@ -20,6 +20,11 @@ import { errorFor } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../../protocol/messages/api-versions.ts';
 import {
+  ANNOUNCEMENT_CORRELATION_ID,
+  Metadata,
+  type MetadataResponse,
+} from '../../protocol/messages/metadata.ts';
+import {
   PUSH_CORRELATION_ID,
   PUSH_KEEPALIVE_MS,
   Push,
@@ -33,7 +38,18 @@ import {
 } from '../../protocol/protocol-version.ts';
 import { totalBytes } from '../websocket/ws-fragments.ts';
 import { RpcError } from './rpc-error.ts';
-import type { ClientAuthenticator, CredentialSource, Login } from './sasl-client.ts';
+import type { ClientAuthenticator, CredentialSource, Login, SendRequest } from './sasl-client.ts';
+
+/** What a client adds to the handshake. It rejects a server by closing its `RpcClient`. No method may throw. */
+export interface ClientHandshake {
+  /** Replaces `connectTimeoutMs`. It applies to each round trip, so that a slow link gets the time that it needs. */
+  timeoutMs(step: ConnectionStep): number;
+  /** Called before any credentials are sent. */
+  onHello(hello: ApiVersionsResponse): void;
+  /** Called after authentication. Calls stay queued until the result has resolved. */
+  verify(call: SendRequest): Promise<void> | undefined;
+  onAnnouncement(nodes: MetadataResponse): void;
+}
 
 export interface RpcSessionOptions {
   readonly dialer: Dialer;
@@ -58,6 +74,7 @@ export interface RpcSessionOptions {
   readonly responseBytesMax?: number;
   /** The expected node id. If set, the connection is closed when a different node responds. */
   readonly serverId?: number;
+  readonly handshake?: ClientHandshake;
   /** Authenticates each connection. If omitted, no SASL exchange takes place. */
   readonly login?: Login | undefined;
   /** Returns whether liveness checks may slow down while no call awaits a response. By default they never do. */
@@ -99,6 +116,8 @@ const HELLO_CORRELATION_ID = 0;
  * half-open. The first such check sends a probe.
  */
 const SILENT_INTERVALS_MAX = 3;
+/** No usual NAT gateway or proxy forgets a connection sooner. */
+const FORGETTABLE_MS = 30_000;
 
 /**
  * The fraction of the SASL session lifetime after which to re-authenticate, so that it does not expire during
@@ -147,6 +166,9 @@ export class RpcSession {
   /** The time since the last message, as far as the liveness checks have counted it. */
   #quietMs = 0;
   #renewal: Timer | undefined;
+  /** The time of the last request. It is wall-clock time, which advances while a machine is suspended. */
+  #usedAtMs = Number.POSITIVE_INFINITY;
+  #isProbing = false;
   #largestBytes = 0;
   #largestCorrelationId = HELLO_CORRELATION_ID;
 
@@ -157,18 +179,21 @@ export class RpcSession {
   constructor(options: RpcSessionOptions & typeof SESSION_DEFAULTS, handlers: SessionHandlers) {
     this.#options = options;
     this.#handlers = handlers;
-    const { dialer, url, connectTimeoutMs, responseBytesMax: messageBytesMax } = options;
+    const { dialer, url, responseBytesMax: messageBytesMax } = options;
+    const connectTimeoutMs = this.#timeoutMs('response');
     this.#connection = dialer.connect(
       url,
       { messageBytesMax, connectTimeoutMs },
       {
         onStep: (step) => {
+          this.step = step;
           // A lookup has its own timeout.
           if (step === 'lookup' || step === 'connect') this.#setDeadline(step === 'connect');
-          this.step = step;
+          else this.#onProgress();
         },
         onOpen: () => {
           this.step = 'response';
+          this.#onProgress();
         },
         onMessage: (parts) => this.#receive(parts),
         onDrain: () => handlers.onReady(),
@@ -217,6 +242,24 @@ export class RpcSession {
     this.#connection.send(parts);
   }
 
+  /**
+   * Probes a connection that the network may have forgotten while the process was frozen, and returns whether calls
+   * must wait for that. A write to a dead connection would have an unknown outcome.
+   */
+  awaitsProbe(): boolean {
+    const { clock, dialer, handshake } = this.#options;
+    if (!handshake || this.#isProbing) return this.#isProbing;
+    const usedAtMs = this.#usedAtMs;
+    this.#usedAtMs = clock.wallMs();
+    // A server may stop reading until it has responded to earlier calls.
+    if (this.#usedAtMs - usedAtMs < FORGETTABLE_MS || this.#handlers.awaitsResponse()) return false;
+    if (dialer.hasMonitoredSince?.(usedAtMs)) return false;
+    this.#isProbing = true;
+    this.#setDeadline(true);
+    this.#sendApiVersions();
+    return true;
+  }
+
   /** Starts re-authentication if it is due, and returns whether calls must wait for it. */
   awaitsAuthentication(): boolean {
     if (Math.min(this.#reauthenticateAtMs, this.#usableUntilMs) === Number.POSITIVE_INFINITY) return false;
@@ -260,11 +303,17 @@ export class RpcSession {
   #receive(parts: Uint8Array[]): void {
     if (this.#ended) return;
     this.#hasReceived = true;
+    this.#onProgress();
     try {
       const frame = decodeResponseHeader(parts);
       if (this.#served === undefined) this.#onApiVersions(frame);
       else if (frame.correlationId === PUSH_CORRELATION_ID) this.#onPush(frame);
-      else this.#handlers.onResponse(frame);
+      else if (frame.correlationId === ANNOUNCEMENT_CORRELATION_ID)
+        this.#options.handshake?.onAnnouncement(decodeResponseBody(Metadata, frame));
+      else if (frame.correlationId === HELLO_CORRELATION_ID && this.#isProbing) {
+        this.#isProbing = false;
+        this.#setDeadline(false);
+      } else this.#handlers.onResponse(frame);
     } catch (error) {
       const message = `${this.#options.url} sent an invalid response: ${(error as Error).message}`;
       this.#drop({ code: 'protocol', message });
@@ -306,10 +355,12 @@ export class RpcSession {
     // then omit checksums for the whole connection.
     if (frame.hasChecksum !== this.#protocolVersion >= FEATURE_LEVEL.messageChecksums)
       throw new Error('the message was corrupted in transit');
-    const { login } = this.#options;
+    const { login, handshake } = this.#options;
+    handshake?.onHello(response);
+    if (this.#ended) return;
     if (typeof login === 'object') login.sessions.add(this);
     this.step = 'authentication';
-    if (login === undefined) this.#open();
+    if (login === undefined) void this.#verify();
     else void this.renew();
   }
 
@@ -352,14 +403,20 @@ export class RpcSession {
     this.#renewalFailures = 0;
     this.#scheduleRenewal();
     if (this.#isOpen) this.#handlers.onReady();
-    else this.#open();
+    else await this.#verify();
+  }
+
+  #verify(): Promise<void> | void {
+    const verified = this.#options.handshake?.verify(this.#handlers.call);
+    return verified ? verified.then(() => this.#open()) : this.#open();
   }
 
   /** Suspends the connect timeout while the source works, because the server is not to blame for that time. */
   async #obtain(source: CredentialSource): Promise<ClientAuthenticator> {
+    if (this.#isOpen) return source.obtain();
     this.#setDeadline(false);
     const authenticator = await source.obtain();
-    this.#setDeadline(!this.#isOpen);
+    this.#setDeadline(true);
     return authenticator;
   }
 
@@ -383,6 +440,7 @@ export class RpcSession {
   }
 
   #open(): void {
+    if (this.#ended) return;
     const { dialer, onOpen } = this.#options;
     this.#setDeadline(false);
     this.#isOpen = true;
@@ -415,9 +473,19 @@ export class RpcSession {
     });
   }
 
-  /** Stops the connect timeout, or starts it again. */
+  #onProgress(): void {
+    if (!this.#isOpen && this.#options.handshake) this.#setDeadline(true);
+  }
+
+  #timeoutMs(step: ConnectionStep): number {
+    return this.#options.handshake?.timeoutMs(step) ?? this.#options.connectTimeoutMs;
+  }
+
+  /** Stops the timeout of the handshake or of a probe, or starts it again. */
   #setDeadline(isRunning: boolean): void {
-    const { timers, connectTimeoutMs } = this.#options;
+    const { timers } = this.#options;
+    // A failed probe must leave the caller time to reconnect.
+    const connectTimeoutMs = this.#timeoutMs(this.step) / (this.#isProbing ? 2 : 1);
     if (this.#deadline) timers.clear(this.#deadline);
     if (isRunning && !this.#ended)
       this.#deadline = timers.set(connectTimeoutMs, () =>

@@ -3,7 +3,10 @@ import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
 
-type SendRequest = <Request, Response>(api: Api<Request, Response>, request: Request) => Promise<Response>;
+export type SendRequest = <Request, Response>(
+  api: Api<Request, Response>,
+  request: Request,
+) => Promise<Response>;
 
 /**
  * Authenticates a connection before other requests are sent. `serves` reports whether the server supports an
@@ -31,6 +34,8 @@ interface SaslOptions {
   messages(): Generator<Uint8Array, void, Uint8Array> | AsyncGenerator<Uint8Array, void, Uint8Array>;
   /** Continues unauthenticated if the server does not support the mechanism. */
   readonly isOptional?: boolean;
+  /** Saves a round trip by sending the first message with SaslHandshake. That message must contain no secret. */
+  readonly isPipelined?: boolean;
 }
 
 /**
@@ -41,23 +46,30 @@ export function saslAuthenticator({
   mechanism,
   messages,
   isOptional = false,
+  isPipelined = false,
 }: SaslOptions): ClientAuthenticator {
   return async (call, serves) => {
     if (isOptional && !serves(SaslHandshake.key)) return 0;
-    const { errorCode, mechanisms } = await call(SaslHandshake, { mechanism });
+    const login = messages();
+    const send = async (challenge?: Uint8Array) => {
+      const step = await (challenge ? login.next(challenge) : login.next());
+      return step.done ? undefined : call(SaslAuthenticate, { authBytes: step.value });
+    };
+    const handshake = call(SaslHandshake, { mechanism });
+    const first = isPipelined ? send() : undefined;
+    // If both fail, the error of the handshake is the cause.
+    first?.catch(() => {});
+    const { errorCode, mechanisms } = await handshake;
     if (errorCode === ERROR_CODE.UNSUPPORTED_SASL_MECHANISM && isOptional) return 0;
     if (errorCode !== ERROR_CODE.NONE)
       throw errorFor(
         errorCode,
         `the server does not support ${mechanism}${mechanisms.length > 0 ? `; use one of: ${mechanisms.join(', ')}` : ''}`,
       );
-    const login = messages();
     let lifetimeMs = 0;
-    for (let step = await login.next(); !step.done; ) {
-      const response = await call(SaslAuthenticate, { authBytes: step.value });
+    for (let response = await (first ?? send()); response; response = await send(response.authBytes)) {
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
       lifetimeMs = response.sessionLifetimeMs;
-      step = await login.next(response.authBytes);
     }
     return lifetimeMs;
   };

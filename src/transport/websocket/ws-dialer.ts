@@ -65,6 +65,10 @@ export class WsDialer implements Dialer {
     this.#heartbeat = new Heartbeat(timers);
   }
 
+  hasMonitoredSince(wallMs: number): boolean {
+    return this.#heartbeat.hasRunSince(wallMs);
+  }
+
   prefetch(url: string): void {
     // `connect` reports an invalid URL.
     const host = URL.canParse(url) ? new URL(url).hostname : '';

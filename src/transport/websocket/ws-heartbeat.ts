@@ -5,6 +5,7 @@
  */
 
 import type { ConnectionUse, Timer, Timers } from '../../platform/ports.ts';
+import { nodeClock } from '../../platform/time/clock.ts';
 
 /**
  * The interval between WebSocket pings. Both sides send pings: a side that has paused reading cannot respond
@@ -31,6 +32,8 @@ const UNUSED_INTERVALS = 23;
 const KEEPALIVES_PER_INTERVAL = 300;
 /** This period exceeds `PUSH_KEEPALIVE_MS`, so the subscriptions' own keepalives make further ones unnecessary. */
 const KEEPALIVE_INTERVALS_MAX = 14;
+/** A longer gap between two beats means that the process was frozen or blocked. */
+const GAP_MS_MAX = 10_000;
 
 /** The part of a connection that the heartbeat needs. */
 export interface MonitoredConnection {
@@ -92,6 +95,9 @@ export class Heartbeat {
    */
   readonly #pingAfterIntervals: number;
   #timer: Timer | undefined;
+  /** The wall-clock times of the last beat, and of the first beat after the last gap. */
+  #beatAtMs = 0;
+  #resumedAtMs = 0;
 
   constructor(timers: Timers, idleTimeoutMs = Number.POSITIVE_INFINITY, silenceMsMax = NODE_SILENCE_MS_MAX) {
     const silentIntervalsMax = Math.ceil(silenceMsMax / PING_INTERVAL_MS);
@@ -133,7 +139,14 @@ export class Heartbeat {
     if (state) state.promisedIntervals = Math.max(1, Math.min(intervals, KEEPALIVE_INTERVALS_MAX));
   }
 
+  hasRunSince(wallMs: number): boolean {
+    return this.#resumedAtMs <= wallMs && nodeClock.wallMs() - this.#beatAtMs < GAP_MS_MAX;
+  }
+
   #arm(): void {
+    const nowMs = nodeClock.wallMs();
+    if (nowMs - this.#beatAtMs >= GAP_MS_MAX) this.#resumedAtMs = nowMs;
+    this.#beatAtMs = nowMs;
     this.#timer = this.#timers.set(PING_INTERVAL_MS, () => this.#beat());
   }
 

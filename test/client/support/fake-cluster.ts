@@ -5,6 +5,7 @@
 
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { CLUSTER_DEFAULTS, Cluster, type ClusterLimits } from '../../../src/client/cluster/cluster.ts';
+import { NodeDirectory } from '../../../src/client/cluster/node-directory.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
@@ -82,14 +83,30 @@ export class FakeCluster {
   /** A client of this cluster; `bootstrap` names only the first node. */
   connect(limits: Partial<ClusterLimits> = {}, name = 'client'): Cluster {
     const { clock, timers, random } = this.world.node(name).platform;
+    const nodes = new NodeDirectory(['ws://node:1', 'ws://node:2'], {
+      clock,
+      random,
+      warnings: silentLogger,
+    });
     return new Cluster(
-      ['ws://node:1', 'ws://node:2'],
       { ...CLUSTER_DEFAULTS, ...limits },
       {
+        nodes,
         openLink: (url) => {
           const link = new FakeLink(this, Number(url.split(':').at(-1)), name);
           this.#links.push(link);
-          return link;
+          return {
+            close: () => link.close(),
+            send: (api, request, options) => {
+              const sent = link.send(api, request, options);
+              if (api.name === 'Metadata')
+                sent.then(
+                  (response) => nodes.learn(url, response as MetadataResponse),
+                  () => {},
+                );
+              return sent;
+            },
+          };
         },
         clock,
         timers,

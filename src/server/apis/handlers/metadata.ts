@@ -16,7 +16,7 @@ import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { NAMED_DENIALS_MAX } from '../../../security/admission.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { autoCreateTopics, deniedForCreation, type NewTopic } from '../auto-creation.ts';
-import { type ClusterView, describePartition, viewOf } from '../cluster-view.ts';
+import { type ClusterView, controllerFor, describePartition, viewOf } from '../cluster-view.ts';
 import type { BrokerContext } from '../context.ts';
 import type { Action } from '../logging/audit.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';
@@ -71,12 +71,14 @@ export const metadata = serves(Metadata, async (context, request, from) => {
   for (const [subject, errorMessage] of violations ?? [])
     if (denials.length < NAMED_DENIALS_MAX)
       denials.push({ subject, errorCode: ERROR_CODE.POLICY_VIOLATION, errorMessage });
+  const controllerId = controllerFor(context, view);
+  if (request.watchesNodes) context.announcements.watch(context, from.caller, controllerId);
   return {
     ...(denials.length > 0 && { denials: denials.map(forAnyPurpose) }),
     throttleTimeMs: 0,
     brokers,
     clusterId: context.clusterId() ?? null,
-    controllerId: controllerFor(context, view),
+    controllerId,
     topics: request.includeTopicAuthorizedOperations
       ? topics.map((topic) =>
           withOperations(topic, (name) => authorizedOperations(context, from, 'topic', name)),
@@ -95,17 +97,6 @@ export const metadata = serves(Metadata, async (context, request, from) => {
     }),
   };
 });
-
-/**
- * Returns the broker that clients should send controller requests to. If they cannot reach the controller,
- * this broker reports itself, because any broker can forward those requests.
- */
-function controllerFor(context: BrokerContext, { reachable }: ClusterView): number {
-  if (context.controller.isOutdated?.()) return -1;
-  const controllerId = context.controller.controllerId();
-  if (controllerId === undefined || reachable.has(controllerId)) return controllerId ?? -1;
-  return reachable.has(context.nodeId) ? context.nodeId : -1;
-}
 
 function describeRequested(
   view: ClusterView,

@@ -222,6 +222,7 @@ export function resetWorld(): void {
       serve: () => Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no logs')),
     },
     deadLetters: new DeadLetterIndexes(timers),
+    announcements: { watch: () => {} },
     arrivals: new SwitchArrivals({ monotonicMs: () => 0, wallMs: () => 0 }),
     keyedWrites: new KeyedWrites({ monotonicMs: () => 0 }, timers),
     crash: (error) => {
