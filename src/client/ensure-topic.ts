@@ -18,7 +18,13 @@ export async function ensureTopic(
     await admin.describeTopics([name], { purpose });
   } catch (error) {
     if (!(error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION')) throw error;
-    await admin.createTopic({ name, configs, ...(partitions && { partitions }), ifNotExists: true });
+    await admin.createTopic({
+      name,
+      configs,
+      ...(partitions && { partitions }),
+      ifNotExists: true,
+      allowsOffline: true,
+    });
   }
 }
 

@@ -72,6 +72,7 @@ const topic: Names<NewTopic> = {
   replicationFactor: 0,
   configs: 0,
   ifNotExists: 0,
+  allowsOffline: 0,
 };
 /**
  * The field names that `send` accepts. They include those of a consumed record, so that it can be resent

@@ -41,7 +41,7 @@ export async function createTopic(
 
 function create(
   calls: AdminCalls,
-  { name, partitions = -1, replicationFactor = -1, configs = {} }: NewTopic,
+  { name, partitions = -1, replicationFactor = -1, configs = {}, allowsOffline }: NewTopic,
   replicas: readonly (readonly number[])[],
 ): Promise<string> {
   const topic = {
@@ -50,6 +50,7 @@ function create(
     replicationFactor,
     assignments: replicas.map((ids, partitionIndex) => ({ partitionIndex, brokerIds: [...ids] })),
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: configText(value) })),
+    ...(allowsOffline && { allowsOffline }),
   };
   const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
   return calls.change('TOPIC_ALREADY_EXISTS', async (attempt, maybeDone) => {

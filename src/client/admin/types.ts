@@ -83,6 +83,8 @@ export interface NewTopic {
   readonly configs?: Readonly<Record<string, string | number | boolean>>;
   /** Succeeds if the topic already exists, without changing its partitions or configs. Default false. */
   readonly ifNotExists?: boolean;
+  /** @internal Also succeeds while a broker is down, for a topic that an application creates on first use. */
+  readonly allowsOffline?: boolean;
 }
 
 /** A topic returned by `listTopics`. */

@@ -253,7 +253,9 @@ export class Topics {
       clusterLoad: budget.clusterLoad,
       // Applications and mirrors create these topics when no operator is there to wait for a broker.
       allowsOffline:
-        topic.isMirrored || topic.configs.some(({ name, value }) => name === 'queue.group' && Boolean(value)),
+        topic.allowsOffline ||
+        topic.isMirrored ||
+        topic.configs.some(({ name, value }) => name === 'queue.group' && Boolean(value)),
     });
     budget.left -= count;
     return replicas;

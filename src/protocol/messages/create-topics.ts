@@ -27,6 +27,8 @@ export const CreateTopics = api({
         /** A manual placement of the replicas. If it is empty, the controller places them. */
         assignments: array(struct({ partitionIndex: int32(), brokerIds: array(int32()) })),
         configs: array(struct({ name: string(), value: string().nullable() })),
+        /** If too few brokers are online, offline ones get replicas too, as long as the topic is writable. */
+        allowsOffline: bool().notInKafka().sinceProtocol(23, { ignorable: true }).optional(),
       }),
     ),
     timeoutMs: int32().default(60_000),

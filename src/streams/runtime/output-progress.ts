@@ -36,7 +36,13 @@ export async function createProgressTopics({ admin, topology, telemetry }: Conte
   const create = async (name: string) => {
     try {
       await admin
-        .createTopic({ name, partitions: 1, configs: PROGRESS_CONFIGS, ifNotExists: true })
+        .createTopic({
+          name,
+          partitions: 1,
+          configs: PROGRESS_CONFIGS,
+          ifNotExists: true,
+          allowsOffline: true,
+        })
         // A principal that may not create topics can still use an existing one.
         .catch((error: unknown) =>
           isDenied(error) ? admin.describeConfigs({ topic: name }) : Promise.reject(error),

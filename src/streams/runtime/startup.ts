@@ -107,6 +107,7 @@ async function createDeadLetterTopic(context: Context, name: string): Promise<vo
       name,
       configs: { 'cleanup.policy': 'delete', 'max.message.bytes': DEAD_LETTER_BYTES_MAX },
       ifNotExists: true,
+      allowsOffline: true,
     });
   } catch (error) {
     // A principal that may not create topics can still use an existing one.

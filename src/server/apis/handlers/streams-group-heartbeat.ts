@@ -71,6 +71,7 @@ async function createTopics(
     numPartitions: partitions,
     replicationFactor: replicationFactor || -1,
     assignments: [],
+    allowsOffline: true,
     configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
   }));
   const [denied] = deniedForCreation(context, topics, from);
