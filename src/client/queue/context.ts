@@ -25,11 +25,15 @@ const missingTopicListeners = new WeakMap<Cluster, Set<(topic: string | undefine
  */
 function onMissingTopic(cluster: Cluster, listener: (topic: string | undefined) => void): () => void {
   const listeners = missingTopicListeners.get(cluster) ?? new Set();
-  if (!missingTopicListeners.has(cluster))
-    cluster.events.on('retry', ({ what, topic, error }) => {
-      if (what === 'produce' && error instanceof KafkaError && error.code.startsWith('UNKNOWN_TOPIC'))
-        for (const each of listeners) each(topic);
-    });
+  const notify = ({ topic, error }: { readonly topic?: string; readonly error: Error }) => {
+    if (error instanceof KafkaError && error.code.startsWith('UNKNOWN_TOPIC'))
+      for (const each of listeners) each(topic);
+  };
+  if (!missingTopicListeners.has(cluster)) {
+    cluster.events.on('retry', (event) => event.what === 'produce' && notify(event));
+    // In a new cluster, the write is never sent, because the metadata lacks its topic.
+    cluster.events.on('waiting', notify);
+  }
   missingTopicListeners.set(cluster, listeners.add(listener));
   return () => listeners.delete(listener);
 }
