@@ -48,6 +48,7 @@ const consumer: Names<ConsumerOptions> = {
   from: 0,
   autoOffsetReset: 0,
   autoCommit: 0,
+  autoRecover: 0,
   groupInstanceId: 0,
   rackId: 0,
   assignor: 0,

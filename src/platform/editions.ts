@@ -12,6 +12,7 @@ const DEFAULTS = {
   json: { numbers: 'exact', onLoss: 'throw' },
   consumer: { isolationLevel: 'read_committed' },
   group: { autoOffsetReset: 'earliest' },
+  readers: { autoRecover: true },
   schemas: { strict: true, logicalTypes: true, rawBytes: true },
   streams: { views: true },
   queues: { allJobs: true },

@@ -6,7 +6,7 @@ import type { ConsumerOptions } from './options.ts';
 
 /** @throws ClientError `INVALID_CONFIG` if a group has two different starts */
 export function consumerOptionsFor(edition: number | undefined, given: ConsumerOptions): ConsumerOptions {
-  const options = withEdition(edition, 'consumer', given);
+  const options = withEdition(edition, 'consumer', withEdition(edition, 'readers', given));
   const { group, from, autoOffsetReset } = options;
   if (edition === undefined || group === undefined) return options;
   if (from !== 'earliest' && from !== 'latest') return withEdition(edition, 'group', options);

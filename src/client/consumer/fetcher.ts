@@ -17,7 +17,7 @@ import { ResponseLimitError } from '../cluster/rpc-link.ts';
 import { addTo } from '../grouping.ts';
 import type { ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
-import { type ConsumerLimits, type ConsumerSettings, ISOLATION } from './options.ts';
+import { type ConsumerSettings, ISOLATION } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
 import { PushReceiver } from './push-receiver.ts';
@@ -45,9 +45,7 @@ export class Fetcher {
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
   readonly #telemetry: ConsumerTelemetry;
-  readonly #limits: ConsumerLimits;
-  readonly #rackId: string;
-  readonly #isolationLevel: number;
+  readonly #settings: ConsumerSettings;
   /** Called after each fetch completes or fails, to wake the consumer. */
   readonly #onChange: () => void;
   readonly #inFlight = new Map<number, number>();
@@ -61,14 +59,11 @@ export class Fetcher {
     onChange: () => void,
     changes: ChangeSignal,
   ) {
-    const { limits, rackId, isolationLevel } = settings;
     this.push = new PushReceiver(cluster, positions, telemetry, settings, onChange, changes);
     this.#cluster = cluster;
     this.#positions = positions;
     this.#telemetry = telemetry;
-    this.#limits = limits;
-    this.#rackId = rackId ?? '';
-    this.#isolationLevel = isolationLevel;
+    this.#settings = settings;
     this.#onChange = onChange;
   }
 
@@ -131,12 +126,12 @@ export class Fetcher {
   }
 
   #isFetchable(state: PartitionState): boolean {
-    const { maxPartitionFetchBytes } = this.#limits;
+    const { maxPartitionFetchBytes } = this.#settings.limits;
     return !state.busy && !state.paused && !state.suspended && state.bufferedBytes < maxPartitionFetchBytes;
   }
 
   get #freeBytes(): number {
-    return this.#limits.prefetchBytesMax - this.#positions.bufferedBytes - this.#reservedBytes;
+    return this.#settings.limits.prefetchBytesMax - this.#positions.bufferedBytes - this.#reservedBytes;
   }
 
   #fetchFrom(nodeId: number, states: PartitionState[]): void {
@@ -146,7 +141,7 @@ export class Fetcher {
     if (this.#freeBytes <= 0) return;
     // A fetch reserves `maxBytes` of the prefetch buffer until its response arrives. Use at most half of the
     // free space, so that a long poll to an idle broker does not block fetches from other brokers.
-    const maxBytes = Math.min(this.#limits.fetchBytesMax, Math.ceil(this.#freeBytes / 2));
+    const maxBytes = Math.min(this.#settings.limits.fetchBytesMax, Math.ceil(this.#freeBytes / 2));
     // List the least recently served partition first, because a broker fills its response in request order.
     states.sort((a, b) => a.fetchedAt - b.fetchedAt);
     const requested = states.map((state) => ({ state, generation: state.generation }));
@@ -168,7 +163,7 @@ export class Fetcher {
     requested: readonly RequestedPartition[],
     request: FetchRequest,
   ): Promise<void> {
-    const { fetchWaitMs, requestTimeoutMs } = this.#limits;
+    const { fetchWaitMs, requestTimeoutMs } = this.#settings.limits;
     const { clock } = this.#cluster.runtime;
     const { stats } = this.#telemetry;
     const sentAtMs = clock.monotonicMs();
@@ -244,7 +239,8 @@ export class Fetcher {
     this.#telemetry.stats.bytesFetched += bytes;
     state.fetchedWallMs = this.#cluster.runtime.clock.wallMs();
     const { highWatermark, lastStableOffset, abortedTransactions, records } = result;
-    state.endOffset = this.#isolationLevel === ISOLATION.read_committed ? lastStableOffset : highWatermark;
+    state.endOffset =
+      this.#settings.isolationLevel === ISOLATION.read_committed ? lastStableOffset : highWatermark;
     state.gaps = result.gaps ?? state.gaps;
     this.#positions.onFetched(state, records, new AbortedBatches(abortedTransactions ?? []));
     this.push.onFetched(state, bytes);
@@ -253,11 +249,11 @@ export class Fetcher {
   #onFailure(state: PartitionState, error: Error): void {
     // Fall back to the leader, which may select another read replica.
     state.follower = undefined;
-    retryOrFail(this.#cluster, this.#positions, this.#telemetry, state, error);
+    retryOrFail(this.#cluster, this.#settings, this.#positions, this.#telemetry, state, error);
   }
 
   #requestOf(states: readonly PartitionState[], maxBytes: number): FetchRequest {
-    const { fetchWaitMs, fetchBytesMin, maxPartitionFetchBytes } = this.#limits;
+    const { fetchWaitMs, fetchBytesMin, maxPartitionFetchBytes } = this.#settings.limits;
     const reads = states.map(({ topicId, partition, fetch }) => ({
       topicId,
       partition,
@@ -270,8 +266,8 @@ export class Fetcher {
       minBytes: fetchBytesMin,
       maxBytes,
       partitionMaxBytes: Math.min(maxPartitionFetchBytes, maxBytes),
-      isolationLevel: this.#isolationLevel,
-      rackId: this.#rackId,
+      isolationLevel: this.#settings.isolationLevel,
+      rackId: this.#settings.rackId ?? '',
     });
   }
 }

@@ -32,7 +32,8 @@ export class GroupSubscription {
   readonly #rebalancer: Rebalancer;
   readonly #newPartitions: NewPartitions;
   readonly #startsAtLatest: boolean;
-  #topicCheck: { readonly names: readonly string[]; readonly atMs: number } | undefined;
+  #topics: readonly string[] = [];
+  #topicCheckAtMs = Number.POSITIVE_INFINITY;
 
   constructor(
     cluster: Cluster,
@@ -70,7 +71,7 @@ export class GroupSubscription {
       telemetry,
       this.#newPartitions,
     );
-    this.#heartbeats = new HeartbeatSender(cluster, group, this.member, telemetry, polledAtMs, () => {
+    this.#heartbeats = new HeartbeatSender(cluster, settings, this.member, telemetry, polledAtMs, () => {
       this.#checkTopics();
       onChange();
     });
@@ -91,10 +92,8 @@ export class GroupSubscription {
   subscribe(subscription: Subscription, listener: RebalanceListener): void {
     this.#rebalancer.listener = listener;
     if (this.#startsAtLatest) void this.#newPartitions.subscribe(subscription);
-    this.#topicCheck = {
-      names: subscription.names,
-      atMs: this.#cluster.runtime.clock.monotonicMs() + TOPIC_WAIT_MS,
-    };
+    this.#topics = subscription.names;
+    this.#scheduleTopicCheck();
     this.member.subscribe(subscription, this.#cluster.runtime.realTime.clock.monotonicMs());
     this.#heartbeats.pump();
   }
@@ -112,6 +111,7 @@ export class GroupSubscription {
   }
 
   onClusterReset(isSwitch: boolean): void {
+    this.#scheduleTopicCheck();
     this.#rebalancer.onClusterReset(isSwitch);
     this.member.onClusterReset(this.#cluster.runtime.realTime.clock.monotonicMs(), isSwitch);
     this.#heartbeats.pump();
@@ -128,14 +128,18 @@ export class GroupSubscription {
     return this.#heartbeats.leave(deadlineMs);
   }
 
+  #scheduleTopicCheck(): void {
+    this.#topicCheckAtMs = this.#cluster.runtime.clock.monotonicMs() + TOPIC_WAIT_MS;
+  }
+
   /** The coordinator waits for a missing topic without an error, so a misspelt name would look like an idle topic. */
   #checkTopics(): void {
     const cluster = this.#cluster;
-    if (!this.#topicCheck || cluster.runtime.clock.monotonicMs() < this.#topicCheck.atMs) return;
-    const topics = this.#topicCheck.names.flatMap((name) =>
+    if (cluster.runtime.clock.monotonicMs() < this.#topicCheckAtMs) return;
+    const topics = this.#topics.flatMap((name) =>
       cluster.metadata.topic(name) ? [] : { topicId: ZERO_UUID, name },
     );
-    this.#topicCheck = undefined;
+    this.#topicCheckAtMs = Number.POSITIVE_INFINITY;
     if (topics.length === 0) return;
     cluster.sendHedged(Metadata, { topics, allowAutoTopicCreation: false }).then(
       (response) => {

@@ -10,14 +10,17 @@ import {
 } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { isRetriable } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
 import type { MemberStateMachine } from './member-state-machine.ts';
-import { warnIfStalled } from './position-retry.ts';
+import type { ConsumerSettings } from './options.ts';
+import { waitsForCredentials, warnIfStalled } from './position-retry.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 export class HeartbeatSender {
   readonly #cluster: Cluster;
   readonly #groupId: string;
+  readonly #settings: ConsumerSettings;
   readonly #member: MemberStateMachine;
   readonly #telemetry: ConsumerTelemetry;
   /** Returns the time of the application's last poll. */
@@ -31,7 +34,7 @@ export class HeartbeatSender {
 
   constructor(
     cluster: Cluster,
-    groupId: string,
+    settings: ConsumerSettings & { readonly group: string },
     member: MemberStateMachine,
     telemetry: ConsumerTelemetry,
     polledAtMs: () => number,
@@ -40,7 +43,8 @@ export class HeartbeatSender {
     this.#polledAtMs = polledAtMs;
     this.#telemetry = telemetry;
     this.#cluster = cluster;
-    this.#groupId = groupId;
+    this.#groupId = settings.group;
+    this.#settings = settings;
     this.#member = member;
     this.#onChange = onChange;
     this.#alarm = new Alarm(cluster.runtime.realTime, () => this.pump());
@@ -95,7 +99,8 @@ export class HeartbeatSender {
       this.#member.onResponse(response, clock.monotonicMs());
     } catch (error) {
       logger.info({ group: this.#groupId, err: error }, 'A heartbeat failed and will be retried');
-      this.#member.onFailure(error, clock.monotonicMs(), retryAtMs());
+      const mayRetry = isRetriable(error) || waitsForCredentials(this.#cluster, this.#settings, error);
+      this.#member.onFailure(error, clock.monotonicMs(), retryAtMs(), mayRetry);
       warnIfStalled(this.#cluster, this.#failures, `the group ${this.#groupId}`, error);
       this.#telemetry.stats.retries++;
       this.#cluster.noteRetry('heartbeat', error, this.#failures, {}, this.#telemetry.events);

@@ -285,7 +285,7 @@ export class MemberStateMachine {
   }
 
   /** Handles a heartbeat that was rejected or received no response. */
-  onFailure(error: unknown, nowMs: number, retryAtMs: number): void {
+  onFailure(error: unknown, nowMs: number, retryAtMs: number, mayRetry: boolean = isRetriable(error)): void {
     this.#inFlight = false;
     // The coordinator may not have processed the heartbeat, so the next one includes all fields.
     this.#sendAll = true;
@@ -295,7 +295,7 @@ export class MemberStateMachine {
     this.lossReason = `a heartbeat failed: ${asError(error).message}`;
     if (mustRejoin(error)) {
       this.#lose(nowMs);
-    } else if (isRetriable(error) && !this.#isInstanceIdInUse(error as KafkaError, nowMs)) {
+    } else if (mayRetry && !this.#isInstanceIdInUse(error as KafkaError, nowMs)) {
       this.#nextHeartbeatMs = retryAtMs;
     } else {
       this.#failure = error as KafkaError;

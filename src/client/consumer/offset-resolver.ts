@@ -101,7 +101,7 @@ export class OffsetResolver {
         },
         (error: Error) => {
           if (state.generation === generation)
-            retryOrFail(this.#cluster, this.#positions, this.#telemetry, state, error);
+            retryOrFail(this.#cluster, this.#settings, this.#positions, this.#telemetry, state, error);
         },
       )
       .finally(this.#onChange);

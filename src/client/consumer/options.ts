@@ -7,7 +7,7 @@ import { ClientError, type DeserializationError } from '../errors.ts';
 import { stringifyExact } from '../exact-json.ts';
 import { type KeyFilter, type KeyFilterOptions, keyFilterOf } from '../key-filter.ts';
 import { withLimits } from '../limits.ts';
-import { check, deserializationPolicy, keyOf, knownOptions, oneOf, orNull } from '../option-rules.ts';
+import { check, deserializationPolicy, keyOf, knownOptions, ofType, oneOf, orNull } from '../option-rules.ts';
 import type { Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 import { SESSION_TIMEOUT_MS_MIN, type Subscription } from './member-state-machine.ts';
@@ -212,6 +212,7 @@ const RULES = knownOptions({
   from: orNull(oneOf('committed', 'earliest', 'latest')),
   isolationLevel: orNull(keyOf(ISOLATION)),
   onDeserializationError: deserializationPolicy,
+  autoRecover: ofType('boolean'),
 });
 
 /** The key and value deserializers. Each is optional for `Uint8Array` and required for any other type. */
@@ -263,6 +264,11 @@ export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = Partial<ConsumerLi
      */
     readonly onDeserializationError?: DeserializationPolicy;
     /**
+     * Logs a warning and keeps trying, instead of throwing, while a schema cannot be loaded, or while the nodes reject
+     * the credentials of a client that has connected before. Default false, or true with an edition.
+     */
+    readonly autoRecover?: boolean;
+    /**
      * Commits the offsets of processed records every `autoCommitIntervalMs`, on revocation and on `close`
      * (Kafka: `enable.auto.commit`). A record counts as processed once the application requests more records.
      * Default true if `group` is set.
@@ -297,6 +303,7 @@ export interface ConsumerSettings {
   readonly reset: ResetPolicy;
   readonly isolationLevel: number;
   readonly onDeserializationError: DeserializationPolicy;
+  readonly autoRecover: boolean;
   readonly autoCommit: boolean;
   readonly groupInstanceId: string | null;
   readonly rackId: string | null;
@@ -338,6 +345,7 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
     reset,
     isolationLevel: ISOLATION[options.isolationLevel ?? 'read_uncommitted'],
     onDeserializationError,
+    autoRecover: options.autoRecover ?? false,
     autoCommit: options.autoCommit ?? group !== undefined,
     groupInstanceId: options.groupInstanceId ?? null,
     rackId: options.rackId ?? null,

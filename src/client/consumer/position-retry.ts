@@ -5,12 +5,15 @@ import type { KafkaError } from '../../protocol/errors.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable, mustRejoin } from '../errors.ts';
+import { isRejectedCredential } from '../rejected-credentials.ts';
 import type { FetchPositions } from './fetch-positions.ts';
+import type { ConsumerSettings } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 export function retryOrFail(
   cluster: Cluster,
+  settings: ConsumerSettings,
   positions: FetchPositions,
   { events, stats }: ConsumerTelemetry,
   state: PartitionState,
@@ -23,7 +26,7 @@ export function retryOrFail(
     positions.report(forTopic(error, state.topic));
   // An error that means that the member was removed from its group (`mustRejoin`) is not fatal. The next
   // heartbeat gets the same error, and the member then releases the partition and rejoins.
-  else if (!isRetriable(error) && !mustRejoin(error)) {
+  else if (!isRetriable(error) && !mustRejoin(error) && !waitsForCredentials(cluster, settings, error)) {
     positions.fail(state, error);
     return;
   }
@@ -38,6 +41,20 @@ export function retryOrFail(
     'A fetch or offset lookup failed and will be retried',
   );
   cluster.requestUpdate();
+}
+
+/**
+ * Returns whether to retry after an authentication failure, and warns if so. Credentials that have never worked are
+ * more likely a mistake in the deployment, which should fail at once.
+ */
+export function waitsForCredentials(
+  cluster: Cluster,
+  { autoRecover }: ConsumerSettings,
+  error: unknown,
+): boolean {
+  if (!autoRecover || cluster.stats.connects === 0 || !isRejectedCredential(error)) return false;
+  cluster.warnOnce('consumer: cannot authenticate (SASL_AUTHENTICATION_FAILED), and keeps trying');
+  return true;
 }
 
 /** More consecutive failures than a failover causes. */

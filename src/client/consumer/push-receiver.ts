@@ -19,7 +19,7 @@ import type { ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { ConsumerSettings } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
-import { retryOrFail } from './position-retry.ts';
+import { retryOrFail, waitsForCredentials } from './position-retry.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 /**
@@ -206,8 +206,13 @@ export class PushReceiver {
     // A node that has reached its limit of subscriptions still serves fetches.
     if (!this.#isFiltered && code === 'BROKER_NOT_AVAILABLE')
       state.pushRetryAtMs = runtime.clock.monotonicMs() + UNAVAILABLE_MS;
-    else if (this.#isFiltered || isRetriable(error) || mustRejoin(error))
-      retryOrFail(this.#cluster, this.#positions, this.#telemetry, state, error);
+    else if (
+      this.#isFiltered ||
+      isRetriable(error) ||
+      mustRejoin(error) ||
+      waitsForCredentials(this.#cluster, this.#settings, error)
+    )
+      retryOrFail(this.#cluster, this.#settings, this.#positions, this.#telemetry, state, error);
     else if (code !== 'OFFSET_OUT_OF_RANGE') {
       // The node is too old or rejects this subscription. That may change, for example with an upgrade.
       state.pushRetryAtMs = runtime.clock.monotonicMs() + limits.metadataMaxAgeMs;

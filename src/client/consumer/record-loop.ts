@@ -14,9 +14,16 @@ import type { FetchPositions } from './fetch-positions.ts';
 import type { GroupSubscription } from './group-subscription.ts';
 import type { ConsumerRecord, DeserializationPolicy } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
+import { type RecordPart, SchemaLoader, undeserializable } from './schema-loader.ts';
 import type { ConsumerStats } from './stats.ts';
 
 export type ConsumerMode = 'none' | 'group' | 'assigned' | 'closed';
+
+interface LoopOptions<K, V> {
+  readonly key?: Deserializer<K>;
+  readonly value?: Deserializer<V>;
+  readonly autoRecover?: boolean;
+}
 
 /** The consumer's settings and callbacks that `RecordLoop` uses. */
 interface LoopHost {
@@ -47,6 +54,8 @@ export class RecordLoop<K, V> {
   readonly #positions: FetchPositions;
   readonly #key: Deserializer<K>;
   readonly #value: Deserializer<V>;
+  /** Undefined if the deserializers need no preparation. */
+  readonly #schemas: SchemaLoader | undefined;
   readonly #stats: ConsumerStats;
   readonly #changes: ChangeSignal;
   readonly #host: LoopHost;
@@ -69,7 +78,7 @@ export class RecordLoop<K, V> {
   constructor(
     cluster: Cluster,
     positions: FetchPositions,
-    { key, value }: { readonly key?: Deserializer<K>; readonly value?: Deserializer<V> },
+    { key, value, autoRecover = false }: LoopOptions<K, V>,
     stats: ConsumerStats,
     changes: ChangeSignal,
     host: LoopHost,
@@ -80,6 +89,10 @@ export class RecordLoop<K, V> {
     // The casts are safe: the options type allows omitting a deserializer only for `Uint8Array`.
     this.#key = forClient(key, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<K>);
     this.#value = forClient(value, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<V>);
+    if (this.#key.prepareFor || this.#value.prepareFor)
+      this.#schemas = new SchemaLoader(cluster, { key: this.#key, value: this.#value }, autoRecover, () =>
+        changes.notify(),
+      );
     this.#stats = stats;
     this.#changes = changes;
     this.#host = host;
@@ -197,7 +210,7 @@ export class RecordLoop<K, V> {
     this.#polledAtMs = nowMs;
     try {
       const state = this.#positions.nextWithRecords();
-      if (state !== undefined && this.#preparation(state) !== undefined) return undefined;
+      if (state !== undefined && !this.#isReady(state)) return undefined;
       if (state !== undefined) this.#markProcessed();
       const value = state && this.#consume(state);
       changes.isCalm = isCalm;
@@ -257,18 +270,10 @@ export class RecordLoop<K, V> {
     this.#positions.markProcessed();
   }
 
-  /**
-   * Returns buffered records, first waiting for the deserializer to load a schema if necessary. Returns
-   * `skipped` if the first record was unreadable and has been skipped.
-   */
+  /** Returns buffered records, or `skipped` if the first record was unreadable and has been skipped. */
   async #takeReady(recordsMax: number): Promise<ConsumerRecord<K, V>[] | 'skipped'> {
     try {
-      for (;;) {
-        const state = this.isOwner ? this.#positions.nextWithRecords() : undefined;
-        const waiting = state && this.#preparation(state);
-        if (!waiting) return this.#take(recordsMax);
-        await waiting;
-      }
+      return this.#take(recordsMax);
     } catch (error) {
       await this.#skipOrThrow(error);
       return 'skipped';
@@ -293,35 +298,9 @@ export class RecordLoop<K, V> {
     this.#stats.recordsSkipped += nextOffset - offset;
   }
 
-  /**
-   * Returns a promise to await before the partition's next record can be deserialized, or undefined if it is
-   * ready.
-   */
-  #preparation(state: PartitionState): Promise<unknown> | undefined {
-    if (!this.#key.prepareFor && !this.#value.prepareFor) return undefined;
-    return this.#prepare(state, 'key', this.#key) ?? this.#prepare(state, 'value', this.#value);
-  }
-
-  #prepare(
-    state: PartitionState,
-    part: Part,
-    deserializer: Deserializer<unknown>,
-  ): Promise<void> | undefined {
-    const record = this.#positions.peek(state);
-    const data = record[part];
-    if (data === null) return undefined;
-    try {
-      const preparing = deserializer
-        .prepareFor?.(data, state.topic, record.headers)
-        ?.catch((cause: unknown) => {
-          const isRetriable = (cause as { readonly retriable?: unknown } | undefined)?.retriable !== false;
-          throw undeserializable(state, record, part, cause, isRetriable);
-        });
-      preparing?.catch(() => {}); // The poll that reaches the record retries and reports the error.
-      return preparing;
-    } catch (cause) {
-      throw undeserializable(state, record, part, cause);
-    }
+  /** False while the schema of the partition's next record is being loaded. */
+  #isReady(state: PartitionState): boolean {
+    return this.#schemas?.isReady(state, this.#positions.peek(state)) ?? true;
   }
 
   /** Returns up to `recordsMax` buffered records. */
@@ -331,7 +310,7 @@ export class RecordLoop<K, V> {
     while (records.length < recordsMax) {
       try {
         const state = this.#positions.nextWithRecords();
-        if (state === undefined || this.#preparation(state) !== undefined) break;
+        if (state === undefined || !this.#isReady(state)) break;
         records.push(this.#consume(state));
       } catch (error) {
         // Return the records before the unreadable one. The next poll reports the error.
@@ -348,7 +327,7 @@ export class RecordLoop<K, V> {
     const data = this.#positions.peek(state);
     const { offset, timestamp, key, value, headers } = data;
     let record: ConsumerRecord<K, V>;
-    let part: Part = 'key';
+    let part: RecordPart = 'key';
     try {
       const deserializedKey = key === null ? null : this.#key.deserialize(key, topic, headers);
       part = 'value';
@@ -388,19 +367,6 @@ export class RecordLoop<K, V> {
   #nowMs(): number {
     return this.#cluster.runtime.realTime.clock.monotonicMs();
   }
-}
-
-type Part = 'key' | 'value';
-
-function undeserializable(
-  { topic, partition }: PartitionState,
-  record: RecordData,
-  part: Part,
-  cause: unknown,
-  retriable = false,
-): DeserializationError {
-  const data = { ...record, topic, partition, nextOffset: record.offset + 1, part, batch: null };
-  return new DeserializationError(data, cause, retriable);
 }
 
 /** Yields records up to the current end offsets. Records prefetched beyond them stay buffered. */

@@ -80,6 +80,12 @@ export interface TableOptions<V = string> extends KeyFilterOptions, ReadOptions<
    * tries again at least every 10 s, and `error` has the code `UNKNOWN_TOPIC_OR_PARTITION` meanwhile. Default false.
    */
   readonly waitForTopic?: boolean;
+  /**
+   * Logs a warning and keeps trying, instead of closing, while the nodes reject the credentials of a client that has
+   * connected before, or while a new cluster lacks the topic. In an unrelated cluster, a subscription then starts at
+   * the first record, unless `from` was a list of positions. Default false, or true with an edition.
+   */
+  readonly autoRecover?: boolean;
 }
 
 /** The options of `client.subscribe`. */
@@ -144,6 +150,7 @@ export const TABLE_RULES: Rules<TableOptions> = {
   keyPrefix: checkedLater,
   waitForAccess: ofType('boolean'),
   waitForTopic: ofType('boolean'),
+  autoRecover: ofType('boolean'),
 };
 
 export const SUBSCRIBE_RULES: Rules<SubscribeOptions> = {

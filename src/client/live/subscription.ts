@@ -3,6 +3,7 @@
  * reconnect, the subscription discards what it has buffered and resumes there, so it neither skips nor repeats.
  */
 
+import { withEdition } from '../../platform/editions.ts';
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor, type KafkaError } from '../../protocol/errors.ts';
 import type { PushedPartition } from '../../protocol/messages/subscribe.ts';
@@ -23,6 +24,7 @@ import {
   OffsetResetError,
 } from '../errors.ts';
 import { type KeyFilter, keyFilterOf } from '../key-filter.ts';
+import { isRejectedCredential } from '../rejected-credentials.ts';
 import { type Deserializer, forClient, string } from '../serde.ts';
 import type { LiveConnection } from './connection.ts';
 import {
@@ -113,6 +115,10 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
   /** Where the partitions start that have no position yet. */
   #from: SubscriptionStart;
   #topicId: string | undefined;
+  /** The cluster in which the subscription was last live. */
+  #clusterId: string | null = null;
+  /** The code of the last warning, which is not repeated until a message has been read. */
+  #warnedOf: string | undefined;
   #attempt = newAttempt();
   #status: LiveStatus = 'connecting';
   #error: Error | undefined;
@@ -134,7 +140,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     const [from, positions] = startOf(options.from);
     this.#connection = connection;
     this.#topic = topic;
-    this.#options = options;
+    this.#options = withEdition(connection.runtime.edition, 'readers', options);
     const { key, value } = options;
     this.#deserializers = {
       key: forClient(key ?? string, connection.runtime),
@@ -229,6 +235,8 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         // A cluster with `createTopicsOnUse` creates a missing topic when it gets the metadata request.
         if (this.#doubts > 0 && this.#status === 'connecting') await connection.metadata(this.#topic);
         await connection.connect();
+        // This precedes the reload of a table, whose next subscription would not know that the topic has existed.
+        if (this.#isFollowingNewCluster) await this.#checkTopic();
         if (first) this.#observer?.onResume(connection.runtime.clock.wallMs() - heardAtMs);
         first ??= connection.history;
         if (first.resets !== connection.history.resets) throw truncated;
@@ -239,10 +247,48 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         const isUnrelated =
           first?.clusterId !== connection.history.clusterId &&
           (error as KafkaError | undefined)?.code === 'UNKNOWN_TOPIC_ID';
-        if (!this.closed)
+        if (this.closed) return;
+        // An application that stores positions relies on offsets that only grow.
+        if (isUnrelated && this.#isFollowingNewCluster && this.#topicId && !Array.isArray(this.#options.from))
+          this.#startOver(truncated);
+        else
           await this.#recover((isUnrelated ? truncated : error) as KafkaError, losses !== connection.losses);
       }
     }
+  }
+
+  /** True with `autoRecover`, from a change of the cluster until the subscription is live again. */
+  get #isFollowingNewCluster(): boolean {
+    const { clusterId } = this.#connection.history;
+    return this.#options.autoRecover === true && (this.#clusterId ?? clusterId) !== clusterId;
+  }
+
+  async #checkTopic(): Promise<void> {
+    const errorCode = (await this.#connection.metadata(this.#topic)).topics[0]?.errorCode;
+    if (errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION) throw errorFor(errorCode);
+  }
+
+  /** Drops the positions of the previous cluster. A table reloads when it sees the error. */
+  #startOver(error: Error): void {
+    this.#abandon(error);
+    this.#positions.clear();
+    this.#topicId = undefined;
+    this.#warn('starts at the first record', error);
+    this.#setStatus('reconnecting', error);
+  }
+
+  /** Without a warning, an application that only iterates would see an idle topic. */
+  #warn(action: string, error: LiveError): void {
+    if (error.code !== this.#warnedOf)
+      this.#connection.runtime.warnings.warn({ err: error }, `The reader of ${this.#topic} ${action}`);
+    this.#warnedOf = error.code;
+  }
+
+  /** Returns whether `autoRecover` covers an error. Credentials that have never worked are more likely a mistake. */
+  #awaitsRepair(error: KafkaError): boolean {
+    if (error.code === 'UNKNOWN_TOPIC_OR_PARTITION') return this.#isFollowingNewCluster;
+    const hasConnected = this.#connection.history.clusterId !== null;
+    return this.#options.autoRecover === true && hasConnected && isRejectedCredential(error);
   }
 
   /** Closes the subscription if the error is fatal, and otherwise waits until the next attempt is due. */
@@ -255,14 +301,19 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
       this.#setStatus(isNew ? 'connecting' : 'reconnecting', error);
       return this.#connection.waitForAccess();
     }
+    const awaitsRepair = this.#awaitsRepair(error);
+    if (awaitsRepair || error instanceof DeserializationError)
+      this.#warn('has failed, and keeps trying', error);
     // A node may lag behind in the metadata log or in a rolling upgrade, or may not have the token keys yet.
     // Records may have been corrupted in transit.
     const isDoubtful =
       /^UNKNOWN_TOPIC|^UNSUPPORTED_VERSION|^CORRUPT/.test(code) ||
       (code === 'SASL_AUTHENTICATION_FAILED' && !isNew);
-    const mayRetry = isDoubtful
-      ? this.#doubts++ < DOUBTFUL_RETRIES
-      : isRetriable(error) || isCodecMissing(error) || code === 'REBALANCE_IN_PROGRESS';
+    const mayRetry =
+      awaitsRepair ||
+      (isDoubtful
+        ? this.#doubts++ < DOUBTFUL_RETRIES
+        : isRetriable(error) || isCodecMissing(error) || code === 'REBALANCE_IN_PROGRESS');
     const isMissing = !mayRetry && code === 'UNKNOWN_TOPIC_OR_PARTITION' && this.#options.waitForTopic;
     if (!mayRetry && !isMissing) return this.#finish(error);
     // Several nodes lack the topic, so all its records will be newer than the subscription.
@@ -332,6 +383,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     this.#from = 'earliest';
     this.#failures = 0;
     this.#doubts = 0;
+    this.#clusterId = this.#connection.history.clusterId;
     this.#setStatus('live');
   }
 
@@ -422,6 +474,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     const { partition, records } = entry;
     this.#advance(partition, entry.nextOffset, entry.leaderEpoch);
     this.#observer?.onLogStart(partition, entry.logStartOffset);
+    if (records.length > 0) this.#warnedOf = undefined;
     attempt.owedBytes += totalBytes(records);
     if (attempt.owedBytes < WINDOW_BYTES / 2) return;
     attempt.stream?.grant(attempt.owedBytes);

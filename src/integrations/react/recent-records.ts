@@ -25,6 +25,8 @@ export function recentRecords<K, V>(
     let wasDenied = false;
     current.on('status', ({ status, error }) => {
       wasLive ||= status === 'live';
+      // The subscription starts again by itself in a new cluster, which does not have these records.
+      if (status === 'reconnecting' && codeOf(error) === 'LOG_TRUNCATED') records = [];
       // A reader that waits for access would resume at its positions, without the records that are dropped here.
       if (wasLive && status !== 'closed' && isDenial(error)) {
         wasDenied = true;

@@ -2,6 +2,7 @@
 
 import { retryDelayMs } from '../../client/cluster/backoff.ts';
 import { ClientError, closedError } from '../../client/errors.ts';
+import { isRejectedCredential } from '../../client/rejected-credentials.ts';
 import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -32,6 +33,8 @@ export class Instance {
   #topicsMissingSinceMs: number | undefined;
   /** Set from a reset of the cluster until the member learns that its group no longer knows it. */
   #resetCause: string | undefined;
+  /** The cluster in which the checks at start have passed. A planned switch carries them over. */
+  #checkedClusterId: string | null = null;
 
   constructor(context: Context, stop: AbortController) {
     this.#context = context;
@@ -46,14 +49,18 @@ export class Instance {
     let wasReset = false;
     const stopListening = cluster.onReset((isSwitch) => {
       wasReset = true;
+      this.#topicsMissingSinceMs = undefined;
+      if (isSwitch) this.#checkedClusterId &&= cluster.metadata.history.clusterId;
       this.#resetCause = isSwitch
         ? 'the cluster has moved in a planned switch'
         : 'the cluster was restored or replaced';
       this.session?.fail(new RestartError(this.#resetCause));
     });
     try {
-      await this.#recovering(() => abortable(checkStartup(this.#context, signal), signal));
-      await this.#recovering(() => {
+      await this.#recovering(() => this.#checkStartup());
+      await this.#recovering(async () => {
+        // This waits for the inputs, and creates the outputs that the application owns.
+        if (this.#isFollowingNewCluster) await this.#checkStartup();
         if (wasReset) state.invalidateAll();
         wasReset = false;
         if (member.isLost) member.rejoin();
@@ -65,6 +72,30 @@ export class Instance {
       if (wasReset) state.invalidateAll();
       await atMostUntil(cluster.runtime, this.#nowMs() + LEAVE_MS, member.leave());
     }
+  }
+
+  async #checkStartup(): Promise<void> {
+    const { signal } = this.#stop;
+    await abortable(checkStartup(this.#context, signal), signal);
+    this.#checkedClusterId = this.#context.cluster.metadata.history.clusterId;
+  }
+
+  /** An application that fails its first checks is more likely a faulty deployment, which should stop at once. */
+  get #recoversByItself(): boolean {
+    return this.#context.settings.autoRecover && this.#checkedClusterId !== null;
+  }
+
+  get #isFollowingNewCluster(): boolean {
+    return (
+      this.#recoversByItself && this.#checkedClusterId !== this.#context.cluster.metadata.history.clusterId
+    );
+  }
+
+  /** Returns whether `autoRecover` covers an error. */
+  #awaitsRepair(error: unknown): boolean {
+    if (error instanceof StreamsError) return error.code === 'MISSING_TOPIC' && this.#isFollowingNewCluster;
+    if (isRejectedCredential(error)) return this.#recoversByItself;
+    return (error instanceof ClientError || error instanceof KafkaError) && this.#awaitsRepair(error.cause);
   }
 
   /** Repeats `work` until it succeeds, fails permanently, or the application stops. */
@@ -80,7 +111,7 @@ export class Instance {
       } catch (error) {
         const isInterrupted = error instanceof ClientError && error.code === 'ABORTED';
         if (signal.aborted && (isInterrupted || cluster.closed)) return;
-        if (!isRecoverable(error)) throw error;
+        if (!isRecoverable(error) && !this.#awaitsRepair(error)) throw error;
         telemetry.counts.recoveries++;
         telemetry.setState('starting');
         telemetry.warn(
@@ -126,6 +157,7 @@ export class Instance {
         this.#resetCause = undefined;
         this.session?.fail(new RestartError(`the instance was removed from its group, because ${cause}`));
       },
+      awaitsRepair: (error) => this.#awaitsRepair(error),
       onRetry: (error, failures) =>
         telemetry[failures < QUIET_FAILURES ? 'info' : 'warn'](
           { reason: reasonOf(error) },
@@ -170,7 +202,7 @@ export class Instance {
   }
 
   #fail(error: Error): void {
-    this.#fatal ??= error;
+    if (!this.#awaitsRepair(error)) this.#fatal ??= error;
     this.session?.fail(error);
   }
 

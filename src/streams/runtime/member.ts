@@ -43,6 +43,8 @@ interface MemberHost {
   onStatus(status: NonNullable<Response['status']>): void;
   /** Called when `target` or `isLost` has changed. */
   onChange(): void;
+  /** Returns whether to retry after an error that is not retriable by itself. */
+  awaitsRepair(error: Error): boolean;
   onRetry(error: Error, failures: number): void;
   onFatal(error: Error): void;
 }
@@ -167,7 +169,8 @@ export class Member {
       : undefined;
     const mayBePredecessor =
       this.#rejectedSinceMs !== undefined && this.#nowMs() < this.#rejectedSinceMs + PREDECESSOR_WAIT_MS;
-    if (isRetriable(error) || mayBePredecessor) this.#host.onRetry(error, this.#failures);
+    if (isRetriable(error) || mayBePredecessor || this.#host.awaitsRepair(error))
+      this.#host.onRetry(error, this.#failures);
     else this.#host.onFatal(error);
   }
 

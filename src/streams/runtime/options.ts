@@ -8,6 +8,7 @@ import {
   checkedLater,
   keyOf,
   object,
+  ofType,
   oneOf,
   type Rule,
   type Rules,
@@ -79,6 +80,11 @@ export interface StreamsOptions extends Partial<StreamsLimits>, ViewOptions {
    * it has, also after a reset, and a new one gets 2. Stop all instances to change them.
    */
   readonly semantics?: Semantics | undefined;
+  /**
+   * Once the application has started, it logs a warning and keeps trying, instead of stopping, while the nodes reject
+   * its credentials, or while a new cluster lacks its topics. Default false, or true with an edition.
+   */
+  readonly autoRecover?: boolean;
   /** The compression of output, repartition and changelog records. Default `none`. */
   readonly compression?: CompressionName;
   /** Keeps state on disk, as in `lmdb({ directory })`. By default, state is in memory. */
@@ -132,6 +138,7 @@ const RULES: Rules<Omit<StreamsOptions, keyof StreamsLimits>> = {
   acceptChanges: rule('a list of names', (value) => Array.isArray(value) && value.every(isName)),
   semantics: SEMANTICS_RULE,
   ...VIEW_RULES,
+  autoRecover: ofType('boolean'),
   compression: keyOf(COMPRESSION),
   storage: unlessAbsent(withMethods('lmdb({ directory })', 'open')),
   queries: unlessAbsent(withMethods('httpQueries({ host, secret })', 'listen')),
@@ -144,12 +151,13 @@ const OPTIONS = object(
 /** Checks the options and fills in the defaults. */
 export function settingsOf(given: StreamsOptions, edition?: number): Settings {
   check('streams', OPTIONS, given);
-  const options = withEdition(edition, 'streams', given);
+  const options = withEdition(edition, 'streams', withEdition(edition, 'readers', given));
   const {
     applicationId,
     from = 'earliest',
     onError = 'stop',
     acceptChanges = [],
+    autoRecover = false,
     compression = 'none',
     semantics,
     storage,
@@ -174,6 +182,7 @@ export function settingsOf(given: StreamsOptions, edition?: number): Settings {
     onError,
     acceptChanges,
     semantics,
+    autoRecover,
     compression,
     storage,
     queries,

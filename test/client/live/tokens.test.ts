@@ -182,6 +182,17 @@ test.each<[TokenFunction, RegExp]>([
   expect([table.status, table.error]).toEqual(['closed', expected]);
 });
 
+test('with an edition, an open page waits for a good token, but a sign-out ends it', async () => {
+  const { page, sign, wait } = await withTokens();
+  const tables = ['e30.e30.forged', null].map((bad) => {
+    let calls = 0;
+    const token = () => (calls++ === 0 ? sign({}, 20) : bad);
+    return page({ edition: 2027, sasl: { token } }, PAGE).live.table('t');
+  });
+  await wait(60_000);
+  expect(tables.map(({ status }) => status)).toEqual(['reconnecting', 'closed']);
+});
+
 test('a key that the user may not read fails only its own lookup', async () => {
   const { user, sign, write, run } = await withTokens();
   const keys = ['ada/1', 'bob/1', 'ada/2'];
