@@ -302,7 +302,12 @@ export interface Dialer {
   hasMonitoredSince?(wallMs: number): boolean;
   connect(
     url: string,
-    options: { readonly messageBytesMax: number; readonly connectTimeoutMs: number },
+    options: {
+      readonly messageBytesMax: number;
+      readonly connectTimeoutMs: number;
+      /** @internal The host for which the server's TLS certificate must be valid, instead of the one in the URL. */
+      readonly certifiedHost?: string;
+    },
     handlers: ConnectionHandlers,
   ): Connection;
 }

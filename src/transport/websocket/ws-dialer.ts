@@ -1,6 +1,7 @@
 import { ADDRCONFIG, promises as dns, type LookupAddress } from 'node:dns';
 import { isIP, type LookupFunction, type Socket } from 'node:net';
 import { platform } from 'node:os';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { WebSocket } from 'ws';
 import type { Connection, ConnectionHandlers, Dialer, Timers } from '../../platform/ports.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
@@ -48,6 +49,11 @@ export function lookupResult(
   return [all || !first ? addresses : first.address, first?.family];
 }
 
+/** Returns TLS options that verify the certificate against `host`. The types of `ws` declare this option wrongly. */
+const certifiedFor = (host: string): object => ({
+  checkServerIdentity: (_: string, certificate: PeerCertificate) => checkServerIdentity(host, certificate),
+});
+
 /** Opens WebSocket connections from Node.js. */
 export class WsDialer implements Dialer {
   protected readonly sockets: Sockets;
@@ -75,12 +81,8 @@ export class WsDialer implements Dialer {
     if (host !== '' && !host.startsWith('[') && !isIP(host)) this.resolver.prefetch(host);
   }
 
-  connect(
-    url: string,
-    options: { readonly messageBytesMax: number; readonly connectTimeoutMs: number },
-    handlers: ConnectionHandlers,
-  ): Connection {
-    const { connectTimeoutMs } = options;
+  connect(url: string, options: Parameters<Dialer['connect']>[1], handlers: ConnectionHandlers): Connection {
+    const { connectTimeoutMs, certifiedHost } = options;
     let socket: Socket | undefined;
     const startTimeout = (): (() => void) => {
       const timer = this.timers.set(connectTimeoutMs, () =>
@@ -103,6 +105,7 @@ export class WsDialer implements Dialer {
       ...webSocketOptions(options.messageBytesMax),
       ...this.#identity?.pem,
       lookup,
+      ...(certifiedHost && certifiedFor(certifiedHost)),
       // Leave the WebSocket mask at zero, so that neither side has to copy and XOR record batches. This is
       // safe because masking only protects proxies from bytes chosen by browser scripts (RFC 6455 section
       // 10.3), and this client is not a browser.
