@@ -323,13 +323,13 @@ export class NodeDirectory {
   }
 
   #byHealth(urls: readonly string[], prefersProven: boolean): string[] {
+    const nowMs = this.#runtime.clock.monotonicMs();
     const rank = (url: string): number => {
       const { failedAtMs, isProven } = this.#of(url);
       const untried = prefersProven && !isProven ? (this.bootstrap.includes(url) ? 1 : 2) : 0;
       const isHealthy =
-        failedAtMs === NEVER ||
-        (!prefersProven && isProven && this.#runtime.clock.monotonicMs() - failedAtMs > FAILURE_MEMORY_MS);
-      return isHealthy ? untried + this.#runtime.random.float() - 2 ** 31 : failedAtMs;
+        failedAtMs === NEVER || (!prefersProven && isProven && nowMs - failedAtMs > FAILURE_MEMORY_MS);
+      return isHealthy ? untried + this.#runtime.random.float() : 3 + 1 / (1 + nowMs - failedAtMs);
     };
     return [...new Set(urls)]
       .map((url) => ({ url, rank: rank(url) }))

@@ -18,7 +18,7 @@ import type { PushListener, PushStream } from '../cluster/push-streams.ts';
 import { Readiness } from '../cluster/readiness.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { RpcLink, type RpcLinkOptions } from '../cluster/rpc-link.ts';
-import { closedError } from '../errors.ts';
+import { closedError, isRetriable } from '../errors.ts';
 import { ChangeSignal } from '../waiting.ts';
 
 /** The upper bound of the first backoff. It spreads the readers of a failed node over this time. */
@@ -95,9 +95,9 @@ export class LiveConnection {
     try {
       return await link.send(api, request, { timeoutMs: this.runtime.requestTimeoutMs });
     } catch (error) {
-      const { cause, retriable, message } = error as KafkaError;
-      if (!(retriable && cause instanceof RpcError)) throw error;
-      // Another node may respond in time.
+      const { cause, message } = error as KafkaError;
+      if (!(isRetriable(error) && cause instanceof RpcError)) throw error;
+      // The connection stays if its queue is merely full.
       if (cause.code === 'timeout') link.reset(message);
       throw new KafkaError('NETWORK_EXCEPTION', message, { cause });
     }

@@ -509,7 +509,11 @@ export class RpcServer {
         if (isConnector || clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient(isConnector);
         caller.negotiateVersion(catalogueVersion);
         const successorId = this.#options.successorId?.(from) ?? null;
-        return { clusterId: this.#options.clusterId?.() ?? '', successorId, ...response };
+        return {
+          clusterId: this.#options.clusterId ? (this.#options.clusterId() ?? '') : null,
+          successorId,
+          ...response,
+        };
       },
     );
     const all = [...served, hello];

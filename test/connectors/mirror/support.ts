@@ -21,7 +21,11 @@ function startSide(world: SimWorld, name: string, nodes: number, config?: Partia
     name,
   );
   cluster.startAll();
-  const machine = new ClientMachine(world, `${name}-client`, cluster.bootstrap);
+  const machine = new ClientMachine(world, `${name}-client`, cluster.bootstrap, {
+    onTruncated: () => {},
+    recoveries: () => 0,
+    mayMove: true,
+  });
   return {
     ...clientsOf(cluster, machine),
     /** Returns new clients that a planned switch does not redirect. */
