@@ -1,13 +1,10 @@
 /** Closes the parts of a client in an order that lets every running handler finish with a client that still works. */
 
+import type { CloseOptions } from './close-limit.ts';
 import type { Time } from './cluster/rpc.ts';
 import { Consumer } from './consumer/consumer.ts';
 import { Queue } from './queue/queue.ts';
-import { atMostUntil } from './waiting.ts';
-
-interface CloseOptions {
-  readonly timeoutMs?: number;
-}
+import { atMostUntil, type CallOptions } from './waiting.ts';
 
 export interface Closable {
   readonly closed: boolean;
@@ -46,20 +43,28 @@ export class OpenParts {
 
   /** Closes workers, then readers, then everything else. Handlers may open further parts meanwhile. */
   async close(time: Time, options: CloseOptions): Promise<void> {
-    const { timeoutMs } = options;
+    const { timeoutMs, signal } = options;
     const endMs = time.clock.monotonicMs() + (timeoutMs ?? 0);
-    const left = (share = 1): CloseOptions =>
-      timeoutMs === undefined
-        ? {}
-        : { timeoutMs: Math.max(0, Math.floor((endMs - time.clock.monotonicMs()) * share)) };
-    const wait = (closing: Promise<unknown>, { timeoutMs: ms } = left()): Promise<unknown> =>
-      ms === undefined ? closing : atMostUntil(time, time.clock.monotonicMs() + ms, closing);
+    const left = (share = 1): CloseOptions => ({
+      ...(timeoutMs !== undefined && {
+        timeoutMs: Math.max(0, Math.floor((endMs - time.clock.monotonicMs()) * share)),
+      }),
+      signal,
+    });
+    const wait = (closing: Promise<unknown>, limit: CallOptions = left()): Promise<void> =>
+      atMostUntil(
+        time,
+        time.clock.monotonicMs() + (limit.timeoutMs ?? Number.POSITIVE_INFINITY),
+        closing,
+        limit.signal,
+      );
 
     try {
-      // The handler of a job may depend on a consumer, for example for a reply.
+      // The handler of a job may depend on a consumer, for example for a reply. Workers watch the signal
+      // themselves, and then need a moment to release their jobs.
       const { queues } = this;
       if (queues.length > 0)
-        await wait(Promise.all(queues.map((queue) => queue.closeWorkers(left(WORKER_SHARE)))));
+        await wait(Promise.all(queues.map((queue) => queue.closeWorkers(left(WORKER_SHARE)))), { timeoutMs });
       const readers = [...this.#parts]
         .filter((each) => this.#readers.has(each))
         .map((each) => (each instanceof Consumer ? each.closeAfterRecord(left()) : each.close(left())));

@@ -1,10 +1,9 @@
-/** The `timeoutMs` of a call that writes records or jobs. */
+/** The `timeoutMs` of a write. Unlike `bounded`, it withdraws unsent records, and reports the outcome of each. */
 
 import { asError } from '../platform/as-error.ts';
 import type { Timer } from '../platform/ports.ts';
 import type { Cluster } from './cluster/cluster.ts';
-import { ClientError, DeliveryError } from './errors.ts';
-import { integer } from './option-rules.ts';
+import { DeliveryError } from './errors.ts';
 
 /** The option that limits the duration of a write. */
 export interface WriteTimeout {
@@ -15,14 +14,6 @@ export interface WriteTimeout {
   readonly timeoutMs?: number | undefined;
   /** @internal The deadline of the call that this write is a part of. */
   readonly deadline?: WriteDeadline | undefined;
-}
-
-const TIMEOUT = integer(1, 2 ** 31 - 1);
-
-/** Returns the error for an invalid `timeoutMs`. */
-export function timeoutError(timeoutMs: number | undefined): ClientError | undefined {
-  const problem = timeoutMs !== undefined && TIMEOUT(timeoutMs, 'timeoutMs');
-  return problem ? new ClientError('INVALID_CONFIG', problem) : undefined;
 }
 
 /** Every stage that holds a write must either drop it once `isExpired` is true, or set `maybeWritten`. */

@@ -16,6 +16,8 @@ const DEFAULTS = {
   schemas: { strict: true, logicalTypes: true, rawBytes: true },
   streams: { views: true },
   queues: { allJobs: true },
+  // Releasing jobs and closing connections fit into the rest of 8 s.
+  close: { outageMsMax: 7_500 },
   nest: { inbox: true, failFast: true },
   outbox: { requireTransaction: true, requireSource: true },
   capture: { guard: true, jsonNull: 'allow' },
@@ -49,6 +51,10 @@ export function withEdition<Options extends object | undefined>(
   for (const [name, value] of Object.entries(DEFAULTS[part])) filled[name] ??= value;
   return filled as Options;
 }
+
+/** Returns the time after which `close` gives up on an unreachable cluster, unless it has a `timeoutMs`. */
+export const closeOutageMsOf = (edition: number | undefined): number | undefined =>
+  edition === undefined ? undefined : DEFAULTS.close.outageMsMax;
 
 /** Ends a message about an unsafe default. `option` is the option that overrides that default alone. */
 export const editionAdvice = (option: string): string =>

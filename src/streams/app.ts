@@ -1,9 +1,11 @@
 /** A stream processing application: a topology, and the methods that run and query it. */
 
 import { Admin } from '../client/admin/admin.ts';
+import { type CloseOptions, closeWithin, warnUnconfirmed } from '../client/close-limit.ts';
 import type { Cluster } from '../client/cluster/cluster.ts';
 import { ClientError, closedError } from '../client/errors.ts';
 import type { OdradekClient } from '../client/index.ts';
+import { atMostUntil } from '../client/waiting.ts';
 import { StreamsBuilder, topologyOf, useClient } from './dsl/builder.ts';
 import { QueryRouter } from './queries/router.ts';
 import { StoreView } from './queries/store-view.ts';
@@ -38,6 +40,7 @@ export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
   readonly #stop = new AbortController();
   #instance: Instance | undefined;
   #router: QueryRouter | undefined;
+  #hasWarned = false;
   #running: Promise<void> | undefined;
 
   /** @internal Use `streams()`. */
@@ -82,11 +85,25 @@ export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
     return this.#running;
   }
 
-  /** Shuts down gracefully, and resolves once `run` has settled. Errors are reported by `run`. */
-  async close(): Promise<void> {
+  /**
+   * Shuts down gracefully, and resolves once `run` has settled. Errors are reported by `run`. If the wait ends early,
+   * the shutdown continues until the client is closed.
+   */
+  async close(options: CloseOptions = {}): Promise<void> {
+    const { runtime } = this.#cluster;
+    const { applicationId } = this.#settings;
     this.#stop.abort();
-    await this.#running?.catch(() => {});
-    this.#telemetry.setState('stopped');
+    const stopped = this.#running?.catch(() => {});
+    if (!stopped) return this.#telemetry.setState('stopped');
+    const deadlineMs = runtime.clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
+    await closeWithin(this.#cluster, options, (signal) => atMostUntil(runtime, deadlineMs, stopped, signal));
+    if (this.closed || this.#hasWarned) return;
+    this.#hasWarned = true;
+    warnUnconfirmed(
+      this.#cluster,
+      { applicationId },
+      `the last commit of ${applicationId}; uncommitted input is processed again`,
+    );
   }
 
   /** Calls `close` at the end of an `await using` scope. */
@@ -96,10 +113,10 @@ export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
 
   /** Returns a view for querying a table, aggregation or processor state by its name, while the application runs. */
   store<V = unknown, K = string>(name: string): StoreView<V, K> {
-    return new StoreView((query) => {
+    return new StoreView((query, options) => {
       if (!this.#router || this.closed)
         throw new StreamsError('STORE_UNAVAILABLE', 'the application is not running');
-      return this.#router.query(name, query);
+      return this.#router.query(name, query, options);
     }, this.#settings.queryRowsMax);
   }
 

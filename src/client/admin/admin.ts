@@ -11,7 +11,7 @@ import {
 } from '../consumer/offset-resolver.ts';
 import { ISOLATION, type PartitionOffset, type TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
-import { abortable } from '../waiting.ts';
+import { abortable, type CallOptions } from '../waiting.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
 import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
@@ -97,16 +97,16 @@ const security = () => import('../security.ts');
  * `client.admin()`. It holds no resources and does not need to be closed.
  *
  * Transient failures are retried for `timeoutMs`, after which the last error is thrown. A request that the
- * broker rejects fails with a `KafkaError`.
+ * broker rejects fails with a `KafkaError`. The `timeoutMs` of a method limits the whole call instead.
  */
 export class Admin {
   readonly #cluster: Cluster;
   readonly #calls: AdminCalls;
 
   /** @internal */
-  constructor(cluster: Cluster, options: AdminOptions = {}) {
+  constructor(cluster: Cluster, options: AdminOptions = {}, isStrict = options.timeoutMs !== undefined) {
     this.#cluster = cluster;
-    this.#calls = new AdminCalls(cluster, options);
+    this.#calls = new AdminCalls(cluster, options, isStrict);
   }
 
   /**
@@ -115,8 +115,19 @@ export class Admin {
    * already sent may still take effect.
    */
   with(options: AdminOptions): Admin {
-    const { timeoutMs, signal } = this.#calls;
-    return new Admin(this.#cluster, { timeoutMs, signal, ...options });
+    const { timeoutMs, signal, isStrict } = this.#calls;
+    return new Admin(
+      this.#cluster,
+      { timeoutMs, signal, ...options },
+      isStrict || options?.timeoutMs !== undefined,
+    );
+  }
+
+  /** Bounds a call that consists of other calls of this class. */
+  #run<T>(options: CallOptions | undefined, work: (admin: Admin) => Promise<T>): Promise<T> {
+    return this.#calls.run(options, (calls) =>
+      work(calls === this.#calls ? this : new Admin(this.#cluster, calls, calls.isStrict)),
+    );
   }
 
   /** @internal Runs an optional call with a short timeout. Returns undefined if it fails or times out. */
@@ -131,13 +142,15 @@ export class Admin {
    * Creates a topic and returns its id.
    * @throws KafkaError `TOPIC_ALREADY_EXISTS`, unless `ifNotExists` is set
    */
-  createTopic(topic: NewTopic): Promise<string> {
-    return createTopic(this.#calls, topic);
+  createTopic(topic: NewTopic, options?: CallOptions): Promise<string> {
+    return this.#calls.run(options, (calls) => createTopic(calls, topic));
   }
 
   /** Creates topics in order, stopping at the first failure. */
-  async createTopics(topics: readonly NewTopic[]): Promise<void> {
-    for (const topic of listOf(topics, '{ name }')) await this.createTopic(topic);
+  createTopics(topics: readonly NewTopic[], options?: CallOptions): Promise<void> {
+    return this.#run(options, async (admin) => {
+      for (const topic of listOf(topics, '{ name }')) await admin.createTopic(topic);
+    });
   }
 
   /**
@@ -145,13 +158,15 @@ export class Admin {
    * is not deleted.
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if a topic does not exist
    */
-  async deleteTopics(names: readonly string[]): Promise<void> {
-    if (listOf(names, 'name').length > 0) await deleteTopics(this.#calls, names);
+  deleteTopics(names: readonly string[], options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      if (listOf(names, 'name').length > 0) await deleteTopics(calls, names);
+    });
   }
 
   /** Lists all non-internal topics, sorted by name. */
-  listTopics(): Promise<TopicListing[]> {
-    return this.#calls.retry(() => listTopics(this.#cluster));
+  listTopics(options?: CallOptions): Promise<TopicListing[]> {
+    return this.#calls.run(options, (calls) => calls.retry(() => listTopics(this.#cluster)));
   }
 
   /**
@@ -159,16 +174,18 @@ export class Admin {
    * @param names The topics to describe. Defaults to all topics, including internal ones.
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if a topic does not exist
    */
-  async describeTopics(
+  describeTopics(
     names: readonly string[] | null = null,
     options: DescribeOptions = {},
   ): Promise<TopicDescription[]> {
-    return describeTopics(this.#calls, names && listOf(names, 'name'), options);
+    return this.#calls.run(options, (calls) =>
+      describeTopics(calls, names && listOf(names, 'name'), options),
+    );
   }
 
   /** Increases a topic's partition count to `total`. Existing records stay in their partitions. */
-  createPartitions(topic: string, total: number): Promise<void> {
-    return createPartitions(this.#calls, topic, total);
+  createPartitions(topic: string, total: number, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, (calls) => createPartitions(calls, topic, total));
   }
 
   /**
@@ -177,18 +194,22 @@ export class Admin {
    * (`{ brokerLogger: 1 }`), or the cluster-wide defaults (`{ broker: 'all' }`).
    * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
-  async alterConfigs(
+  alterConfigs(
     of: string | TopicConfigResource | GroupConfigResource | BrokerConfigResource | BrokerLoggerResource,
     configs: Readonly<Record<string, string | number | boolean | null>>,
+    options?: CallOptions,
   ): Promise<void> {
-    await this.#calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
+    return this.#calls.run(options, async (calls) => {
+      await calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
+    });
   }
 
   /** Returns all configs of a topic, group or broker, or a broker's log levels. `{ broker: 'all' }` returns the configs set cluster-wide. */
   describeConfigs(
     of: TopicConfigResource | GroupConfigResource | BrokerConfigResource | BrokerLoggerResource,
+    options?: CallOptions,
   ): Promise<ConfigDescription[]> {
-    return this.#calls.retry(() => describeConfigs(this.#cluster, of));
+    return this.#calls.run(options, (calls) => calls.retry(() => describeConfigs(this.#cluster, of)));
   }
 
   /**
@@ -196,57 +217,62 @@ export class Admin {
    * `null` removes a quota. The most specific quota applies, and a user quota takes precedence over a client
    * id quota.
    */
-  async alterQuotas(
+  alterQuotas(
     of: QuotaEntity,
     quotas: { readonly [K in keyof ClientQuotas]: number | null },
+    options?: CallOptions,
   ): Promise<void> {
-    const { alterQuotas } = await operations();
-    await this.#calls.change(undefined, (attempt) => alterQuotas(this.#cluster, of, quotas, attempt));
+    return this.#calls.run(options, async (calls) => {
+      const { alterQuotas } = await operations();
+      await calls.change(undefined, (attempt) => alterQuotas(this.#cluster, of, quotas, attempt));
+    });
   }
 
   /** Lists all configured client quotas. */
-  async describeQuotas(): Promise<QuotaDescription[]> {
-    const { describeQuotas } = await operations();
-    return this.#calls.retry(() => describeQuotas(this.#cluster));
+  describeQuotas(options?: CallOptions): Promise<QuotaDescription[]> {
+    return this.#calls.run(options, async (calls) => {
+      const { describeQuotas } = await operations();
+      return calls.retry(() => describeQuotas(this.#cluster));
+    });
   }
 
   /** Returns the cluster id, the brokers and the active controller. */
-  async describeCluster({
-    includeFenced = true,
-    includeAuthorizedOperations = false,
-  }: DescribeClusterOptions = {}): Promise<ClusterDescription> {
+  async describeCluster(options: DescribeClusterOptions = {}): Promise<ClusterDescription> {
+    const { includeFenced = true, includeAuthorizedOperations = false } = options;
     const request = {
       includeFencedBrokers: includeFenced,
       ...(includeAuthorizedOperations && { includeClusterAuthorizedOperations: true }),
     };
-    return this.#calls.retry(async () => {
-      const response = await this.#cluster.sendHedged(DescribeCluster, request);
-      check(response);
-      return clusterDescription(response);
-    });
+    return this.#calls.run(options, (calls) =>
+      calls.retry(async () => {
+        const response = await this.#cluster.sendHedged(DescribeCluster, request);
+        check(response);
+        return clusterDescription(response);
+      }),
+    );
   }
 
   /**
    * Reports the health of the brokers, the metadata quorum and every partition. Details are null if a broker does
    * not respond within 2 seconds, or if the caller is not authorized to describe them.
    */
-  async describeHealth(): Promise<ClusterHealth> {
-    return (await operations()).describeHealth(this);
+  describeHealth(options?: CallOptions): Promise<ClusterHealth> {
+    return this.#run(options, async (admin) => (await operations()).describeHealth(admin));
   }
 
   /** Returns the running backups and the last complete one. Requires feature level 13. */
-  async describeBackups(): Promise<BackupStatus> {
-    return (await operations()).describeBackups(this.#calls);
+  describeBackups(options?: CallOptions): Promise<BackupStatus> {
+    return this.#calls.run(options, async (calls) => (await operations()).describeBackups(calls));
   }
 
   /** Returns the mirrors that copy topics into this cluster, with their lag. Requires feature level 16. */
-  async describeMirrors(): Promise<MirrorStatus[]> {
-    return (await operations()).describeMirrors(this.#calls);
+  describeMirrors(options?: CallOptions): Promise<MirrorStatus[]> {
+    return this.#calls.run(options, async (calls) => (await operations()).describeMirrors(calls));
   }
 
   /** Returns the leader, voters and observers of the metadata quorum, and the cluster's feature level. */
-  async describeQuorum(): Promise<QuorumDescription> {
-    return (await operations()).describeQuorum(this.#calls);
+  describeQuorum(options?: CallOptions): Promise<QuorumDescription> {
+    return this.#calls.run(options, async (calls) => (await operations()).describeQuorum(calls));
   }
 
   /**
@@ -255,8 +281,11 @@ export class Admin {
    * @throws KafkaError `VOTER_NOT_FOUND` if the node is not an observer, `DUPLICATE_VOTER` if it is already a
    * voter
    */
-  async addVoter(voter: VoterKey): Promise<void> {
-    return (await operations()).addVoter(this.#cluster, voter, this.#calls.limits());
+  addVoter(voter: VoterKey, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      const { addVoter } = await operations();
+      return calls.request((limits) => addVoter(this.#cluster, voter, limits));
+    });
   }
 
   /**
@@ -264,21 +293,27 @@ export class Admin {
    * @throws KafkaError `VOTER_NOT_FOUND` if the node is not a voter, `INVALID_REQUEST` if it is the only
    * voter
    */
-  async removeVoter(voter: VoterKey): Promise<void> {
-    return (await operations()).removeVoter(this.#cluster, voter, this.#calls.limits());
+  removeVoter(voter: VoterKey, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      const { removeVoter } = await operations();
+      return calls.request((limits) => removeVoter(this.#cluster, voter, limits));
+    });
   }
 
   /**
    * Removes a retired broker from the cluster, so that it is no longer reported as down or holds back upgrades.
    * @throws KafkaError `INVALID_REQUEST` if it is running, is a voter or has replicas, `BROKER_ID_NOT_REGISTERED`
    */
-  async unregisterBroker(brokerId: number): Promise<void> {
-    return (await operations()).unregisterBroker(this.#cluster, brokerId, this.#calls.limits());
+  unregisterBroker(brokerId: number, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      const { unregisterBroker } = await operations();
+      return calls.request((limits) => unregisterBroker(this.#cluster, brokerId, limits));
+    });
   }
 
   /** Lists all groups, sorted by name. */
-  listGroups(): Promise<GroupListing[]> {
-    return this.#calls.retry(() => listGroups(this.#cluster));
+  listGroups(options?: CallOptions): Promise<GroupListing[]> {
+    return this.#calls.run(options, (calls) => calls.retry(() => listGroups(this.#cluster)));
   }
 
   /**
@@ -290,7 +325,9 @@ export class Admin {
     options: DescribeOptions = {},
   ): Promise<GroupDescription[]> {
     const wanted = listOf(groupIds, 'groupId');
-    return Promise.all(wanted.map((groupId) => this.#describeGroup(groupId, options)));
+    return this.#run(options, (admin) =>
+      Promise.all(wanted.map((groupId) => admin.#describeGroup(groupId, options))),
+    );
   }
 
   async #describeGroup(groupId: string, options: DescribeOptions): Promise<GroupDescription> {
@@ -306,31 +343,32 @@ export class Admin {
   }
 
   /** Returns whether a share group with this id exists. */
-  async isShareGroup(groupId: string): Promise<boolean> {
-    return (await (await operations()).findShareGroup(this.#calls, groupId)) !== undefined;
+  isShareGroup(groupId: string, options?: CallOptions): Promise<boolean> {
+    return this.#calls.run(
+      options,
+      async (calls) => (await (await operations()).findShareGroup(calls, groupId)) !== undefined,
+    );
   }
 
   /**
    * Describes a group with its consumer lag per partition. The lag of an offline partition is null.
    * @throws KafkaError `GROUP_ID_NOT_FOUND` if the group does not exist
    */
-  async describeGroupLag(groupId: string, options: DescribeOptions = {}): Promise<GroupLag> {
-    const { groupLag } = await operations();
-    const group = await this.#describeGroup(groupId, options);
-    return { ...group, ...(await groupLag(this, group)) };
+  describeGroupLag(groupId: string, options: DescribeOptions = {}): Promise<GroupLag> {
+    return this.#run(options, async (admin) => {
+      const { groupLag } = await operations();
+      const group = await admin.#describeGroup(groupId, options);
+      return { ...group, ...(await groupLag(admin, group)) };
+    });
   }
 
   /**
    * Describes a stream processing application: its topology, instances, tasks and lag. Requires feature level 13.
    * @throws KafkaError `GROUP_ID_NOT_FOUND` if there is no streams group with this id
    */
-  async describeStreamsGroup(
-    groupId: string,
-    options: DescribeOptions = {},
-  ): Promise<StreamsGroupDescription> {
-    return (await operations()).describeStreamsGroup(
-      this.#calls,
-      await this.describeGroupLag(groupId, options),
+  describeStreamsGroup(groupId: string, options: DescribeOptions = {}): Promise<StreamsGroupDescription> {
+    return this.#run(options, async (admin) =>
+      (await operations()).describeStreamsGroup(admin.#calls, await admin.describeGroupLag(groupId, options)),
     );
   }
 
@@ -340,30 +378,37 @@ export class Admin {
    * @throws KafkaError `NON_EMPTY_GROUP` if an instance is running, or `GROUP_ID_NOT_FOUND`. If the caller may not
    * delete the group or one of the topics, it fails with an authorization error before it deletes anything.
    */
-  async resetStreamsGroup(
+  resetStreamsGroup(
     groupId: string,
-    options: { readonly dryRun?: boolean } = {},
+    options: { readonly dryRun?: boolean } & CallOptions = {},
   ): Promise<StreamsReset> {
-    return (await operations()).resetStreamsGroup(this, this.#calls, groupId, options);
+    return this.#run(options, async (admin) =>
+      (await operations()).resetStreamsGroup(admin, admin.#calls, groupId, options),
+    );
   }
 
   /** Deletes groups and their committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
-  async deleteGroups(groupIds: readonly string[]): Promise<void> {
-    for (const groupId of listOf(groupIds, 'groupId'))
-      await this.#calls.change('GROUP_ID_NOT_FOUND', () => deleteGroup(this.#cluster, groupId));
+  deleteGroups(groupIds: readonly string[], options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      for (const groupId of listOf(groupIds, 'groupId'))
+        await calls.change('GROUP_ID_NOT_FOUND', () => deleteGroup(this.#cluster, groupId));
+    });
   }
 
   /** Looks up the offset that `spec` selects in each partition. The results are in the order of `partitions`. */
   async listOffsets(
     partitions: readonly TopicPartition[],
     spec: OffsetSpec,
-    { isolationLevel = 'read_uncommitted' }: ListOffsetsOptions = {},
+    options: ListOffsetsOptions = {},
   ): Promise<ListedOffset[]> {
+    const { isolationLevel = 'read_uncommitted' } = options;
     const timestamp = typeof spec === 'string' ? TIMESTAMP_OF[spec] : spec.timestamp;
-    return this.#calls.sendToLeaders(partitions, async ({ topic, partition }, metadata) => {
-      const listed = await listOffset(this.#cluster, topic, metadata, timestamp, ISOLATION[isolationLevel]);
-      return { topic, partition, ...listed };
-    });
+    return this.#calls.run(options, (calls) =>
+      calls.sendToLeaders(partitions, async ({ topic, partition }, metadata) => {
+        const listed = await listOffset(this.#cluster, topic, metadata, timestamp, ISOLATION[isolationLevel]);
+        return { topic, partition, ...listed };
+      }),
+    );
   }
 
   /**
@@ -372,7 +417,7 @@ export class Admin {
    * @throws KafkaError `OFFSET_OUT_OF_RANGE` for an offset beyond the end, `POLICY_VIOLATION` for a compacted
    * topic
    */
-  async deleteRecords(before: readonly PartitionOffset[]): Promise<PartitionOffset[]> {
+  async deleteRecords(before: readonly PartitionOffset[], options?: CallOptions): Promise<PartitionOffset[]> {
     const wanted = listOf(before, '{ topic, partition, offset }');
     // Reject negative offsets. `listOffsets` returns -1 for "not found", but DeleteRecords treats -1 as the
     // end of the log, so passing that result here would delete every record.
@@ -381,25 +426,30 @@ export class Admin {
       const message = `deleteRecords: the offset must be a non-negative integer, not ${wrong.offset}`;
       throw new ClientError('INVALID_CONFIG', message);
     }
-    const { deleteRecords } = await operations();
-    return this.#calls.sendToLeaders(wanted, async (requested, metadata) => {
-      const offset = await deleteRecords(this.#cluster, requested, metadata);
-      return { topic: requested.topic, partition: requested.partition, offset };
+    return this.#calls.run(options, async (calls) => {
+      const { deleteRecords } = await operations();
+      return calls.sendToLeaders(wanted, async (requested, metadata) => {
+        const offset = await deleteRecords(this.#cluster, requested, metadata);
+        return { topic: requested.topic, partition: requested.partition, offset };
+      });
     });
   }
 
   /** Returns a group's committed offsets, sorted by topic and partition. */
-  fetchOffsets(groupId: string): Promise<CommittedOffset[]> {
-    return this.#calls.retry(() =>
-      this.#cluster.acrossSwitch(() => committedOffsets(this.#cluster, groupId)),
+  fetchOffsets(groupId: string, options?: CallOptions): Promise<CommittedOffset[]> {
+    return this.#calls.run(options, (calls) =>
+      calls.retry(() => this.#cluster.acrossSwitch(() => committedOffsets(this.#cluster, groupId))),
     );
   }
 
   /** Sets a group's committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
-  alterOffsets(groupId: string, offsets: readonly PartitionOffset[]): Promise<void> {
-    const { deadlineMs, signal } = this.#calls.limits();
-    const alter = () => alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs);
-    return abortable(this.#cluster.acrossSwitch(alter), signal);
+  alterOffsets(groupId: string, offsets: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, (calls) =>
+      calls.request(({ deadlineMs, signal }) => {
+        const alter = () => alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs);
+        return abortable(this.#cluster.acrossSwitch(alter), signal);
+      }),
+    );
   }
 
   /**
@@ -410,9 +460,12 @@ export class Admin {
     groupId: string,
     target: OffsetResetTarget,
     partitions?: readonly TopicPartition[],
+    options?: CallOptions,
   ): Promise<OffsetChange[]> {
     const selected = partitions && listOf(partitions, '{ topic, partition }');
-    return (await operations()).planOffsetReset(this, groupId, target, selected);
+    return this.#run(options, async (admin) =>
+      (await operations()).planOffsetReset(admin, groupId, target, selected),
+    );
   }
 
   /**
@@ -420,168 +473,202 @@ export class Admin {
    * @param partitions Defaults to the partitions in `target.offsets`, or else to all with a committed offset.
    * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
    */
-  async resetOffsets(
+  resetOffsets(
     groupId: string,
     target: OffsetResetTarget,
     partitions?: readonly TopicPartition[],
+    options?: CallOptions,
   ): Promise<OffsetChange[]> {
-    const changes = await this.planOffsetReset(groupId, target, partitions);
-    const offsets = changes.map(({ topic, partition, newOffset }) => ({
-      topic,
-      partition,
-      offset: newOffset,
-    }));
-    if (offsets.length === 0) return changes;
-    if (await this.isShareGroup(groupId)) await this.alterShareOffsets(groupId, offsets);
-    else {
-      const commits = await this.fetchOffsets(groupId);
-      const metadata = (await operations()).metadataOfMovedOffset(commits.map((commit) => commit.metadata));
-      await this.alterOffsets(groupId, metadata ? offsets.map((each) => ({ ...each, metadata })) : offsets);
-    }
-    return changes;
+    return this.#run(options, async (admin) => {
+      const changes = await admin.planOffsetReset(groupId, target, partitions);
+      const offsets = changes.map(({ topic, partition, newOffset }) => ({
+        topic,
+        partition,
+        offset: newOffset,
+      }));
+      if (offsets.length === 0) return changes;
+      if (await admin.isShareGroup(groupId)) await admin.alterShareOffsets(groupId, offsets);
+      else {
+        const commits = await admin.fetchOffsets(groupId);
+        const metadata = (await operations()).metadataOfMovedOffset(commits.map((commit) => commit.metadata));
+        await admin.alterOffsets(
+          groupId,
+          metadata ? offsets.map((each) => ({ ...each, metadata })) : offsets,
+        );
+      }
+      return changes;
+    });
   }
 
   /** Returns a share group's start offsets and lag, sorted by topic and partition. */
-  async fetchShareOffsets(groupId: string): Promise<ShareGroupOffset[]> {
-    return (await operations()).fetchShareOffsets(this.#calls, groupId);
+  fetchShareOffsets(groupId: string, options?: CallOptions): Promise<ShareGroupOffset[]> {
+    return this.#calls.run(options, async (calls) => (await operations()).fetchShareOffsets(calls, groupId));
   }
 
   /**
    * Sets a share group's start offsets. All records from there on are delivered again, even if they were acknowledged.
    * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
    */
-  async alterShareOffsets(groupId: string, offsets: readonly PartitionOffset[]): Promise<void> {
+  async alterShareOffsets(
+    groupId: string,
+    offsets: readonly PartitionOffset[],
+    options?: CallOptions,
+  ): Promise<void> {
     const wanted = listOf(offsets, '{ topic, partition, offset }');
-    return (await operations()).alterShareOffsets(this.#calls, groupId, wanted);
+    return this.#calls.run(options, async (calls) =>
+      (await operations()).alterShareOffsets(calls, groupId, wanted),
+    );
   }
 
   /**
    * Deletes a share group's start offsets and delivery state in the given topics.
    * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
    */
-  async deleteShareOffsets(groupId: string, topics: readonly string[]): Promise<void> {
-    return (await operations()).deleteShareOffsets(this.#calls, groupId, listOf(topics, 'topic'));
+  deleteShareOffsets(groupId: string, topics: readonly string[], options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) =>
+      (await operations()).deleteShareOffsets(calls, groupId, listOf(topics, 'topic')),
+    );
   }
 
   /** Returns the sorted names of the queues whose topic configs the caller is authorized to describe. */
-  async listQueues(): Promise<string[]> {
-    return (await queues()).listQueues(this.#calls);
+  listQueues(options?: CallOptions): Promise<string[]> {
+    return this.#calls.run(options, async (calls) => (await queues()).listQueues(calls));
   }
 
   /**
    * Counts a queue's jobs by state. Parts that are unavailable are left out and reported in `problems`.
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the queue does not exist
    */
-  async describeQueue(name: string): Promise<QueueDescription> {
-    return (await queues()).describeQueue(this.#calls, name);
+  describeQueue(name: string, options?: CallOptions): Promise<QueueDescription> {
+    return this.#calls.run(options, async (calls) => (await queues()).describeQueue(calls, name));
   }
 
   /** Describes all queues that `listQueues` returns. */
-  async describeQueues(): Promise<QueueDescription[]> {
-    return (await queues()).describeQueues(this.#calls);
+  describeQueues(options?: CallOptions): Promise<QueueDescription[]> {
+    return this.#calls.run(options, async (calls) => (await queues()).describeQueues(calls));
   }
 
   /**
    * Returns the keys with the most unfinished jobs in a queue. Requires feature level 23, and READ on its topics.
    * @throws KafkaError `INVALID_CONFIG` unless the queue has the option `fairness: 'key'`
    */
-  async listQueueKeys(queue: string, options: ListQueueKeysOptions = {}): Promise<QueueKeys> {
-    return (await import('./queues/keys.ts')).listQueueKeys(this.#calls, queue, options);
+  listQueueKeys(queue: string, options: ListQueueKeysOptions = {}): Promise<QueueKeys> {
+    return this.#calls.run(options, async (calls) =>
+      (await import('./queues/keys.ts')).listQueueKeys(calls, queue, options),
+    );
   }
 
   /**
    * Permanently deletes a queue with its jobs, schedules, dead letters and settings. Returns the deleted topics.
    * @throws KafkaError `NON_EMPTY_GROUP` if the queue has workers, `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist
    */
-  async deleteQueue(name: string): Promise<string[]> {
-    return (await queues()).deleteQueue(this.#calls, name);
+  deleteQueue(name: string, options?: CallOptions): Promise<string[]> {
+    return this.#calls.run(options, async (calls) => (await queues()).deleteQueue(calls, name));
   }
 
   /** Returns one page of a queue's waiting, running and retrying jobs, highest priority first. */
-  async listJobs(queue: string, options: ListJobsOptions = {}): Promise<JobPage> {
-    return (await queues()).listAllJobs(this.#calls, queue, options);
+  listJobs(queue: string, options: ListJobsOptions = {}): Promise<JobPage> {
+    return this.#calls.run(options, async (calls) => (await queues()).listAllJobs(calls, queue, options));
   }
 
   /**
    * Finds a job by its id: through its status if it is tracked, and otherwise among the queue's delayed jobs,
    * unfinished jobs (by a scan) and dead letters. Returns undefined for a completed job without a status.
    */
-  async findJob(queue: string, id: string): Promise<FoundJob | undefined> {
-    return (await queues()).findJob(this.#calls, queue, id);
+  findJob(queue: string, id: string, options?: CallOptions): Promise<FoundJob | undefined> {
+    return this.#calls.run(options, async (calls) => (await queues()).findJob(calls, queue, id));
   }
 
   /** Cancels an unfinished tracked job, or any other job that is not running. It finds the job as `findJob` does. */
-  async cancelJob(queue: string, id: string): Promise<boolean> {
-    return (await queues()).cancelJob(this.#calls, queue, id);
+  cancelJob(queue: string, id: string, options?: CallOptions): Promise<boolean> {
+    return this.#calls.run(options, async (calls) => (await queues()).cancelJob(calls, queue, id));
   }
 
   /** Pauses or resumes all workers of a queue. Requires feature level 15. */
-  async setQueuePaused(queue: string, isPaused: boolean): Promise<void> {
-    await (await queues()).setQueuePaused(this.#calls, queue, isPaused);
+  setQueuePaused(queue: string, isPaused: boolean, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      await (await queues()).setQueuePaused(calls, queue, isPaused);
+    });
   }
 
   /** Removes the jobs of a queue that wait for a worker or for a retry. Requires feature level 15. */
-  async drainQueue(queue: string, options: DrainOptions = {}): Promise<DrainedJobs> {
-    return (await queues()).drainQueue(this.#calls, queue, options);
+  drainQueue(queue: string, options: DrainOptions = {}): Promise<DrainedJobs> {
+    return this.#calls.run(options, async (calls) => (await queues()).drainQueue(calls, queue, options));
   }
 
   /** Returns one page of a queue's dead letters, oldest first. */
-  async listDeadLetters(queue: string, options: ListDeadLettersOptions = {}): Promise<DeadLetterPage> {
-    return (await queues()).listAllDeadLetters(this.#calls, queue, options);
+  listDeadLetters(queue: string, options: ListDeadLettersOptions = {}): Promise<DeadLetterPage> {
+    return this.#calls.run(options, async (calls) =>
+      (await queues()).listAllDeadLetters(calls, queue, options),
+    );
   }
 
   /**
    * Moves dead letters back into their queue, where they start again with their first attempt. Each one moves exactly
    * once, even if calls overlap or are repeated after a failure. Up to 5,000 dead letters or 16 MiB move atomically.
    */
-  async redriveDeadLetters(
+  redriveDeadLetters(
     queue: string,
     selection: DeadLetterSelection,
     options: RemoveDeadLettersOptions = {},
   ): Promise<RemovedDeadLetters> {
-    return (await queues()).removeAllDeadLetters(this.#calls, queue, 'redrive', selection, options);
+    return this.#calls.run(options, async (calls) =>
+      (await queues()).removeAllDeadLetters(calls, queue, 'redrive', selection, options),
+    );
   }
 
   /** Permanently discards dead letters. Their records stay on disk until all older dead letters are removed too. */
-  async purgeDeadLetters(
+  purgeDeadLetters(
     queue: string,
     selection: DeadLetterSelection,
     options: RemoveDeadLettersOptions = {},
   ): Promise<RemovedDeadLetters> {
-    return (await queues()).removeAllDeadLetters(this.#calls, queue, 'purge', selection, options);
+    return this.#calls.run(options, async (calls) =>
+      (await queues()).removeAllDeadLetters(calls, queue, 'purge', selection, options),
+    );
   }
 
   /** Lists transactional ids with the state of their latest transaction. */
-  async listTransactions({ open = false }: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
-    const { listTransactions } = await operations();
-    return this.#calls.retry(() => listTransactions(this.#cluster, open));
+  async listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
+    const { open = false } = options;
+    return this.#calls.run(options, async (calls) => {
+      const { listTransactions } = await operations();
+      return calls.retry(() => listTransactions(this.#cluster, open));
+    });
   }
 
   /**
    * Returns the producer and latest transaction of an id. An unknown id fails with
    * `TRANSACTIONAL_ID_NOT_FOUND`.
    */
-  async describeTransaction(transactionalId: string): Promise<TransactionDescription> {
-    const { describeTransaction } = await operations();
-    return this.#calls.retry(() => describeTransaction(this.#cluster, transactionalId));
+  describeTransaction(transactionalId: string, options?: CallOptions): Promise<TransactionDescription> {
+    return this.#calls.run(options, async (calls) => {
+      const { describeTransaction } = await operations();
+      return calls.retry(() => describeTransaction(this.#cluster, transactionalId));
+    });
   }
 
   /** Aborts the open transaction of a transactional id, if there is one, and fences its producer. */
-  async abortTransaction(transactionalId: string): Promise<void> {
-    const { abortTransaction } = await operations();
-    return this.#calls.retry(() => abortTransaction(this.#cluster, transactionalId));
+  abortTransaction(transactionalId: string, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => {
+      const { abortTransaction } = await operations();
+      return calls.retry(() => abortTransaction(this.#cluster, transactionalId));
+    });
   }
 
   /**
    * Returns a broker's disk usage, and the size and offset range of each replica on it.
    * @param of The partitions to include. Defaults to all.
    */
-  async describeLogDirs(
+  describeLogDirs(
     broker: number,
     of: readonly TopicPartition[] | null = null,
+    options?: CallOptions,
   ): Promise<LogDirDescription[]> {
-    const { describeLogDirs } = await operations();
-    return this.#calls.retry(() => describeLogDirs(this.#cluster, broker, of));
+    return this.#calls.run(options, async (calls) => {
+      const { describeLogDirs } = await operations();
+      return calls.retry(() => describeLogDirs(this.#cluster, broker, of));
+    });
   }
 
   /**
@@ -591,15 +678,18 @@ export class Admin {
    */
   async electLeaders(
     partitions: readonly TopicPartition[] | null = null,
-    { unclean = false }: ElectLeadersOptions = {},
+    options: ElectLeadersOptions = {},
   ): Promise<ElectionResult[]> {
-    const { electLeaders } = await operations();
-    const attempt = (number: number) =>
-      electLeaders(this.#cluster, partitions, { unclean, timeoutMs: this.#calls.timeoutMs }, number);
-    // Do not retry an unclean election that may already have succeeded. If the leader that it elected is
-    // briefly down, the retry would elect another replica and lose the records written since the first
-    // election.
-    return unclean ? this.#calls.changeOnce(attempt) : this.#calls.retry(attempt);
+    const { unclean = false } = options;
+    return this.#calls.run(options, async (calls) => {
+      const { electLeaders } = await operations();
+      const attempt = (number: number) =>
+        electLeaders(this.#cluster, partitions, { unclean, timeoutMs: calls.timeoutMs }, number);
+      // Do not retry an unclean election that may already have succeeded. If the leader that it elected is
+      // briefly down, the retry would elect another replica and lose the records written since the first
+      // election.
+      return unclean ? calls.changeOnce(attempt) : calls.retry(attempt);
+    });
   }
 
   /**
@@ -607,21 +697,23 @@ export class Admin {
    * wait for completion: a partition stays available and switches over once its new replicas are in sync.
    * Check the `error` of each result.
    */
-  alterPartitionReassignments(reassignments: readonly NewReassignment[]): Promise<ReassignmentResult[]> {
+  alterPartitionReassignments(
+    reassignments: readonly NewReassignment[],
+    options?: CallOptions,
+  ): Promise<ReassignmentResult[]> {
     const wanted = listOf(reassignments, '{ topic, partition, replicas }');
-    return operations().then(({ alterReassignments }) =>
-      this.#calls.retry((attempt) =>
-        alterReassignments(this.#cluster, wanted, this.#calls.timeoutMs, attempt),
-      ),
-    );
+    return this.#calls.run(options, async (calls) => {
+      const { alterReassignments } = await operations();
+      return calls.retry((attempt) => alterReassignments(this.#cluster, wanted, calls.timeoutMs, attempt));
+    });
   }
 
   /**
    * Plans reassignments that spread replicas and preferred leaders evenly over racks and brokers. Fenced and cordoned
    * brokers get no new replicas. Nothing moves until you pass the plan to `alterPartitionReassignments`.
    */
-  async planRebalance(): Promise<PlannedReassignment[]> {
-    return (await operations()).planRebalance(this);
+  planRebalance(options?: CallOptions): Promise<PlannedReassignment[]> {
+    return this.#run(options, async (admin) => (await operations()).planRebalance(admin));
   }
 
   /**
@@ -630,52 +722,60 @@ export class Admin {
    * @throws KafkaError `INVALID_REPLICATION_FACTOR` if too few brokers would remain for a partition
    * @throws ClientError `INVALID_CONFIG` if the broker does not exist
    */
-  async planDrain(broker: number): Promise<PlannedReassignment[]> {
-    return (await operations()).planDrain(this, broker);
+  planDrain(broker: number, options?: CallOptions): Promise<PlannedReassignment[]> {
+    return this.#run(options, async (admin) => (await operations()).planDrain(admin, broker));
   }
 
   /** Lists the partition reassignments in progress. */
-  async listPartitionReassignments(): Promise<OngoingReassignment[]> {
-    const { listReassignments } = await operations();
-    return this.#calls.retry((attempt) => listReassignments(this.#cluster, this.#calls.timeoutMs, attempt));
+  listPartitionReassignments(options?: CallOptions): Promise<OngoingReassignment[]> {
+    return this.#calls.run(options, async (calls) => {
+      const { listReassignments } = await operations();
+      return calls.retry((attempt) => listReassignments(this.#cluster, calls.timeoutMs, attempt));
+    });
   }
 
   /** Lists the ACL entries that match all given fields. By default, lists all entries. */
-  listAcls(wanted: Partial<AclEntry> = {}): Promise<AclEntry[]> {
-    return this.#calls.retry(async () => (await security()).listAcls(this.#cluster, wanted));
+  listAcls(wanted: Partial<AclEntry> = {}, options?: CallOptions): Promise<AclEntry[]> {
+    return this.#calls.run(options, (calls) =>
+      calls.retry(async () => (await security()).listAcls(this.#cluster, wanted)),
+    );
   }
 
   /** Creates ACL entries. Creating an entry that already exists has no effect. */
-  createAcls(entries: readonly NewAclEntry[]): Promise<void> {
+  createAcls(entries: readonly NewAclEntry[], options?: CallOptions): Promise<void> {
     const wanted = listOf(entries, '{ permission, principal, operation, resource, name }');
-    return this.#calls.retry(async (attempt) =>
-      (await security()).createAcls(this.#cluster, wanted, attempt),
+    return this.#calls.run(options, (calls) =>
+      calls.retry(async (attempt) => (await security()).createAcls(this.#cluster, wanted, attempt)),
     );
   }
 
   /** Deletes the ACL entries that match all given fields, and returns them. `{}` matches every entry. */
-  deleteAcls(wanted: Partial<AclEntry>): Promise<AclEntry[]> {
-    return this.#calls.retry(async (attempt) =>
-      (await security()).deleteAcls(this.#cluster, wanted, attempt),
+  deleteAcls(wanted: Partial<AclEntry>, options?: CallOptions): Promise<AclEntry[]> {
+    return this.#calls.run(options, (calls) =>
+      calls.retry(async (attempt) => (await security()).deleteAcls(this.#cluster, wanted, attempt)),
     );
   }
 
   /** Lists the users that have SCRAM credentials. */
-  listUsers(): Promise<UserListing[]> {
-    return this.#calls.retry(async () => (await security()).listUsers(this.#cluster));
+  listUsers(options?: CallOptions): Promise<UserListing[]> {
+    return this.#calls.run(options, (calls) =>
+      calls.retry(async () => (await security()).listUsers(this.#cluster)),
+    );
   }
 
   /** Creates a SCRAM-SHA-256 user or changes its password. Only a salted hash of the password is sent. */
-  setPassword(user: string, password: string): Promise<void> {
-    return this.#calls.retry(async (attempt) =>
-      (await security()).setPassword(this.#cluster, user, password, attempt),
+  setPassword(user: string, password: string, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, (calls) =>
+      calls.retry(async (attempt) => (await security()).setPassword(this.#cluster, user, password, attempt)),
     );
   }
 
   /** Deletes a user's credentials. Connections that are already authenticated stay open. */
-  deleteUser(user: string): Promise<void> {
-    return this.#calls.change('RESOURCE_NOT_FOUND', async (attempt) =>
-      (await security()).deleteUser(this.#cluster, user, attempt),
+  deleteUser(user: string, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, (calls) =>
+      calls.change('RESOURCE_NOT_FOUND', async (attempt) =>
+        (await security()).deleteUser(this.#cluster, user, attempt),
+      ),
     );
   }
 }

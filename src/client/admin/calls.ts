@@ -1,3 +1,22 @@
+/**
+ * Retries admin requests until their deadline, switching nodes if one is down, so that a controller failover
+ * only causes a delay. Any broker accepts these requests and forwards them to the active controller if
+ * needed.
+ */
+
+import { asError } from '../../platform/as-error.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
+import type { TopicPartition } from '../consumer/options.ts';
+import { ClientError } from '../errors.ts';
+import { bounded, type CallOptions, withEitherSignal } from '../waiting.ts';
+import { retryAtMostOnce, retryChange } from './retry.ts';
+import type { AdminOptions } from './types.ts';
+
+const RETRY_MS = 30_000;
+/** A step that watches the deadline itself, such as the wait for a topic, gets this long to report its better error. */
+const GRACE_MS = 50;
 /** The timeout of optional requests, so that one dead broker does not delay a report on the others. */
 export const BEST_EFFORT_TIMEOUT_MS = 2000;
 
@@ -7,27 +26,20 @@ export function ignoreFailure(error: unknown): undefined {
   return undefined;
 }
 
-/**
- * Retries admin requests until their deadline, switching nodes if one is down, so that a controller failover
- * only causes a delay. Any broker accepts these requests and forwards them to the active controller if
- * needed.
- */
-
-import { KafkaError } from '../../protocol/errors.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
-import type { TopicPartition } from '../consumer/options.ts';
-import { ClientError } from '../errors.ts';
-import { atMostUntil } from '../waiting.ts';
-import { retryAtMostOnce, retryChange } from './retry.ts';
-import type { AdminOptions } from './types.ts';
+/** The monotonic deadline and the abort signal of one request. */
+interface RequestLimits {
+  readonly deadlineMs: number;
+  readonly signal: AbortSignal | undefined;
+}
 
 export class AdminCalls {
   readonly cluster: Cluster;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  /** True if the application has set `timeoutMs`, which then also ends an attempt in flight. */
+  readonly isStrict: boolean;
 
-  constructor(cluster: Cluster, { timeoutMs = 30_000, signal }: AdminOptions) {
+  constructor(cluster: Cluster, { timeoutMs = RETRY_MS, signal }: AdminOptions, isStrict = false) {
     if (!Number.isInteger(timeoutMs) || timeoutMs < 1) {
       const message = `admin: timeoutMs must be a positive integer, not ${timeoutMs}`;
       throw new ClientError('INVALID_CONFIG', message);
@@ -35,31 +47,50 @@ export class AdminCalls {
     this.cluster = cluster;
     this.timeoutMs = timeoutMs;
     this.signal = signal;
+    this.isStrict = isStrict;
+  }
+
+  /** Bounds a whole call, whose requests must go through the `calls` that `work` receives. */
+  run<T>(options: CallOptions | undefined, work: (calls: AdminCalls) => Promise<T>): Promise<T> {
+    return bounded(this.cluster, options, async (limit) => {
+      if (!limit.signal) return await work(this);
+      const own = options?.timeoutMs;
+      const timeoutMs = own ? Math.max(own, RETRY_MS) : this.timeoutMs;
+      return await withEitherSignal(limit.signal, this.signal, (signal) =>
+        work(new AdminCalls(this.cluster, { timeoutMs, signal }, this.isStrict && !own)),
+      );
+    });
+  }
+
+  /** Runs one request with its retries. */
+  request<T>(send: (limits: RequestLimits) => Promise<T>): Promise<T> {
+    const limits = this.limits();
+    if (!this.isStrict) return send(limits);
+    return bounded(
+      this.cluster,
+      { timeoutMs: Math.min(this.timeoutMs + GRACE_MS, 2 ** 31 - 1), signal: this.signal },
+      ({ signal }) => send({ ...limits, signal }),
+      ({ cause }) => {
+        const message = `no response within ${this.timeoutMs} ms (timeoutMs)${cause ? `: ${asError(cause).message}` : ''}`;
+        return new KafkaError('REQUEST_TIMED_OUT', message, { cause });
+      },
+    );
   }
 
   /** Returns the monotonic deadline and the abort signal for a call that starts now. */
-  limits(): { readonly deadlineMs: number; readonly signal: AbortSignal | undefined } {
+  limits(): RequestLimits {
     const deadlineMs = this.cluster.runtime.clock.monotonicMs() + this.timeoutMs;
     return { deadlineMs, signal: this.signal };
   }
 
-  /**
-   * Returns the result of an optional request, or undefined if it fails or exceeds `BEST_EFFORT_TIMEOUT_MS`.
-   * This needs its own timer, because the retry deadline does not interrupt an attempt that is in flight.
-   */
-  async bestEffort<T>(request: Promise<T>): Promise<T | undefined> {
-    const { runtime } = this.cluster;
-    let result: T | undefined;
-    const settled = request.then((value) => {
-      result = value;
-    }, ignoreFailure);
-    await atMostUntil(runtime, runtime.clock.monotonicMs() + BEST_EFFORT_TIMEOUT_MS, settled);
-    return result;
+  /** Returns the result of an optional request, or undefined if it fails or exceeds `BEST_EFFORT_TIMEOUT_MS`. */
+  bestEffort<T>(request: Promise<T>): Promise<T | undefined> {
+    return bounded(this.cluster, { timeoutMs: BEST_EFFORT_TIMEOUT_MS }, () => request).catch(ignoreFailure);
   }
 
   /** Retries an idempotent request. */
   retry<T>(attempt: (number: number) => Promise<T>): Promise<T> {
-    return this.cluster.retry(this.limits().deadlineMs, attempt, this.signal);
+    return this.request(({ deadlineMs, signal }) => this.cluster.retry(deadlineMs, attempt, signal));
   }
 
   /**
@@ -70,12 +101,16 @@ export class AdminCalls {
     doneCode: KafkaError['code'] | undefined,
     attempt: (number: number, maybeDone: boolean) => Promise<T>,
   ): Promise<T> {
-    return retryChange(this.cluster, this.limits().deadlineMs, doneCode, attempt, this.signal);
+    return this.request(({ deadlineMs, signal }) =>
+      retryChange(this.cluster, deadlineMs, doneCode, attempt, signal),
+    );
   }
 
   /** Retries a change only while it is certain that no earlier attempt took effect. */
   changeOnce<T>(attempt: (number: number) => Promise<T>): Promise<T> {
-    return retryAtMostOnce(this.cluster, this.limits().deadlineMs, attempt, this.signal);
+    return this.request(({ deadlineMs, signal }) =>
+      retryAtMostOnce(this.cluster, deadlineMs, attempt, signal),
+    );
   }
 
   /** Sends a request to the leader of each partition, retrying with fresh metadata after a failure. */

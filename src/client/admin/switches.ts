@@ -2,7 +2,7 @@
 
 import { DescribeFreezes, FREEZE_STATE, type FreezeDescription } from '../../protocol/messages/freeze.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { atMostUntil } from '../waiting.ts';
+import { bounded } from '../waiting.ts';
 
 export interface SwitchNotice {
   /** False while clients wait for the switch. */
@@ -12,16 +12,9 @@ export interface SwitchNotice {
 
 /** Returns nothing if the request fails, as it does below its feature level or without a controller. */
 export async function describeSwitches(cluster: Cluster, timeoutMs = 2_000): Promise<SwitchNotice[]> {
-  const { clock, timers } = cluster.runtime;
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  let found: readonly FreezeDescription[] = [];
-  const request = cluster.sendHedged(DescribeFreezes, {}).then(({ freezes }) => {
-    found = freezes;
-  });
-  await atMostUntil(
-    { clock, timers },
-    deadlineMs,
-    request.catch(() => {}),
+  const found = await bounded(cluster, { timeoutMs }, () => cluster.sendHedged(DescribeFreezes, {})).then(
+    ({ freezes }) => freezes,
+    () => [],
   );
   return found.map((freeze) => ({ isFinished: freeze.state === FREEZE_STATE.moved, text: textOf(freeze) }));
 }

@@ -4,17 +4,21 @@ import type { Operation, Resource } from '../../protocol/access.ts';
 import type { Purpose } from '../../protocol/denials.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
 import type { TopicPartition } from '../consumer/options.ts';
+import type { CallOptions } from '../waiting.ts';
 
 /** The options of `client.admin()` and `admin.with()`. */
 export interface AdminOptions {
-  /** The time to keep retrying a request before it fails, in milliseconds. Default 30,000. */
+  /**
+   * The time limit of each request with its retries, in milliseconds. A call of many requests, such as `drainQueue`,
+   * can take longer. Default 30,000.
+   */
   readonly timeoutMs?: number;
   /** Aborting this signal fails pending operations with `ABORTED`. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The options of methods that describe topics, groups or the cluster. */
-export interface DescribeOptions {
+export interface DescribeOptions extends CallOptions {
   /** Adds `authorizedOperations`, the operations that the caller may perform, to the result. Default false. */
   readonly includeAuthorizedOperations?: boolean | undefined;
   /** @internal The caller is about to write or read the topics, so `createTopicsOnUse` applies. */
@@ -30,19 +34,19 @@ export interface DescribeClusterOptions extends DescribeOptions {
 }
 
 /** The options of `listOffsets`. */
-export interface ListOffsetsOptions {
+export interface ListOffsetsOptions extends CallOptions {
   /** With `read_committed`, the log ends at the last stable offset. Default `read_uncommitted`. */
   readonly isolationLevel?: 'read_uncommitted' | 'read_committed';
 }
 
 /** The options of `listTransactions`. */
-export interface ListTransactionsOptions {
+export interface ListTransactionsOptions extends CallOptions {
   /** If true, lists only the transactional ids whose latest transaction has not completed. Default false. */
   readonly open?: boolean | undefined;
 }
 
 /** The options of `electLeaders`. */
-export interface ElectLeadersOptions {
+export interface ElectLeadersOptions extends CallOptions {
   /** Lets an out-of-sync replica lead an offline partition, which can lose acknowledged records. Default false. */
   readonly unclean?: boolean | undefined;
 }

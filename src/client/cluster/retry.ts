@@ -1,8 +1,7 @@
 /** The retry loop of the client. */
 
-import { retry } from '../../platform/time/retry.ts';
 import { closedError, isRetriable } from '../errors.ts';
-import { abortable, abortedError } from '../waiting.ts';
+import { abortable, ChangeSignal, throwIfAborted } from '../waiting.ts';
 import { type BackoffLimits, retryDelayMs } from './backoff.ts';
 import type { ClientRuntime } from './rpc.ts';
 
@@ -14,27 +13,42 @@ export interface Retrier {
   noteRetry?(what: 'call', error: unknown, attempts: number): void;
 }
 
-/** Repeats `attempt` while it fails retriably, with backoff, until the deadline (monotonic). */
-export function retryUntil<T>(
+/** Replaces the rule that every retriable error is retried after the client's backoff. */
+interface RetryPolicy {
+  /** Returns the delay before the next attempt, or undefined if the error is final. */
+  delayMs(error: unknown, backoffMs: number): number | undefined;
+  /** Replaces the client's `noteRetry`. */
+  onRetry?(error: unknown, failures: number): void;
+}
+
+const RETRIABLE: RetryPolicy = {
+  delayMs: (error, backoffMs) => (isRetriable(error) ? backoffMs : undefined),
+};
+
+/**
+ * Repeats `attempt` while it fails retriably, with backoff. No retry starts after the deadline (monotonic), but a long
+ * attempt may still succeed. Only the signal, such as that of `bounded`, ends the wait for an attempt in flight.
+ */
+export async function retryUntil<T>(
   client: Retrier,
   deadlineMs: number,
   attempt: (number: number) => Promise<T>,
   signal?: AbortSignal | undefined,
+  policy = RETRIABLE,
 ): Promise<T> {
-  const { clock, timers, random } = client.runtime;
-  const result = retry(
-    timers,
-    (failures) => {
-      if (client.closed) throw closedError('client');
-      if (signal?.aborted) throw abortedError(signal);
-      return attempt(failures);
-    },
-    (error, failures) => {
-      const delayMs = retryDelayMs(client.limits, failures, random);
-      if (!isRetriable(error) || clock.monotonicMs() + delayMs >= deadlineMs) throw error;
-      client.noteRetry?.('call', error, failures);
-      return delayMs;
-    },
-  );
-  return abortable(result, signal);
+  const { runtime } = client;
+  for (let failures = 0; ; ) {
+    if (client.closed) throw closedError('client');
+    throwIfAborted(signal);
+    try {
+      return await abortable(attempt(failures), signal);
+    } catch (error) {
+      throwIfAborted(signal);
+      const delayMs = policy.delayMs(error, retryDelayMs(client.limits, ++failures, runtime.random));
+      if (delayMs === undefined || runtime.clock.monotonicMs() + delayMs >= deadlineMs) throw error;
+      if (policy.onRetry) policy.onRetry(error, failures);
+      else client.noteRetry?.('call', error, failures);
+      await new ChangeSignal(runtime).next(runtime.clock.monotonicMs() + delayMs, signal);
+    }
+  }
 }

@@ -9,13 +9,23 @@
 
 import { warnOfDefault } from '../../platform/editions.ts';
 import type { ClientEvents } from '../client-events.ts';
+import { type CloseOptions, closeWithin } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, type LogTruncationError } from '../errors.ts';
 import type { ConsumerMetrics } from '../metrics.ts';
 import { toTopicPartition } from '../topic-partition.ts';
 import type { ConsumerTracer } from '../tracing.ts';
-import { type Abortable, Alarm, abortable, abortedError, atMostUntil, ChangeSignal } from '../waiting.ts';
+import {
+  type Abortable,
+  Alarm,
+  abortedError,
+  atMostUntil,
+  bounded,
+  type CallOptions,
+  ChangeSignal,
+  untilAborted,
+} from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
 import { FetchPositions } from './fetch-positions.ts';
 import { Fetcher } from './fetcher.ts';
@@ -190,14 +200,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /**
    * Releases all partitions and leaves the group, committing offsets as `close` does. The consumer can then
-   * call `subscribe` or `assign` again.
+   * call `subscribe` or `assign` again. `timeoutMs` defaults to 10,000.
    */
-  unsubscribe({
-    timeoutMs = 10_000,
-  }: {
-    /** The maximum time to wait, in milliseconds. Default 10,000. */
-    readonly timeoutMs?: number;
-  } = {}): Promise<void> {
+  unsubscribe(options: CloseOptions = {}): Promise<void> {
+    const { timeoutMs = CLOSE_TIMEOUT_MS } = options;
     return this.#subscription.unsubscribe(this.#nowMs() + timeoutMs).finally(() => this.#fetcher.push.pump());
   }
 
@@ -209,8 +215,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws ClientError `INVALID_STATE` after `subscribe`, or if a partition does not exist
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the topic does not exist
    */
-  assign(of: readonly TopicPartition[] | string, { signal }: Abortable = {}): Promise<void> {
-    return this.#subscription.assign(of, this.#deadline(), signal);
+  assign(of: readonly TopicPartition[] | string, options?: CallOptions): Promise<void> {
+    return this.#call(options, (deadlineMs, signal) => this.#subscription.assign(of, deadlineMs, signal));
   }
 
   /** Returns the partitions currently assigned to this consumer. */
@@ -343,10 +349,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   async seekToTimestamp(
     timestampMs: number,
     partitions: readonly TopicPartition[] = this.assignment(),
-    { signal }: Abortable = {},
+    options?: CallOptions,
   ): Promise<void> {
     const wanted = partitions.map((partition) => ({ ...partition, timestamp: timestampMs }));
-    const found = await this.offsetsForTimes(wanted, { signal });
+    const found = await this.offsetsForTimes(wanted, options);
     for (const [i, partition] of partitions.entries()) {
       const offset = found[i]?.offset;
       const state = this.#state(partition);
@@ -366,9 +372,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    */
   offsetsForTimes(
     partitions: readonly (TopicPartition & { readonly timestamp: number })[],
-    { signal }: Abortable = {},
+    options?: CallOptions,
   ): Promise<(OffsetAndTimestamp | undefined)[]> {
-    return this.#lookups.offsetsForTimes(partitions, this.#deadline(), signal);
+    return this.#call(options, (deadlineMs, signal) =>
+      this.#lookups.offsetsForTimes(partitions, deadlineMs, signal),
+    );
   }
 
   /**
@@ -376,8 +384,15 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    *
    * @throws ClientError `TIMED_OUT` after `apiTimeoutMs`
    */
-  async position(partition: TopicPartition, { signal }: Abortable = {}): Promise<number> {
-    const deadlineMs = this.#deadline();
+  position(partition: TopicPartition, options?: CallOptions): Promise<number> {
+    return this.#call(options, (deadlineMs, signal) => this.#position(partition, deadlineMs, signal));
+  }
+
+  async #position(
+    partition: TopicPartition,
+    deadlineMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<number> {
     for (;;) {
       if (signal?.aborted) throw abortedError(signal);
       const state = this.#state(partition);
@@ -399,9 +414,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    */
   committed(
     partitions: readonly TopicPartition[],
-    { signal }: Abortable = {},
+    options?: CallOptions,
   ): Promise<(PartitionOffset | undefined)[]> {
-    return this.#lookups.committed(partitions, this.#deadline(), signal);
+    return this.#call(options, (deadlineMs, signal) =>
+      this.#lookups.committed(partitions, deadlineMs, signal),
+    );
   }
 
   /** Returns the group id, member id and member epoch, or undefined while the consumer is not a group member. */
@@ -447,8 +464,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * without the `group` option
    * @throws KafkaError if the coordinator rejects an offset or stays unavailable
    */
-  commitSync(offsets?: readonly PartitionOffset[], { signal }: Abortable = {}): Promise<void> {
-    return abortable(this.#commits.commit(offsets, this.#deadline()), signal);
+  commitSync(offsets?: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
+    return this.#call(options, (deadlineMs) => this.#commits.commit(offsets, deadlineMs));
   }
 
   /**
@@ -478,15 +495,14 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   /**
    * Closes the consumer gracefully: commits offsets if `autoCommit` is on, calls `onRevoked`, waits for
    * pending commits and leaves the group. The record that a `for await` loop is processing, or exited on, is
-   * not committed. Repeated calls return the same promise. Rejects if `onRevoked` throws.
+   * not committed. Repeated calls return the same promise. Rejects if `onRevoked` throws. `timeoutMs` defaults to
+   * 10,000, or with an edition during `run` to `rebalanceTimeoutMs` if that is longer.
    */
-  close({
-    timeoutMs = CLOSE_TIMEOUT_MS,
-  }: {
-    /** The maximum time to wait, in milliseconds. Default 10,000. */
-    readonly timeoutMs?: number;
-  } = {}): Promise<void> {
-    this.#closing ??= this.#close(timeoutMs);
+  close(options: CloseOptions = {}): Promise<void> {
+    const handlersMs =
+      this.#cluster.runtime.edition && this.#isRunning ? this.#settings.limits.rebalanceTimeoutMs : 0;
+    const { timeoutMs = Math.max(CLOSE_TIMEOUT_MS, handlersMs) } = options;
+    this.#closing ??= closeWithin(this.#cluster, options, (signal) => this.#close(timeoutMs, signal));
     return this.#closing;
   }
 
@@ -494,17 +510,18 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @internal Like `close`, but first lets a `for await` loop finish its record. `close` itself cannot do that, because
    * loops often await it.
    */
-  async closeAfterRecord({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number }): Promise<void> {
-    if (!this.#loop.isInBody || this.isFinished) return this.close({ timeoutMs });
+  async closeAfterRecord(options: CloseOptions): Promise<void> {
+    if (!this.#loop.isInBody || this.isFinished) return this.close(options);
+    const { timeoutMs = CLOSE_TIMEOUT_MS, signal } = options;
     const { runtime } = this.#cluster;
     const sinceMs = this.#nowMs();
-    await atMostUntil(runtime, sinceMs + timeoutMs * RUNNING_SHARE, this.#loop.endAfterRecord());
+    await atMostUntil(runtime, sinceMs + timeoutMs * RUNNING_SHARE, this.#loop.endAfterRecord(), signal);
     if (this.#loop.isInBody)
       runtime.warnings.warn(
         { group: this.#settings.group },
         'A for await loop did not finish in time; its record will be processed again. Leave the loop before you await client.close()',
       );
-    await this.close({ timeoutMs: Math.max(0, sinceMs + timeoutMs - this.#nowMs()) });
+    await this.close({ timeoutMs: Math.max(0, sinceMs + timeoutMs - this.#nowMs()), signal });
   }
 
   /** @internal True once `close` has completed, and a loop has finished its record or seems to be abandoned. */
@@ -513,10 +530,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return !this.#loop.isInBody || this.#nowMs() - this.#closedAtMs > CLOSE_TIMEOUT_MS;
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     try {
-      await this.#subscription.close(this.#nowMs() + timeoutMs);
+      await untilAborted(this.#subscription.close(this.#nowMs() + timeoutMs), signal);
     } finally {
+      for (const { inProgress } of this.#positions.all()) inProgress?.abandon();
       this.#commits.close();
       this.#fetcher.push.pump();
       for (const stop of this.#stopListening) stop();
@@ -532,6 +550,14 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   #nowMs(): number {
     return this.#cluster.runtime.clock.monotonicMs();
+  }
+
+  #call<T>(
+    options: CallOptions | undefined,
+    work: (deadlineMs: number, signal?: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const deadlineMs = Math.max(this.#deadline(), this.#nowMs() + (options?.timeoutMs ?? 0));
+    return bounded(this.#cluster, options, ({ signal }) => work(deadlineMs, signal));
   }
 
   #deadline(): number {

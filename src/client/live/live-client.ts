@@ -1,9 +1,10 @@
 /** The small client of `odradek/live`. A test limits the size of its bundle, so it does not use `cluster/cluster.ts`. */
 
-import { type WithoutSerde, withEdition } from '../../platform/editions.ts';
+import { closeOutageMsOf, type WithoutSerde, withEdition } from '../../platform/editions.ts';
 import { consoleLogger } from '../../platform/logging/console-logger.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
 import { type RecordInput, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import type { CloseOptions } from '../close-limit.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { ClientPorts } from '../index.ts';
@@ -14,6 +15,7 @@ import type { ProducerRecord, RecordMetadata } from '../producer/record.ts';
 import { headersOf } from '../producer/record-serializer.ts';
 import { type Deserializer, type TextOrBytes, tagOf, textOrBytes } from '../serde.ts';
 import { TokenSource } from '../token-source.ts';
+import { atMostUntil, bounded, type CallOptions } from '../waiting.ts';
 import { LiveConnection } from './connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './lookups.ts';
 import { checkOptions, type DefaultValue, type SubscribeOptions, type TableOptions } from './options.ts';
@@ -22,6 +24,7 @@ import { Table } from './table.ts';
 import { TopicSender } from './topic-sender.ts';
 
 export { KafkaError } from '../../protocol/errors.ts';
+export type { CloseOptions } from '../close-limit.ts';
 export type { ConsumerRecord } from '../consumer/options.ts';
 export { ClientError, DeliveryError } from '../errors.ts';
 export type { JsonOptions } from '../json-options.ts';
@@ -29,6 +32,7 @@ export type { TokenResult } from '../options.ts';
 export type { RecordMetadata } from '../producer/record.ts';
 export type { JobState, JobStatus } from '../queue/job-status.ts';
 export { bytes, type Deserializer, json, type Serializer, string } from '../serde.ts';
+export type { CallOptions } from '../waiting.ts';
 export type { CurrentRecord, LookupOptions } from './lookups.ts';
 export type {
   LiveError,
@@ -83,6 +87,8 @@ export class LiveClient<E extends number = number> {
   readonly #readers = new Set<Pick<Subscription, 'close'>>();
   readonly #senders = new Map<string, TopicSender>();
   #bufferedBytes = 0;
+  /** The time of the last acknowledgement, or of the call of `close` if that is later. */
+  #progressAtMs = 0;
   #closed = false;
 
   /** @internal */
@@ -176,10 +182,10 @@ export class LiveClient<E extends number = number> {
    * Writes a record, and resolves once all in-sync replicas have it. Retries write no duplicates, and records with
    * the same key keep the order of the calls.
    *
-   * @throws DeliveryError if the record was rejected or `deliveryTimeoutMs` has passed
+   * @throws DeliveryError if the record was rejected, after `deliveryTimeoutMs` or `timeoutMs`, or if `signal` fires
    * @throws ClientError `INVALID_RECORD`, `BUFFER_EXHAUSTED` or `CLOSED`
    */
-  async send(record: LiveRecord): Promise<RecordMetadata> {
+  async send(record: LiveRecord, options?: CallOptions): Promise<RecordMetadata> {
     const connection = this.#open();
     const { deliveryTimeoutMs = 30_000, bufferBytesMax = 8_388_608 } = this.#options;
     const input = serialize(record, Math.floor(connection.runtime.clock.wallMs()));
@@ -193,7 +199,9 @@ export class LiveClient<E extends number = number> {
     this.#senders.set(record.topic, sender);
     this.#bufferedBytes += size;
     try {
-      return await sender.send(input, deliveryTimeoutMs);
+      const metadata = await sender.send(input, deliveryTimeoutMs, options);
+      this.#progressAtMs = connection.runtime.clock.monotonicMs();
+      return metadata;
     } finally {
       this.#bufferedBytes -= size;
     }
@@ -207,17 +215,32 @@ export class LiveClient<E extends number = number> {
    * @throws ClientError `TOKEN_UNAVAILABLE` if the token function fails, in which case the client keeps trying
    * @throws KafkaError `SASL_AUTHENTICATION_FAILED` if the token is rejected or the user is signed out
    */
-  async refreshToken(): Promise<void> {
-    this.#open();
-    await this.#tokens?.refresh();
-    this.#connection.onTokenRefreshed();
+  async refreshToken(options?: CallOptions): Promise<void> {
+    await bounded(this.#open(), options, async () => {
+      await this.#tokens?.refresh();
+      this.#connection.onTokenRefreshed();
+    });
   }
 
   /** Closes the subscriptions and tables, waits for pending sends, and closes the connections. */
-  async close(): Promise<void> {
+  async close({ timeoutMs, signal }: CloseOptions = {}): Promise<void> {
     this.#closed = true;
     for (const reader of this.#readers) reader.close();
-    for (const { flushed } of this.#senders.values()) await flushed;
+    const { runtime } = this.#connection;
+    const waitMs = timeoutMs ?? closeOutageMsOf(this.edition) ?? Number.POSITIVE_INFINITY;
+    let isFlushed = false;
+    const flushing = Promise.all([...this.#senders.values()].map(({ flushed }) => flushed)).then(
+      () => (isFlushed = true),
+    );
+    this.#progressAtMs = runtime.clock.monotonicMs();
+    // Without `timeoutMs`, each acknowledgement renews the time.
+    for (let sinceMs = -1; sinceMs < this.#progressAtMs; ) {
+      sinceMs = this.#progressAtMs;
+      await atMostUntil(runtime, sinceMs + waitMs, flushing, signal);
+      if (timeoutMs !== undefined) break;
+    }
+    if (!isFlushed && this.#bufferedBytes > 0)
+      runtime.warnings.warn({}, `close() could not confirm ${this.#bufferedBytes} bytes of records`);
     this.#connection.close();
     this.#tokens?.close();
   }

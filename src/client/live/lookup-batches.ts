@@ -2,20 +2,33 @@
 
 import { KafkaError } from '../../protocol/errors.ts';
 import type { FoundRecord } from '../../protocol/key-lookup.ts';
+import type { Abortable } from '../waiting.ts';
 
 export const BATCH_KEYS_MAX = 256;
 const BATCH_BYTES_MAX = 65_536;
 /** After these errors, as after retriable ones, the keys of a batch would fail one by one too. */
 const CONCERNS_ALL_KEYS = /^(UNSUPPORTED|SASL)/;
 
-/** Returns the newest record of each key. It handles retries. */
-type Find = (keys: Uint8Array[]) => Promise<(FoundRecord | undefined)[]>;
+/** A call that waits for a shared request. */
+export interface LookupCall {
+  readonly limit: Abortable;
+  /** The last failure of the request. */
+  cause?: Error;
+}
+
+/** True once every call has timed out or was aborted. */
+export const haveLeft = (calls: readonly LookupCall[]): boolean =>
+  calls.every(({ limit }) => limit.signal?.aborted);
+
+/** Returns the newest record of each key. It handles retries, until `haveLeft(calls)`. */
+type Find = (keys: Uint8Array[], calls: LookupCall[]) => Promise<(FoundRecord | undefined)[]>;
 
 /** Orders the keys of a request before it is split, so that those that fail for the same reason stay together. */
 type Rank = (key: Uint8Array) => number;
 
 interface Wanted {
   readonly key: Uint8Array;
+  readonly call: LookupCall;
   resolve(record: FoundRecord | undefined): void;
   reject(error: unknown): void;
 }
@@ -34,11 +47,20 @@ export class LookupBatches {
    * @param id Equal for the calls that may share a request
    * @param begin Called once per batch
    */
-  add(id: string, key: Uint8Array, begin: () => Find, rank?: Rank): Promise<FoundRecord | undefined> {
+  add(
+    id: string,
+    key: Uint8Array,
+    call: LookupCall,
+    begin: () => Find,
+    rank?: Rank,
+  ): Promise<FoundRecord | undefined> {
     const batch = this.#unsent.get(id) ?? this.#open(id, begin, rank);
     return new Promise((resolve, reject) => {
       batch.bytes += key.length;
-      if (batch.wanted.push({ key, resolve, reject }) === BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX)
+      if (
+        batch.wanted.push({ key, call, resolve, reject }) === BATCH_KEYS_MAX ||
+        batch.bytes >= BATCH_BYTES_MAX
+      )
         this.#unsent.delete(id);
     });
   }
@@ -56,7 +78,10 @@ export class LookupBatches {
 
 async function send(find: Find, wanted: Wanted[], rank: Rank | undefined): Promise<void> {
   try {
-    const found = await find(wanted.map(({ key }) => key));
+    const found = await find(
+      wanted.map(({ key }) => key),
+      wanted.map(({ call }) => call),
+    );
     for (const [i, { resolve }] of wanted.entries()) {
       const record = found[i];
       // A caller may change its bytes, for example by decrypting them in place.

@@ -10,9 +10,9 @@ import { ClientError, closedError, DeserializationError, isRetriable } from '../
 import type { JsonContext } from '../json-options.ts';
 import { check, integer, object, ofType, type Rules, rule, withMethods } from '../option-rules.ts';
 import { forClient, type Serializer, string, type TextOrBytes, tagOf } from '../serde.ts';
-import { type Abortable, abortable } from '../waiting.ts';
+import { type Abortable, abortable, bounded, CALL_RULES } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
-import { LookupBatches } from './lookup-batches.ts';
+import { haveLeft, LookupBatches, type LookupCall } from './lookup-batches.ts';
 import { READ_RULES, type ReadOptions, skipUnreadable, valueDeserializerOf } from './options.ts';
 
 /** The options of `client.get` and `client.getLast`. */
@@ -36,8 +36,7 @@ const TIMEOUT_MS = 30_000;
 const RULES: Rules<LookupOptions> = {
   ...READ_RULES,
   key: withMethods('a serializer, such as string or json()', 'serialize'),
-  timeoutMs: integer(1, 2 ** 31 - 1),
-  signal: withMethods('an AbortSignal', 'addEventListener'),
+  ...CALL_RULES,
 };
 const [OPTIONS, TOPIC, COUNT] = [object(RULES), ofType('string'), integer(1, LOOKUP_RECORDS_MAX)];
 const KEY = rule(
@@ -67,25 +66,22 @@ export class Lookups {
     key: K,
     options: LookupOptions<K, V>,
   ): Promise<CurrentRecord<K, V> | undefined> {
-    const query = queryOf('get', topic, options);
-    const { runtime } = this.#connection;
-    const serializer = forClient(options.key, runtime);
-    const preparing = serializer?.prepare?.(topic);
-    if (preparing) await abortable(preparing, options.signal);
-    const bytes = keyBytes('get', topic, key, serializer);
-    const finding = this.#batches.add(
-      `${query.isolationLevel} ${query.timeoutMs} ${topic}`,
-      bytes,
-      () => {
-        const endMs = runtime.clock.monotonicMs() + query.timeoutMs;
-        return (keys) =>
-          this.#run(query, (lookup) => findNewest(lookup, keys), endMs - runtime.clock.monotonicMs());
-      },
-      (key) => partitionOfKey(key, query.partitionCount || 1),
-    );
-    const found = await (options.signal ? abortable(finding, options.signal) : finding);
-    if (found === undefined || found.value === null) return undefined;
-    return (await recordOf(topic, key, found, options, runtime)) as CurrentRecord<K, V> | undefined;
+    const { clock } = this.#connection.runtime;
+    const [record] = await this.#call('get', topic, key, options, async (query, bytes, call) => {
+      const found = await this.#batches.add(
+        `${query.isolationLevel} ${query.timeoutMs} ${topic}`,
+        bytes,
+        call,
+        () => {
+          const endMs = clock.monotonicMs() + query.timeoutMs;
+          return (keys, calls) =>
+            this.#run(query, calls, (lookup) => findNewest(lookup, keys), endMs - clock.monotonicMs());
+        },
+        (key) => partitionOfKey(key, query.partitionCount || 1),
+      );
+      return found?.value ? [found] : [];
+    });
+    return record as CurrentRecord<K, V> | undefined;
   }
 
   async getLast<K, V>(
@@ -94,26 +90,53 @@ export class Lookups {
     count: number,
     options: LookupOptions<K, V>,
   ): Promise<ConsumerRecord<K, V>[]> {
-    const query = queryOf('getLast', topic, options);
-    const { runtime } = this.#connection;
     checkArgument('getLast', COUNT(count, 'count'));
-    const serializer = forClient(options.key, runtime);
-    const preparing = serializer?.prepare?.(topic);
-    if (preparing) await abortable(preparing, options.signal);
-    const bytes = keyBytes('getLast', topic, key, serializer);
-    const finding = this.#run(query, (lookup) => findLast(lookup, bytes, count));
-    const records: ConsumerRecord<K, V>[] = [];
-    for (const found of await abortable(finding, options.signal)) {
-      const record = await recordOf(topic, key, found, options, runtime);
-      if (record) records.push(record);
-    }
-    return records;
+    return await this.#call('getLast', topic, key, options, (query, bytes, call) =>
+      this.#run(query, [call], (lookup) => findLast(lookup, bytes, count)),
+    );
   }
 
-  /** Runs a search, and retries its requests for the time that is left of the limit. */
-  #run<T>(query: Query, find: (lookup: KeyLookup) => Promise<T>, leftMs = query.timeoutMs): Promise<T> {
-    const { topic, isolationLevel, timeoutMs } = query;
+  /** Serializes the key, finds its records and deserializes them, all within the limits of `options`. */
+  #call<K, V>(
+    what: string,
+    topic: string,
+    key: K,
+    options: LookupOptions<K, V>,
+    find: (query: Query, key: Uint8Array, call: LookupCall) => Promise<FoundRecord[]>,
+  ): Promise<ConsumerRecord<K, V>[]> {
+    const query = queryOf(what, topic, options);
+    const { runtime } = this.#connection;
+    let call: LookupCall;
+    const read = async (limit: Abortable) => {
+      call = { limit };
+      const serializer = forClient(options.key, runtime);
+      const preparing = serializer?.prepare?.(topic);
+      if (preparing) await abortable(preparing, limit.signal);
+      const records: ConsumerRecord<K, V>[] = [];
+      for (const found of await find(query, keyBytes(what, topic, key, serializer), call)) {
+        const record = await recordOf(topic, key, found, options, runtime);
+        if (record) records.push(record);
+      }
+      return records;
+    };
+    return bounded(this.#connection, options, read, () => this.#timedOut(query, call.cause));
+  }
+
+  #timedOut({ topic, timeoutMs }: Query, cause: Error | undefined): ClientError {
+    const message = `the lookup in ${topic} took longer than ${timeoutMs} ms${cause ? `: ${cause.message}` : ` (step: ${this.#connection.step})`}`;
+    return new ClientError('TIMED_OUT', message, { cause, retriable: true });
+  }
+
+  /** Runs a search, and retries its requests for the time that is left of the limit, while a call waits for it. */
+  #run<T>(
+    query: Query,
+    calls: LookupCall[],
+    find: (lookup: KeyLookup) => Promise<T>,
+    leftMs = query.timeoutMs,
+  ): Promise<T> {
+    const { topic, isolationLevel } = query;
     const connection = this.#connection;
+    if (connection.closed) throw closedError('client');
     let cause: KafkaError | undefined;
     let isOver = false;
     const lookup: KeyLookup = {
@@ -133,10 +156,12 @@ export class Lookups {
       onFailure: async (error, failures) => {
         if (isOver || !isRetriable(error)) throw error;
         cause = error as KafkaError;
+        for (const call of calls) call.cause = cause;
         const { losses } = connection;
         await connection.backOff(Math.min(failures - 1, 2));
         // A node that closes the connection may have moved to another cluster, whose nodes its metadata names.
         if (cause.code === 'NETWORK_EXCEPTION') await connection.connect().catch(() => {});
+        isOver ||= haveLeft(calls);
         if (isOver || cause.code === 'UNKNOWN_TOPIC_ID') throw error;
         // The home node may be cut off from the others.
         if (failures % 3 === 0 && cause.code === 'BROKER_NOT_AVAILABLE' && losses === connection.losses)
@@ -148,16 +173,9 @@ export class Lookups {
       find(lookup).catch((error) =>
         !isOver && error.code === 'UNKNOWN_TOPIC_ID' ? search() : Promise.reject(error),
       );
-    return new Promise((resolve, reject) => {
-      if (connection.closed) throw closedError('client');
-      const deadline = connection.deadlines.set(leftMs, () => {
-        isOver = true;
-        const message = `the lookup in ${topic} took longer than ${timeoutMs} ms${cause ? `: ${cause.message}` : ` (step: ${connection.step})`}`;
-        reject(new ClientError('TIMED_OUT', message, { cause, retriable: true }));
-      });
-      void search()
-        .then(resolve, reject)
-        .then(() => connection.deadlines.cancel(deadline));
+    return bounded(connection, { timeoutMs: Math.max(1, Math.floor(leftMs)) }, search, () => {
+      isOver = true;
+      return this.#timedOut(query, cause);
     });
   }
 }

@@ -4,6 +4,7 @@ import { warnOnce } from '../../platform/logging/console-logger.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { Emitter } from '../emitter.ts';
+import { bounded, type CallOptions } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 import { checkOptions, type LiveError, type LiveStatus, TABLE_RULES, type TableOptions } from './options.ts';
 import { Subscription, type SubscriptionEvents, whenLive } from './subscription.ts';
@@ -53,6 +54,15 @@ export class Table<V = string> implements Iterable<[string, V]> {
     this.#subscription = this.#load(topic, options);
     this.ready = whenLive(this);
     void this.#run(topic, options);
+  }
+
+  /** Waits for `ready` within a limit. The table keeps loading after a timeout or an abort. */
+  untilReady(options?: CallOptions): Promise<void> {
+    return bounded(
+      { runtime: this.#connection.runtime, failureSince: () => this.error },
+      options,
+      () => this.ready,
+    );
   }
 
   /** `live` while the table is connected and has caught up. */

@@ -10,8 +10,9 @@ import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { RecordBatchBuilder, type RecordInput } from '../../protocol/record-batch-builder.ts';
-import { DeliveryError, isRetriable, isTokenUnavailable } from '../errors.ts';
+import { type ClientError, closedError, DeliveryError, isRetriable, isTokenUnavailable } from '../errors.ts';
 import type { RecordMetadata } from '../producer/record.ts';
+import { bounded, type CallOptions } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 
 const BATCH_BYTES_MAX = 65_536;
@@ -23,6 +24,8 @@ const WRONG_PARTITION_RETRIES = 4;
 interface Pending {
   readonly record: RecordInput;
   readonly deadlineMs: number;
+  /** True once the record is in a batch, from which it cannot be withdrawn. */
+  isBatched?: boolean;
   resolve(metadata: RecordMetadata): void;
   reject(error: Error): void;
 }
@@ -62,12 +65,32 @@ export class TopicSender {
     this.#topic = topic;
   }
 
-  send(record: RecordInput, timeoutMs: number): Promise<RecordMetadata> {
-    return new Promise((resolve, reject) => {
-      const pending = { record, deadlineMs: this.#nowMs() + timeoutMs, resolve, reject };
-      this.#queue.add(pending);
-      this.flushed = this.flushed.then(() => (this.#queue.has(pending) ? this.#deliver(pending) : undefined));
+  send(record: RecordInput, retryMs: number, options?: CallOptions): Promise<RecordMetadata> {
+    let pending: Pending;
+    const enqueue = () =>
+      new Promise<RecordMetadata>((resolve, reject) => {
+        pending = { record, deadlineMs: this.#nowMs() + retryMs, resolve, reject };
+        this.#queue.add(pending);
+        this.flushed = this.flushed.then(() =>
+          this.#queue.has(pending) ? this.#deliver(pending) : undefined,
+        );
+      });
+    return bounded(this.#connection, options, enqueue).catch((error: ClientError) => {
+      // A record is still queued only if its call has timed out or was aborted.
+      if (!this.#queue.delete(pending)) throw error;
+      const { code, message, retriable, cause } = error;
+      throw new DeliveryError(code, message, {
+        topic: this.#topic,
+        partition: -1,
+        maybeWritten: !!pending.isBatched,
+        retriable,
+        cause,
+      });
     });
+  }
+
+  #isAwaited({ records }: Delivery): boolean {
+    return records.some((pending) => this.#queue.has(pending));
   }
 
   /** Delivers the oldest record, together with the later ones that fit into its batch. */
@@ -76,7 +99,11 @@ export class TopicSender {
     let cause: KafkaError | undefined;
     let retriable = true;
     let misplacements = 0;
-    for (let failures = 0; retriable && this.#nowMs() < first.deadlineMs; failures++) {
+    for (
+      let failures = 0;
+      retriable && this.#isAwaited(delivery) && this.#nowMs() < first.deadlineMs;
+      failures++
+    ) {
       try {
         return await this.#attempt(delivery);
       } catch (error) {
@@ -114,6 +141,7 @@ export class TopicSender {
   async #attempt(delivery: Delivery): Promise<void> {
     const { topicId, partitions } = await this.#metadata();
     const { producerId, producerEpoch, sequences } = await this.#identify(topicId);
+    if (!this.#isAwaited(delivery)) throw closedError('send');
     // A recreated topic has no copy of the batch, and may have other partitions.
     if (!delivery.builder || delivery.topicId !== topicId)
       delivery.builder = this.#fill(delivery, partitions.length);
@@ -163,6 +191,7 @@ export class TopicSender {
       if (delivery.partition < 0) delivery.partition = partition;
       if (partition !== delivery.partition) continue;
       if (!builder.tryAppend(pending.record)) break;
+      pending.isBatched = true;
       delivery.records.push(pending);
     }
     return builder;

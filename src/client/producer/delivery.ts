@@ -1,6 +1,7 @@
 /** Settles the promises returned by `send` and `sendMany` when their batches are acknowledged or fail. */
 
 import { ClientError, DeliveryError, isRetriable } from '../errors.ts';
+import { onAbort } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { Delivery, ProducerBatch } from './accumulator.ts';
 import type { RecordMetadata } from './record.ts';
@@ -129,6 +130,7 @@ export interface SendLimit {
 export class InterruptibleDelivery implements Delivery {
   readonly #inner: Delivery;
   readonly #signal: AbortSignal | undefined;
+  readonly #stopListening: (() => void) | undefined;
   readonly #limit: SendLimit | undefined;
   /** The topic of each record that has no outcome yet, by tag. */
   readonly #pending: Map<number, string>;
@@ -145,8 +147,7 @@ export class InterruptibleDelivery implements Delivery {
     this.#signal = signal;
     this.#limit = limit;
     this.#pending = new Map(records.map((record, tag) => [tag, record?.topic ?? '']));
-    signal?.addEventListener('abort', this.#onAbort, { once: true });
-    if (signal?.aborted) this.#onAbort();
+    this.#stopListening = signal && onAbort(signal, this.#onAbort);
     limit?.deadline.onExpiry(() => this.#onExpiry(limit));
   }
 
@@ -181,7 +182,7 @@ export class InterruptibleDelivery implements Delivery {
   #settles(tag: number): boolean {
     const isPending = this.#pending.delete(tag);
     if (isPending && this.#pending.size === 0) {
-      this.#signal?.removeEventListener('abort', this.#onAbort);
+      this.#stopListening?.();
       this.#limit?.done();
     }
     return isPending;

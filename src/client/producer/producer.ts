@@ -12,14 +12,15 @@ import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { ClientEvents } from '../client-events.ts';
+import { type CloseOptions, closeWithin, noteProgress, warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { ProducerMetrics } from '../metrics.ts';
 import type { TextOrBytes } from '../serde.ts';
 import { warnOfUnknown } from '../unknown-options.ts';
-import { type Abortable, abortable, atMostUntil } from '../waiting.ts';
-import { timeoutError, WriteDeadline, type WriteTimeout } from '../write-deadline.ts';
+import { type Abortable, atMostUntil, bounded, type CallOptions, timeoutError } from '../waiting.ts';
+import { WriteDeadline, type WriteTimeout } from '../write-deadline.ts';
 import type { Accumulator, Delivery } from './accumulator.ts';
 import { InterruptibleDelivery, ManyDelivery, SendDelivery } from './delivery.ts';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './options.ts';
@@ -62,6 +63,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   readonly #hasPartitioner: boolean;
   readonly #buffer: RecordBuffer<K, V>;
   #recordCount = 0;
+  /** The number of acknowledged records when a flush last checked its progress. */
+  #recordsNoted = 0;
   #flushWaiters: { readonly upTo: number; readonly resolve: () => void }[] = [];
   /**
    * Resolves once every record that is waiting for its serializer to load, for example a schema, has been
@@ -213,17 +216,17 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
    * Resolves when the buffer has free space. For backpressure, await it before each `send` that you do not
    * await.
    */
-  ready({ signal }: Abortable = {}): Promise<void> {
+  ready(options?: CallOptions): Promise<void> {
     if (this.#state !== 'open' || this.#buffer.hasRoom) return READY;
-    return abortable(this.#buffer.ready(), signal);
+    return bounded(this.#cluster, options, () => this.#buffer.ready());
   }
 
   /**
    * Sends buffered records without waiting for `lingerMs`, and resolves once all previously sent records are
-   * acknowledged or have failed. Aborting `signal` cancels only the wait.
+   * acknowledged or have failed. `timeoutMs` and `signal` end only the wait.
    */
-  flush({ signal }: Abortable = {}): Promise<void> {
-    return abortable(this.#flush(), signal);
+  flush(options?: CallOptions): Promise<void> {
+    return bounded(this.#cluster, options, () => this.#flush());
   }
 
   #flush(): Promise<void> {
@@ -234,6 +237,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     const upTo = this.#recordCount;
     if (this.#oldestRecordNumber() > upTo) return READY;
     this.#sender.core.flushUpTo(upTo);
+    this.#recordsNoted = this.#stats.recordsSent;
     return new Promise((resolve) => {
       this.#flushWaiters.push({ upTo, resolve });
       this.#sender.wake();
@@ -243,19 +247,16 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   /**
    * Flushes and closes the producer. Records still pending after `timeoutMs` fail, with `CLOSED` as the
    * error's code or cause. Records for a topic or partition that does not exist fail immediately. Repeated
-   * calls return the same promise.
+   * calls return the same promise. `timeoutMs` defaults to `deliveryTimeoutMs`.
    */
-  close(
-    options: {
-      /** The maximum time to wait, in milliseconds. Default `deliveryTimeoutMs`. */
-      readonly timeoutMs?: number;
-    } = {},
-  ): Promise<void> {
-    this.#closing ??= this.#close(options.timeoutMs ?? this.#settings.limits.deliveryTimeoutMs);
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#closing ??= closeWithin(this.#cluster, options, (signal) =>
+      this.#close(options.timeoutMs ?? this.#settings.limits.deliveryTimeoutMs, signal),
+    );
     return this.#closing;
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     if (this.#state !== 'open') return;
     this.#state = 'closing';
     this.#router.close();
@@ -263,7 +264,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     const flushed = this.flush();
     const { acks, limits } = this.#settings;
     const sent = acks === 0 ? flushed.then(() => this.#sender.confirmSent(limits.requestTimeoutMs)) : flushed;
-    await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, sent);
+    await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, sent, signal);
     this.#shutDown();
   }
 
@@ -276,7 +277,14 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#state = 'closed';
     this.#sender.close();
     for (const stop of this.#stopListening) stop();
+    const { bufferedBytes } = this;
     this.discard(closedError('producer'));
+    if (bufferedBytes > 0)
+      warnUnconfirmed(
+        this.#cluster,
+        { bufferedBytes },
+        `${bufferedBytes} bytes of records or jobs; they may not have been written`,
+      );
   }
 
   /** @internal Fails every buffered or in-flight record with `error`. */
@@ -429,6 +437,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
 
   #resolveFlushes(): void {
     if (this.#flushWaiters.length === 0) return;
+    if (this.#stats.recordsSent > this.#recordsNoted) noteProgress(this.#cluster);
+    this.#recordsNoted = this.#stats.recordsSent;
     const oldest = this.#oldestRecordNumber();
     const waiting = this.#flushWaiters;
     this.#flushWaiters = waiting.filter(({ upTo }) => oldest <= upTo);

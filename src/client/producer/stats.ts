@@ -8,7 +8,7 @@ export class ProducerStats {
   readonly #batchBytes = new Histogram();
   readonly #recordsPerBatch = new Histogram();
   readonly #deliveryLatencyMs = new Histogram();
-  #recordsSent = 0;
+  recordsSent = 0;
   #bytesSent = 0;
   #uncompressedBytes = 0;
   recordsFailed = 0;
@@ -21,7 +21,7 @@ export class ProducerStats {
       this.recordsFailed += batch.count;
       return;
     }
-    this.#recordsSent += batch.count;
+    this.recordsSent += batch.count;
     this.#bytesSent += batch.sizeBytes;
     this.#uncompressedBytes += batch.uncompressedBytes;
     this.#batchBytes.observe(batch.sizeBytes);
@@ -31,7 +31,7 @@ export class ProducerStats {
 
   snapshot(bufferedBytes: number): ProducerMetrics {
     return {
-      recordsSent: this.#recordsSent,
+      recordsSent: this.recordsSent,
       recordsFailed: this.recordsFailed,
       bytesSent: this.#bytesSent,
       batchBytes: this.#batchBytes.snapshot(),

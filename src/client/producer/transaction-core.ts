@@ -163,6 +163,11 @@ export class TransactionCore {
     this.#cause = error;
   }
 
+  /** True while the coordinator may hold an open transaction of this producer. */
+  get isUnfinished(): boolean {
+    return this.#hasContent && this.#phase !== 'fenced';
+  }
+
   get isStale(): boolean {
     return this.#isStale;
   }

@@ -16,6 +16,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { Consumed } from '../consumer/offset-committer.ts';
 import { ClientError } from '../errors.ts';
 import { addTo } from '../grouping.ts';
+import { throwIfAborted } from '../waiting.ts';
 import type { ProducerLimits } from './options.ts';
 import type { ProducerIdentity } from './transaction-core.ts';
 
@@ -34,7 +35,7 @@ export class TransactionRequests {
    * Obtains a producer id and epoch. This fences any previous producer with the same transactional id and
    * aborts its transaction.
    */
-  initialize(): Promise<ProducerIdentity> {
+  initialize(signal: AbortSignal | undefined): Promise<ProducerIdentity> {
     const { transactionTimeoutMs } = this.#limits;
     const request = {
       transactionalId: this.#transactionalId,
@@ -42,21 +43,30 @@ export class TransactionRequests {
       producerId: -1,
       producerEpoch: -1,
     };
-    return this.#send(InitProducerId, request, errorCodeOf);
+    return this.#send(InitProducerId, request, errorCodeOf, signal);
   }
 
   /**
    * Commits or aborts the transaction and returns the id and epoch for the next one. The request is
    * idempotent. `onUnconfirmed` is called for each failed attempt that may have taken effect.
    */
-  end(producer: ProducerIdentity, committed: boolean, onUnconfirmed: () => void): Promise<ProducerIdentity> {
+  end(
+    producer: ProducerIdentity,
+    committed: boolean,
+    signal: AbortSignal | undefined,
+    onUnconfirmed: () => void,
+  ): Promise<ProducerIdentity> {
     const { producerId, producerEpoch } = producer;
     const request = { transactionalId: this.#transactionalId, producerId, producerEpoch, committed };
-    return this.#send(EndTxn, request, errorCodeOf, onUnconfirmed);
+    return this.#send(EndTxn, request, errorCodeOf, signal, onUnconfirmed);
   }
 
   /** Sends TxnOffsetCommit, which implicitly adds the group to the transaction (KIP-890). */
-  async commitOffsets(producer: ProducerIdentity, consumed: Consumed): Promise<void> {
+  async commitOffsets(
+    producer: ProducerIdentity,
+    consumed: Consumed,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
     const { groupId, identity, commits, hasTopicIds } = consumed;
     const ids = new Map(hasTopicIds ? commits.map(({ topic, topicId }) => [topic, topicId]) : []);
     const topics = new Map<string, PartitionCommit[]>();
@@ -81,7 +91,7 @@ export class TransactionRequests {
         partitions,
       })),
     };
-    await this.#send(TxnOffsetCommit, request, firstErrorOf);
+    await this.#send(TxnOffsetCommit, request, firstErrorOf, signal);
   }
 
   /** Sends a request to the coordinator with retries. All transaction requests are safe to repeat. */
@@ -89,13 +99,14 @@ export class TransactionRequests {
     api: Api<Request, Response>,
     request: Request,
     errorOf: (response: Response) => number,
+    signal: AbortSignal | undefined,
     onUnconfirmed?: () => void,
   ): Promise<Response> {
     const { coordinators, metadata, runtime } = this.#cluster;
     const { maxBlockMs, requestTimeoutMs } = this.#limits;
     const deadlineMs = runtime.clock.monotonicMs() + maxBlockMs;
     const { resets } = metadata.history;
-    return retryChange(this.#cluster, deadlineMs, undefined, async () => {
+    const attempt = async () => {
       // Stop retrying if the cluster was restored or replaced since the first attempt, because the producer
       // id in the request is no longer valid. InitProducerId is exempt, because it requests a new id.
       if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
@@ -110,16 +121,19 @@ export class TransactionRequests {
           errorOf,
           timeoutMs,
           () => {
+            throwIfAborted(signal);
             isFound = true;
           },
         );
         check(failureIn(response, errorOf(response)));
         return response;
       } catch (error) {
-        if (isFound && mayHaveTakenEffect(error)) onUnconfirmed?.();
+        // After an abort, the producer may already be in its next transaction.
+        if (isFound && !signal?.aborted && mayHaveTakenEffect(error)) onUnconfirmed?.();
         throw error;
       }
-    });
+    };
+    return retryChange(this.#cluster, deadlineMs, undefined, attempt, signal);
   }
 }
 

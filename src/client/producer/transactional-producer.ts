@@ -1,12 +1,20 @@
 /** The transactional producer, which performs the I/O for the state machine in `transaction-core.ts`. */
 
 import { asError } from '../../platform/as-error.ts';
+import { type CloseOptions, closeWithin, warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Consumer } from '../consumer/consumer.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { TextOrBytes } from '../serde.ts';
-import { atMostUntil } from '../waiting.ts';
+import {
+  type Abortable,
+  abortable,
+  atMostUntil,
+  bounded,
+  type CallOptions,
+  untilAborted,
+} from '../waiting.ts';
 import type { Delivery } from './accumulator.ts';
 import { type ProducerLimits, type ProducerOptions, producerSettings } from './options.ts';
 import { Producer, type SendOptions } from './producer.ts';
@@ -64,6 +72,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   /** Resolves once the latest call of `begin`, `commit` or `abort` has ended. */
   #call: Promise<void> = Promise.resolve();
   readonly #participants: TransactionParticipant[] = [];
+  /** Set until a failed `transaction` has aborted and its callback has returned, which must not write to the next one. */
+  #unwinding: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
   /** @internal Use `client.producer()`. */
@@ -80,19 +90,28 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   /**
    * Calls `run` in a new transaction, commits, and returns the result of `run`. If `run` throws or any send
    * fails, even one that was not awaited, it aborts the transaction and throws. It also throws the errors of
-   * `begin` and `commit`.
+   * `begin` and `commit`. If `timeoutMs` or `signal` ends the call during `run`, the transaction is aborted, and the
+   * next one begins once `run` has returned.
    */
-  async transaction<T>(run: (tx: Transaction<K, V>) => T | Promise<T>): Promise<T> {
-    await this.begin();
-    try {
-      const result = await run(this);
-      await this.commit();
-      return result;
-    } catch (error) {
-      // Throw the original error even if the abort fails. The next transaction repeats an unconfirmed abort.
-      if (this.#core.allows('abort')) await this.abort().catch(() => {});
-      throw error;
-    }
+  transaction<T>(run: (tx: Transaction<K, V>) => T | Promise<T>, options?: CallOptions): Promise<T> {
+    return this.#limited(options, async (signal) => {
+      await this.begin({ signal });
+      const running = (async () => run(this))();
+      try {
+        const result = await abortable(running, signal);
+        await this.commit({ signal });
+        return result;
+      } catch (error) {
+        // Throw the original error even if the abort fails. The next transaction repeats an unconfirmed abort.
+        this.#unwinding = Promise.allSettled([running, this.#core.allows('abort') && this.abort()]).then(
+          () => {
+            this.#unwinding = undefined;
+          },
+        );
+        await untilAborted(this.#unwinding, signal);
+        throw error;
+      }
+    });
   }
 
   /**
@@ -101,42 +120,50 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    *
    * @throws ClientError `INVALID_STATE` if a transaction is in progress, `TRANSACTION_FENCED` or `CLOSED`
    */
-  async begin(): Promise<void> {
-    if (this.#closing) throw closedError('producer');
-    this.#core.begin();
-    await this.#execute();
+  begin(options?: CallOptions): Promise<void> {
+    return this.#limited(options, async (signal) => {
+      if (this.#unwinding) await abortable(this.#unwinding, signal);
+      if (this.#closing) throw closedError('producer');
+      this.#core.begin();
+      await this.#execute(signal);
+    });
   }
 
   /**
-   * Flushes the transaction's records and commits it (Kafka: `commitTransaction`).
+   * Flushes the transaction's records and commits it (Kafka: `commitTransaction`). `timeoutMs` and `signal` end the
+   * call with `TRANSACTION_FAILED` during the flush, and with `TRANSACTION_UNFINISHED` after it.
    *
    * @throws ClientError `TRANSACTION_FAILED` if a send failed, `TRANSACTION_UNFINISHED` if the outcome is
    * unknown after `maxBlockMs`, `TRANSACTION_OUTCOME_UNKNOWN` if the cluster was recovered, restored or replaced
    * before it confirmed the commit, `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
    */
-  async commit(): Promise<void> {
-    if (this.#core.allows('send')) this.#prepareParticipants();
-    this.#core.commit();
-    const participants = this.#participants.splice(0);
-    try {
-      await this.#execute();
-    } catch (error) {
-      for (const each of participants) each.onEnd(asError(error));
-      throw error;
-    }
-    for (const each of participants) each.onEnd();
+  commit(options?: CallOptions): Promise<void> {
+    return this.#limited(options, async (signal) => {
+      if (this.#core.allows('send')) this.#prepareParticipants();
+      this.#core.commit();
+      const participants = this.#participants.splice(0);
+      try {
+        await this.#execute(signal);
+      } catch (error) {
+        for (const each of participants) each.onEnd(asError(error));
+        throw error;
+      }
+      for (const each of participants) each.onEnd();
+    });
   }
 
   /**
    * Aborts the transaction and fails its pending records (Kafka: `abortTransaction`).
    *
-   * @throws ClientError `TRANSACTION_UNFINISHED` if the outcome is unknown after `maxBlockMs`,
+   * @throws ClientError `TRANSACTION_UNFINISHED` if the outcome is unknown after `maxBlockMs`, `timeoutMs` or `signal`,
    * `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
    */
-  async abort(): Promise<void> {
-    this.#core.abort();
-    this.#dropParticipants(new ClientError('ABORTED', 'the transaction was aborted'));
-    await this.#execute();
+  abort(options?: CallOptions): Promise<void> {
+    return this.#limited(options, async (signal) => {
+      this.#core.abort();
+      this.#dropParticipants(new ClientError('ABORTED', 'the transaction was aborted'));
+      await this.#execute(signal);
+    });
   }
 
   /**
@@ -172,16 +199,21 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    * @throws ClientError `INVALID_STATE` unless the consumer has a `group` and `autoCommit: false`, or if one of
    * `offsets` is invalid or belongs to a partition that is not assigned
    */
-  sendOffsets(consumer: Pick<Consumer, 'consumed'>, offsets?: readonly PartitionOffset[]): Promise<void> {
+  sendOffsets(
+    consumer: Pick<Consumer, 'consumed'>,
+    offsets?: readonly PartitionOffset[],
+    options?: CallOptions,
+  ): Promise<void> {
     const before = this.#offsets;
-    const sent = this.#add(async () => {
+    const send = async ({ signal }: Abortable) => {
       const consumed = consumer.consumed(offsets);
       if (consumed.commits.length === 0) return;
       this.#core.add();
       // Send offset commits one at a time, so that a retry cannot overwrite a later commit.
       await before;
-      await this.#requests.commitOffsets(this.#core.producer, consumed);
-    }, true);
+      await this.#requests.commitOffsets(this.#core.producer, consumed, signal);
+    };
+    const sent = this.#add(() => bounded(this.#cluster, options, send), true);
     this.#offsets = before.then(() => sent).catch(() => {});
     return sent;
   }
@@ -214,26 +246,32 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   }
 
   /** Aborts the transaction if one is open, and closes the producer. Repeated calls return the same promise. */
-  override close(
-    options: {
-      /** The maximum time to wait, in milliseconds. Default `deliveryTimeoutMs`. */
-      readonly timeoutMs?: number;
-    } = {},
-  ): Promise<void> {
-    this.#closing ??= this.#abortAndClose(options);
+  override close(options: CloseOptions = {}): Promise<void> {
+    this.#closing ??= closeWithin(this.#cluster, options, (signal) =>
+      this.#abortAndClose({ ...options, signal }),
+    );
     return this.#closing;
   }
 
-  async #abortAndClose(options: { readonly timeoutMs?: number }): Promise<void> {
+  async #abortAndClose(options: CloseOptions): Promise<void> {
     const { runtime } = this.#cluster;
-    const { timeoutMs = this.#limits.deliveryTimeoutMs } = options;
+    const { timeoutMs = this.#limits.deliveryTimeoutMs, signal } = options;
+    const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
     const ended = this.#call.then(() => {
       if (!this.#core.allows('abort')) return undefined;
       if (this.warnsOfAbort) this.#cluster.warnOnce('producer: closing aborts the open transaction');
       return this.abort().catch(() => {});
     });
-    await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, ended);
-    await super.close(options);
+    await atMostUntil(runtime, deadlineMs, ended, signal);
+    if (this.warnsOfAbort && this.#core.isUnfinished) {
+      const transactionalId = this.#transactionalId;
+      warnUnconfirmed(
+        this.#cluster,
+        { transactionalId },
+        `the outcome of the transaction of ${transactionalId}`,
+      );
+    }
+    await super.close({ timeoutMs: Math.max(0, deadlineMs - runtime.clock.monotonicMs()), signal });
   }
 
   /** @internal */
@@ -267,19 +305,40 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     return sent;
   }
 
-  #execute(): Promise<void> {
-    const call = this.#runSteps();
+  /** Like `bounded`, but `work` ends at once by itself, with an error that gives the state of the transaction. */
+  async #limited<T>(
+    options: CallOptions | undefined,
+    work: (signal?: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    let call: Promise<T> | undefined;
+    try {
+      return await bounded(this.#cluster, options, ({ signal }) => (call = work(signal)));
+    } catch (error) {
+      if (!call) throw error;
+      return await call.catch((own) => Promise.reject(own?.code === 'ABORTED' ? error : own));
+    }
+  }
+
+  #execute(signal: AbortSignal | undefined): Promise<void> {
+    const call = this.#runSteps(signal);
     this.#call = call.catch(() => {});
     return call;
   }
 
-  async #runSteps(): Promise<void> {
+  async #runSteps(signal: AbortSignal | undefined): Promise<void> {
     for (let step = this.#core.next(); step !== undefined; step = this.#core.next()) {
       try {
-        const producer = await this.#runStep(step);
+        const producer = await abortable(this.#runStep(step, signal), signal);
         if (producer !== undefined) this.setProducerId(producer);
         this.#core.done(step, producer);
-      } catch (error) {
+      } catch (thrown) {
+        const error = signal?.reason ?? thrown;
+        if (signal?.aborted) this.#core.unconfirmed(step);
+        // Only the limit of the call interrupts a flush. No commit was requested, so the transaction can be aborted.
+        if (step === 'flush') {
+          if (this.#core.fail(error)) this.discard(asError(error));
+          continue;
+        }
         // The cluster was restored or replaced during this step. Ignore the error, because the transaction
         // state machine has already handled the reset.
         if (this.#core.isStale && step !== 'initialize') continue;
@@ -291,12 +350,17 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   }
 
   /** Executes one transaction step. Returns the new producer id and epoch if the coordinator issued them. */
-  async #runStep(step: TransactionStep): Promise<ProducerIdentity | undefined> {
-    if (step === 'initialize') return this.#requests.initialize();
+  async #runStep(
+    step: TransactionStep,
+    signal: AbortSignal | undefined,
+  ): Promise<ProducerIdentity | undefined> {
+    if (step === 'initialize') return this.#requests.initialize(signal);
     if (step === 'abort') this.discard(new ClientError('ABORTED', 'the transaction was aborted'));
     if (step === 'flush') await this.flush();
     await this.#offsets;
     if (step === 'flush') return undefined;
-    return this.#requests.end(this.#core.producer, step === 'commit', () => this.#core.unconfirmed(step));
+    return this.#requests.end(this.#core.producer, step === 'commit', signal, () =>
+      this.#core.unconfirmed(step),
+    );
   }
 }

@@ -13,12 +13,13 @@ import { cancelUntracked } from '../admin/queues/job-control.ts';
 import { SCANNED_JOBS_MAX } from '../admin/queues/plain-jobs.ts';
 import { findRetries, removeRetries } from '../admin/queues/retries.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
+import type { CloseOptions } from '../close-limit.ts';
 import { ClientError } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
 import type { RecordMetadata } from '../producer/record.ts';
 import { copied, RecordSerializer, type SerializedRecord } from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';
-import { abortable, atMostUntil } from '../waiting.ts';
+import { abortable, atMostUntil, throwIfAborted } from '../waiting.ts';
 import { type WriteDeadline, within } from '../write-deadline.ts';
 import {
   type AddedJob,
@@ -64,8 +65,6 @@ import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 
 /** The leader reads a whole batch to move one of its records, so batches of delayed jobs are small. */
 const DELAY_BATCH_BYTES = 16_384;
-/** The default delivery timeout of a producer. */
-const CLOSE_TIMEOUT_MS = 120_000;
 const NO_OPTIONS = {};
 /** The usual form of a job's name in BullMQ. */
 const JOB_NAME = /^[a-z][\w.:-]{2,63}$/i;
@@ -147,8 +146,8 @@ export class JobAdder<V> {
     if (!Array.isArray(jobs)) throw invalidJob('addMany expects an array of jobs, [{ value }, ...]');
     checkOptions('timed', options);
     const { transaction, signal } = options;
-    // One listener serves all jobs. An EventTarget needs quadratic time for one listener per job.
-    const each = signal?.aborted ? { transaction, signal } : { transaction };
+    // A signal that fires later must not fail the transaction.
+    const each = transaction && !signal?.aborted ? { transaction } : { transaction, signal };
     const added = jobs.map((job) => {
       const own = deadline?.part();
       return within(own, this.#context.name, this.#add('job', job?.value, job, limited(each, own))).catch(
@@ -162,16 +161,22 @@ export class JobAdder<V> {
   }
 
   async cancel(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
-    checkOptions('write', options);
+    checkOptions('timed', options);
     const key = delayKey(id);
     const tracked = this.#tracked;
     const mayBeTracked = !id.startsWith('odradek.');
     // An earlier add of this caller may still be waiting for its topics.
     await this.#preparing;
+    throwIfAborted(options.signal);
     const isKnown = mayBeTracked && tracked.isKnown;
     if (isKnown && (await tracked.cancel(id, options))) return true;
     if (await this.#remove(key, options)) return true;
-    if (mayBeTracked && !isKnown && (await tracked.exists()) && (await tracked.cancel(id, options)))
+    if (
+      mayBeTracked &&
+      !isKnown &&
+      (await tracked.exists(options.signal)) &&
+      (await tracked.cancel(id, options))
+    )
       return true;
     const { cluster, name, topics } = this.#context;
     const topic = /^(.+)-\d+-\d+$/.exec(id)?.[1];
@@ -226,34 +231,39 @@ export class JobAdder<V> {
   async unschedule(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
     return (
       (await this.#remove(delayKey(id, SCHEDULE_PREFIX), options)) ||
-      (await new ClaimableDelays(this.#context).unschedule(id, options))
+      (await new ClaimableDelays(this.#context, options.signal).unschedule(id, options))
     );
   }
 
-  delayed(): AsyncGenerator<DelayedJob<V>> {
-    return listDelayed(this.#context);
+  delayed(signal?: AbortSignal): AsyncGenerator<DelayedJob<V>> {
+    return listDelayed(this.#context, signal);
   }
 
-  schedules(): AsyncGenerator<JobSchedule<V>> {
-    return listSchedules(this.#context);
+  schedules(signal?: AbortSignal): AsyncGenerator<JobSchedule<V>> {
+    return listSchedules(this.#context, signal);
   }
 
   delayPages(): DelayPages<V> {
     return new DelayPages(this.#context);
   }
 
-  /** Finishes the pending writes. Call it before closing the context's producer. */
-  async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number } = {}): Promise<void> {
+  get isPreparing(): boolean {
+    return this.#preparing !== undefined;
+  }
+
+  /** Resolves once every write has its outcome, or has reached its producer. */
+  async drain(): Promise<void> {
+    await this.#preparing;
+    await Promise.all(Array.from(this.#paths.values(), ({ last }) => last));
+    await this.#tracked.settled();
+  }
+
+  /** Call it after `drain`, and before closing the context's producer. */
+  async close(options: Required<CloseOptions>): Promise<void> {
     const { runtime } = this.#context.cluster;
-    const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
-    const drain = async () => {
-      await this.#preparing;
-      await Promise.all(Array.from(this.#paths.values(), ({ last }) => last));
-      await this.#tracked.settled();
-    };
-    await atMostUntil(runtime, deadlineMs, drain());
-    await this.#delayProducer.close({ timeoutMs: Math.max(0, deadlineMs - runtime.clock.monotonicMs()) });
-    await atMostUntil(runtime, deadlineMs, this.#replaced.settled());
+    const deadlineMs = runtime.clock.monotonicMs() + options.timeoutMs;
+    await this.#delayProducer.close(options);
+    await atMostUntil(runtime, deadlineMs, this.#replaced.settled(), options.signal);
   }
 
   #add(
@@ -286,7 +296,7 @@ export class JobAdder<V> {
   }
 
   async #remove(key: string, options: QueueWriteOptions): Promise<boolean> {
-    checkOptions('write', options);
+    checkOptions('timed', options);
     const delay = { key, instructions: {} };
     return !(await this.#produce({ value: undefined, job: NO_OPTIONS, options, delay })).ignored;
   }
@@ -344,6 +354,7 @@ export class JobAdder<V> {
     const passed = (async () => {
       await before;
       await ready;
+      throwIfAborted(write.options.signal);
       return { sent: this.#send(kept, record ?? this.#recordOf(kept)) };
     })();
     const done = () => {

@@ -13,6 +13,7 @@ import { type OnLoss, stringifyExact } from '../exact-json.ts';
 import { shown } from '../option-rules.ts';
 import { errorText } from '../share/delivery.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
+import { type Abortable, abortable, bounded, type CallOptions, throwIfAborted } from '../waiting.ts';
 import { checkValue } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
 import { checkOptions } from './options.ts';
@@ -89,15 +90,21 @@ class LazyContext<V, R> implements WorkerJobContext {
   }
 
   get transaction(): JobContext['transaction'] {
-    return (run) => this.#attempt.reporter.transaction(run);
+    return (run, options) =>
+      this.#attempt.bounded(options, ({ signal }) =>
+        this.#attempt.reporter.transaction((tx) => {
+          throwIfAborted(signal);
+          return abortable(Promise.resolve(run(tx)), signal);
+        }),
+      );
   }
 
   get progress(): JobContext['progress'] {
-    return (value) => this.#attempt.progress(value);
+    return (value, options) => this.#attempt.bounded(options, () => this.#attempt.progress(value));
   }
 
   get log(): WorkerJobContext['log'] {
-    return (line) => this.#attempt.reporter.log(line);
+    return (line, options) => this.#attempt.bounded(options, () => this.#attempt.reporter.log(line));
   }
 
   get postpone(): JobContext['postpone'] {
@@ -105,15 +112,16 @@ class LazyContext<V, R> implements WorkerJobContext {
   }
 
   get update(): WorkerJobContext['update'] {
-    return (value) => this.#attempt.update(value);
+    return (value, options) => this.#attempt.bounded(options, () => this.#attempt.update(value));
   }
 
   get waitForChildren(): WorkerJobContext['waitForChildren'] {
-    return () => this.#attempt.waitForChildren();
+    return (options) => this.#attempt.bounded(options, () => this.#attempt.waitForChildren());
   }
 
   get children(): JobContext['children'] {
-    return (() => this.#attempt.reporter.children()) as JobContext['children'];
+    return ((options) =>
+      this.#attempt.bounded(options, () => this.#attempt.reporter.children())) as JobContext['children'];
   }
 }
 
@@ -143,6 +151,10 @@ export class Attempt<V, R> {
   get controller(): AbortController {
     this.#controller ??= new AbortController();
     return this.#controller;
+  }
+
+  bounded<T>(options: CallOptions | undefined, work: (limit: Abortable) => Promise<T>): Promise<T> {
+    return bounded({ runtime: this.#host.time }, options, work);
   }
 
   run(handler: JobHandler<V, R>, timeoutMs: number | undefined): void {

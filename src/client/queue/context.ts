@@ -6,6 +6,7 @@ import { Admin } from '../admin/admin.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { createTopic } from '../admin/topic-changes.ts';
 import type { NewTopic } from '../admin/types.ts';
+import type { CloseOptions } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
 import { withGrantCommand } from '../role-advice.ts';
@@ -84,7 +85,7 @@ export class QueueContext<V = unknown, R = unknown> {
     });
   }
 
-  async close(options: { readonly timeoutMs?: number }): Promise<void> {
+  async close(options: CloseOptions): Promise<void> {
     await this.producer.close(options);
     this.#stopListening();
   }

@@ -11,6 +11,7 @@ import type {
   RemovedDeadLetters,
 } from '../admin/queues/types.ts';
 import type { Deserializer } from '../serde.ts';
+import { bounded, type Caller } from '../waiting.ts';
 
 /** A dead letter with a deserialized key and value. */
 export interface DeadJob<V> extends Omit<DeadLetter, 'key' | 'value'> {
@@ -24,19 +25,31 @@ export interface DeadJob<V> extends Omit<DeadLetter, 'key' | 'value'> {
 
 /** Lists, redrives and purges the jobs that were rejected or ran out of attempts. Available as `queue.deadLetters`. */
 export class DeadLetters<V> {
+  readonly #cluster: Caller;
   readonly #admin: Admin;
   readonly #name: string;
   readonly #value: Deserializer<V>;
 
   /** @internal */
-  constructor(queue: { readonly admin: Admin; readonly name: string; readonly value: Deserializer<V> }) {
+  constructor(queue: {
+    readonly cluster: Caller;
+    readonly admin: Admin;
+    readonly name: string;
+    readonly value: Deserializer<V>;
+  }) {
+    this.#cluster = queue.cluster;
     this.#admin = queue.admin;
     this.#name = queue.name;
     this.#value = queue.value;
   }
 
   /** Returns one page of dead letters, oldest first. */
-  async list(options?: ListDeadLettersOptions): Promise<DeadLetterPage<DeadJob<V>>> {
+  list(options?: ListDeadLettersOptions): Promise<DeadLetterPage<DeadJob<V>>> {
+    // The limit also covers the loading of schemas.
+    return bounded(this.#cluster, options, () => this.#list(options));
+  }
+
+  async #list(options?: ListDeadLettersOptions): Promise<DeadLetterPage<DeadJob<V>>> {
     const { letters, next } = await this.#admin.listDeadLetters(this.#name, options);
     const jobs = letters.map(async (letter) => ({
       ...letter,

@@ -19,12 +19,18 @@ import type { QueueContext } from './context.ts';
 import { SCHEDULE_PREFIX } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
 
-export function listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
-  return byDueTime(context, 'jobs', jobOf, new ClaimableDelays(context).jobs);
+export function listDelayed<V>(
+  context: QueueContext<V>,
+  signal?: AbortSignal,
+): AsyncGenerator<DelayedJob<V>> {
+  return byDueTime(context, 'jobs', jobOf, new ClaimableDelays(context, signal).jobs, signal);
 }
 
-export function listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
-  return byDueTime(context, 'schedules', scheduleOf, new ClaimableDelays(context).schedules);
+export function listSchedules<V>(
+  context: QueueContext<V>,
+  signal?: AbortSignal,
+): AsyncGenerator<JobSchedule<V>> {
+  return byDueTime(context, 'schedules', scheduleOf, new ClaimableDelays(context, signal).schedules, signal);
 }
 
 type Convert<V, Job> = (context: QueueContext<V>, entry: DelayEntry) => Promise<Job>;
@@ -35,8 +41,9 @@ async function* byDueTime<V, Job extends DelayedJob<V>>(
   wanted: 'jobs' | 'schedules',
   convert: Convert<V, Job>,
   claimable: Pages<Job>,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<Job> {
-  const entries = delayEntries(new AdminCalls(context.cluster, {}), context.name, wanted);
+  const entries = delayEntries(new AdminCalls(context.cluster, { signal }), context.name, wanted);
   let head = await entries.next();
   async function* entriesUntil(dueMs: number) {
     for (; !head.done && head.value.dueMs <= dueMs; head = await entries.next())

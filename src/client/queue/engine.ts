@@ -3,11 +3,10 @@
  * bundle keeps it in a separate chunk.
  */
 
-import type { Timer } from '../../platform/ports.ts';
-import { atMost } from '../../platform/time/retry.ts';
+import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
-import { abortable, abortedError } from '../waiting.ts';
+import { type Abortable, abortable, atMostUntil, bounded, type CallOptions } from '../waiting.ts';
 import { type WriteDeadline, within } from '../write-deadline.ts';
 import type { QueueAddOptions } from './add-types.ts';
 import { JobAdder } from './adder.ts';
@@ -24,6 +23,9 @@ import { type Subscribe, TrackedJobs } from './tracked-jobs.ts';
 import type { QueueOptions, QueueSettings, RequestOptions, WaitForJobOptions } from './types.ts';
 
 export { SharePoller } from '../share/share-poller.ts';
+
+/** The default delivery timeout of a producer. */
+const CLOSE_TIMEOUT_MS = 120_000;
 
 /** What a queue needs of its client. */
 export interface QueueLinks {
@@ -61,7 +63,7 @@ export class QueueEngine<V, R> {
   }
 
   addFlow(flow: Flow<V>, options: QueueAddOptions, deadline?: WriteDeadline): Promise<AddedFlow> {
-    return this.#untilClosed(this.#flows.add(flow, options, deadline), deadline);
+    return this.#untilClosed(this.#flows.add(flow, options, deadline), options, deadline);
   }
 
   addChildren(
@@ -70,12 +72,12 @@ export class QueueEngine<V, R> {
     options: AddChildrenOptions,
     deadline?: WriteDeadline,
   ): Promise<FlowIds[]> {
-    return this.#untilClosed(this.#flows.addChildren(id, children, options, deadline), deadline);
+    return this.#untilClosed(this.#flows.addChildren(id, children, options, deadline), options, deadline);
   }
 
   /** Makes `close` wait for a flow. */
-  #untilClosed<T>(adding: Promise<T>, deadline: WriteDeadline | undefined): Promise<T> {
-    const added = within(deadline, this.#context.name, adding);
+  #untilClosed<T>(adding: Promise<T>, options: Abortable, deadline: WriteDeadline | undefined): Promise<T> {
+    const added = within(deadline, this.#context.name, abortable(adding, options?.signal));
     const forget = () => this.#addingFlows.delete(settled);
     const settled: Promise<unknown> = added.then(forget, forget);
     this.#addingFlows.add(settled);
@@ -88,13 +90,17 @@ export class QueueEngine<V, R> {
     const { timeoutMs = REQUEST_TIMEOUT_MS, signal, ...job } = options;
     checkOptions('add', job);
     checkValue(value);
-    return await this.#within(timeoutMs, signal, async (limit) =>
-      this.tracked.resultOf(await this.adder.addTracked(value, job, { signal: limit }), limit),
+    const run = async ({ signal }: Abortable) =>
+      this.tracked.resultOf(await this.adder.addTracked(value, job, { signal }), signal);
+    return await bounded(this.#context.cluster, { timeoutMs, signal }, run, () =>
+      this.#unfinished(timeoutMs),
     );
   }
 
-  waitForJob(id: string, { timeoutMs, signal }: WaitForJobOptions): Promise<R> {
-    return this.#within(timeoutMs, signal, (limit) => this.tracked.resultOf(id, limit, timeoutMs));
+  waitForJob(id: string, options: WaitForJobOptions): Promise<R> {
+    const { timeoutMs } = options;
+    const wait = ({ signal }: Abortable) => this.tracked.resultOf(id, signal, timeoutMs);
+    return bounded(this.#context.cluster, options, wait, () => this.#unfinished(timeoutMs));
   }
 
   /** Creates the queue, so that it can be paused or drained before its first job. */
@@ -102,40 +108,29 @@ export class QueueEngine<V, R> {
     await this.#context.ensure('normal');
   }
 
-  async close(options: { readonly timeoutMs?: number }): Promise<void> {
-    const { timers } = this.#context.cluster.runtime;
+  async close({ timeoutMs = CLOSE_TIMEOUT_MS, signal }: CallOptions): Promise<void> {
+    const { cluster, name: queue } = this.#context;
+    const { runtime } = cluster;
+    const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
+    const left = () => ({ timeoutMs: Math.max(0, deadlineMs - runtime.clock.monotonicMs()), signal });
     this.tracked.close();
-    const flows =
-      this.#addingFlows.size > 0 &&
-      atMost(timers, options.timeoutMs ?? 120_000, Promise.all(this.#addingFlows));
-    await Promise.all([this.#requester.close(), this.adder.close(options), flows]);
+    const pending = Promise.all([this.#requester.close(), this.adder.drain(), ...this.#addingFlows]);
+    await atMostUntil(runtime, deadlineMs, pending, signal);
+    if (this.#addingFlows.size > 0 || this.adder.isPreparing || this.tracked.topicOf().hasCommands)
+      warnUnconfirmed(
+        cluster,
+        { queue },
+        `the last jobs or changes of ${queue}; they may not have been written`,
+      );
+    await this.adder.close(left());
     await Promise.all(
-      [this.#context, ...this.tracked.others.values()].map((context) => context.close(options)),
+      [this.#context, ...this.tracked.others.values()].map((context) => context.close(left())),
     );
   }
 
-  /** Calls `wait` with a signal that fires when the caller no longer waits. */
-  async #within(
-    timeoutMs: number | undefined,
-    signal: AbortSignal | undefined,
-    wait: (limit: AbortSignal) => Promise<R>,
-  ): Promise<R> {
-    const { name, cluster } = this.#context;
-    const { timers } = cluster.runtime;
-    const limit = new AbortController();
-    let timer: Timer | undefined;
-    const late = new Promise<never>((_, reject) => {
-      const message = `a job of ${name} did not finish within ${timeoutMs} ms (timeoutMs); it may still run`;
-      if (timeoutMs !== undefined)
-        timer = timers.set(timeoutMs, () => reject(new ClientError('TIMED_OUT', message)));
-    });
-    try {
-      if (signal?.aborted) throw abortedError(signal);
-      return await abortable(Promise.race([wait(limit.signal), late]), signal);
-    } finally {
-      if (timer) timers.clear(timer);
-      limit.abort();
-    }
+  #unfinished(timeoutMs: number | undefined): ClientError {
+    const message = `a job of ${this.#context.name} did not finish within ${timeoutMs} ms (timeoutMs); it may still run`;
+    return new ClientError('TIMED_OUT', message);
   }
 
   async #contextOf(queue: NonNullable<FlowChild['queue']>): Promise<QueueContext> {

@@ -11,6 +11,7 @@ import {
 import { ClientError } from '../errors.ts';
 import { copied, RecordSerializer } from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';
+import { throwIfAborted } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { QueueAddOptions } from './add-types.ts';
 import type { QueueContext } from './context.ts';
@@ -169,7 +170,10 @@ export class FlowAdder<V> {
         throw invalidJob(
           `the jobs of a flow may have ${FLOW_LIMITS.bytes} bytes together, not ${contentBytesOf(traced)}${IN_PARTS}`,
         );
+      throwIfAborted(options.signal);
       await this.#tracked.allow(new Set(jobs.map(({ queue }) => queue)));
+      // Its transaction may have ended, and the flow must not fail the next one.
+      throwIfAborted(options.signal);
       return await this.#tracked.add(traced, options);
     });
   }

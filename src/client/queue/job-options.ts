@@ -122,7 +122,6 @@ const CALLS = {
   child: object(CHILD, STYLE),
   children: object({ open: ofType('boolean'), signal: checkedLater, timeoutMs: checkedLater }, STYLE),
   update: object(CHANGES, STYLE),
-  write: object(WRITE, STYLE),
   timed: object(TIMED, STYLE),
 };
 

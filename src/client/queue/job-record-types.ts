@@ -1,7 +1,7 @@
 /** The public types for reading, listing, changing and cleaning tracked jobs. */
 
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import type { Abortable } from '../waiting.ts';
+import type { CallOptions } from '../waiting.ts';
 import type { JobOptions } from './add-types.ts';
 import type { FlowOptions } from './flow-types.ts';
 import type { JobState, JobStatus } from './job-status.ts';
@@ -35,7 +35,7 @@ export interface JobRecord<V = unknown, R = unknown, P = unknown> extends JobSta
 }
 
 /** The options of `queue.listJobs`. */
-export interface ListJobRecordsOptions {
+export interface ListJobRecordsOptions extends CallOptions {
   /** The state of the jobs to list. */
   readonly state: JobState;
   /** The maximum number of jobs to return, from 1 to 1,000. Default 100. */
@@ -58,7 +58,7 @@ export interface JobRecordPage<V = unknown, R = unknown> {
 export type JobStateCounts = Readonly<Record<JobState, number>>;
 
 /** The options of `queue.clean`. */
-export interface CleanJobsOptions {
+export interface CleanJobsOptions extends CallOptions {
   /** The state of the jobs to remove. Finished jobs are deleted, and the others are cancelled. */
   readonly state: Exclude<JobState, 'running'>;
   /** Removes only the jobs that entered the state at least this many milliseconds ago. Default 0. */
@@ -78,7 +78,7 @@ export interface JobChanges<V> extends Pick<JobOptions<JobPriority | number>, 'd
 }
 
 /** The options of `queue.events`. */
-export interface JobEventsOptions extends Abortable {
+export interface JobEventsOptions extends CallOptions {
   /** Starts after the event with this `id`, or with 0 at the oldest that is kept. By default only new events are yielded. */
   readonly after?: number | undefined;
 }

@@ -17,6 +17,7 @@ import { promoteDelayed } from '../admin/queues/promote.ts';
 import { TrackedRemoval } from '../admin/queues/tracked-removal.ts';
 import { ClientError } from '../errors.ts';
 import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
+import { CALL_RULES } from '../waiting.ts';
 import type { QueueContext } from './context.ts';
 import { decodeValue, withValue } from './job-content.ts';
 import { checkOptions, invalidJob, isChildToken, lookupId, placeOf, timingOf } from './job-options.ts';
@@ -39,6 +40,7 @@ import type { TrackedJobs } from './tracked-jobs.ts';
 
 const LIST = object(
   {
+    ...CALL_RULES,
     state: oneOf(...JOB_STATES),
     limit: integer(1, JOBS_LISTED_MAX),
     from: ofType('string'),
@@ -47,7 +49,11 @@ const LIST = object(
   { required: ['state'] },
 );
 const CLEAN = object(
-  { state: oneOf(...JOB_STATES.filter((state) => state !== 'running')), olderThanMs: integer(0, 2 ** 47) },
+  {
+    ...CALL_RULES,
+    state: oneOf(...JOB_STATES.filter((state) => state !== 'running')),
+    olderThanMs: integer(0, 2 ** 47),
+  },
   { required: ['state'] },
 );
 const LOOKUP_SCAN_MAX = 1_000;
@@ -57,22 +63,35 @@ const DENIED_MS = 60_000;
 const UNTRACKED_CHECK_MS = { interval: 60_000, wait: 1_000 };
 const LETTER_WAIT_MS = 2_000;
 
+/** The state that all calls on a queue share. */
+interface Shared {
+  /** By queue, because the children of a flow have their dead letters in their own queues. */
+  readonly letters: Map<string, LetterRetries>;
+  deniedUntilMs: number;
+  plainDeniedUntilMs: number;
+  nextCheckMs: number;
+}
+
 export class JobRecords<V, R> {
   readonly #queue: QueueContext<V, R>;
   readonly #tracked: TrackedJobs<R>;
+  readonly #topic: StatusTopic;
   readonly #calls: AdminCalls;
   readonly #plain: PlainJobs | undefined;
-  /** By queue, because the children of a flow have their dead letters in their own queues. */
-  readonly #letters = new Map<string, LetterRetries>();
-  #deniedUntilMs = 0;
-  #plainDeniedUntilMs = 0;
-  #nextCheckMs = 0;
+  readonly #shared: Shared;
 
-  constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>) {
+  constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>, signal?: AbortSignal, shared?: Shared) {
     this.#queue = queue;
     this.#tracked = tracked;
-    this.#calls = new AdminCalls(queue.cluster, {});
+    this.#topic = tracked.topicOf().until(signal);
+    this.#calls = new AdminCalls(queue.cluster, { signal });
     this.#plain = queue.cluster.runtime.allJobs ? new PlainJobs(this.#calls, queue.name) : undefined;
+    this.#shared = shared ?? { letters: new Map(), deniedUntilMs: 0, plainDeniedUntilMs: 0, nextCheckMs: 0 };
+  }
+
+  /** Returns a view for one call, which starts no attempt once the signal has fired. */
+  until(signal: AbortSignal | undefined): JobRecords<V, R> {
+    return signal ? new JobRecords(this.#queue, this.#tracked, signal, this.#shared) : this;
   }
 
   async get(id: string): Promise<JobRecord<V, R> | undefined> {
@@ -115,7 +134,7 @@ export class JobRecords<V, R> {
 
   async count(): Promise<JobStateCounts> {
     await this.#warnOfUntracked();
-    const tracked = await this.#tracked.topicOf().count();
+    const tracked = await this.#topic.count();
     const plain = await this.#plain?.ifReadable(this.#plain.count(tracked), undefined);
     return Object.fromEntries(
       JOB_STATES.map((state) => [state, tracked.counts[state] + (plain?.[state] ?? 0)]),
@@ -125,7 +144,7 @@ export class JobRecords<V, R> {
   async clean(options: CleanJobsOptions): Promise<CleanedJobs> {
     check('clean', CLEAN, options);
     const { state, olderThanMs = 0 } = options;
-    const topic = this.#tracked.topicOf();
+    const topic = this.#topic;
     const untilMs =
       olderThanMs > 0 ? this.#queue.cluster.runtime.clock.wallMs() - olderThanMs : Number.POSITIVE_INFINITY;
     const { counts, claimable, backlog } = await topic.count();
@@ -194,7 +213,7 @@ export class JobRecords<V, R> {
   /** Like `retry`, but returns false if the job has changed since it had this status. */
   async retryListed(status: StoredStatus): Promise<boolean> {
     const [content] = await this.#contentsOf([status], Number.POSITIVE_INFINITY);
-    if (!(await this.#tracked.topicOf().isUnchanged(status))) return false;
+    if (!(await this.#topic.isUnchanged(status))) return false;
     return await this.#retry(status.id, { status, content: content ?? undefined });
   }
 
@@ -203,9 +222,12 @@ export class JobRecords<V, R> {
     if (job && job.status.finishedAt === undefined) return false;
     if (job && isClaimable(job.status)) return await this.#change(JOB_COMMAND.rerun, job, {});
     const { clock, timers } = this.#queue.cluster.runtime;
-    const letters = this.#letters.get(queue) ?? new LetterRetries(this.#calls, queue);
-    this.#letters.set(queue, letters);
-    const isCurrent = async () => !job || (await this.#tracked.topicOf().isUnchanged(job.status));
+    const letters =
+      this.#shared.letters.get(queue) ?? new LetterRetries(new AdminCalls(this.#queue.cluster, {}), queue);
+    this.#shared.letters.set(queue, letters);
+    // Other calls share the redrive, so the end of this one must not fail it.
+    const isCurrent = async () =>
+      (!job || (await this.#tracked.topicOf().isUnchanged(job.status))) && !this.#calls.signal?.aborted;
     for (const endMs = clock.monotonicMs() + LETTER_WAIT_MS; state === 'failed'; ) {
       const isLast = !tracking?.isDead || clock.monotonicMs() >= endMs;
       const isPending =
@@ -223,17 +245,17 @@ export class JobRecords<V, R> {
       if (!(await isCurrent())) return false;
     }
     if (!job) return false;
-    await this.#tracked.topicOf().requireRecords();
+    await this.#topic.requireRecords();
     return await this.#change(JOB_COMMAND.rerun, job, { dueAt: Math.floor(job.status.addedAt) });
   }
 
   async #warnOfUntracked(): Promise<void> {
     const { admin, cluster, name } = this.#queue;
     const { clock, timers } = cluster.runtime;
-    if (cluster.runtime.allJobs !== undefined || clock.monotonicMs() < this.#nextCheckMs) return;
-    this.#nextCheckMs = clock.monotonicMs() + UNTRACKED_CHECK_MS.interval;
+    if (cluster.runtime.allJobs !== undefined || clock.monotonicMs() < this.#shared.nextCheckMs) return;
+    this.#shared.nextCheckMs = clock.monotonicMs() + UNTRACKED_CHECK_MS.interval;
     const compare = async (): Promise<void> => {
-      const topic = this.#tracked.topicOf();
+      const topic = this.#topic;
       const { counts: before } = await topic.count();
       const { waiting, running, retrying, delayed, dead } = await admin.describeQueue(name);
       const { counts } = await topic.count();
@@ -258,7 +280,7 @@ export class JobRecords<V, R> {
 
   /** `lacking` has the tokens of the jobs whose content should be stored, but was not found. */
   async #page(query: Parameters<StatusTopic['list']>[0]) {
-    const { statuses, next } = await this.#tracked.topicOf().list(query);
+    const { statuses, next } = await this.#topic.list(query);
     const contents = await this.#contentsOf(statuses, 0);
     const lacking = new Set(
       statuses.flatMap((status, at) =>
@@ -273,7 +295,7 @@ export class JobRecords<V, R> {
   }
 
   async #read(id: string, scanMax: number, needsRecords: boolean): Promise<FoundJob | undefined> {
-    const topic = this.#tracked.topicOf();
+    const topic = this.#topic;
     // The content is deleted with its status, so a second read finds whatever has replaced them.
     for (let isFirst = true; ; isFirst = false) {
       const [found] = await topic.read([lookupId(id)]);
@@ -305,7 +327,7 @@ export class JobRecords<V, R> {
       jobs: supplied,
       ...fields,
     };
-    return (await this.#tracked.topicOf().send(command)).verdict === JOB_VERDICT.applied;
+    return (await this.#topic.send(command)).verdict === JOB_VERDICT.applied;
   }
 
   /**
@@ -321,11 +343,11 @@ export class JobRecords<V, R> {
     const isLookup = Number.isFinite(scanMax);
     let stored: (Content | undefined)[];
     try {
-      if (isLookup && clock.monotonicMs() < this.#deniedUntilMs) return tokens.map(() => null);
-      stored = await this.#tracked.topicOf().contents(tokens);
+      if (isLookup && clock.monotonicMs() < this.#shared.deniedUntilMs) return tokens.map(() => null);
+      stored = await this.#topic.contents(tokens);
     } catch (error) {
       if (!isLookup || !isDenied(error)) throw error;
-      this.#deniedUntilMs = clock.monotonicMs() + DENIED_MS;
+      this.#shared.deniedUntilMs = clock.monotonicMs() + DENIED_MS;
       return tokens.map(() => null);
     }
     for (const [at, status] of statuses.entries()) {
@@ -335,7 +357,7 @@ export class JobRecords<V, R> {
         : this.#calls;
       const ticket =
         status.state === 'waiting-children'
-          ? this.#tracked.topicOf().inlineContent(status)
+          ? this.#topic.inlineContent(status)
           : ticketContentOf(calls, status, scanMax);
       stored[at] = await (isLookup ? calls.bestEffort(ticket) : ticket);
     }
@@ -387,12 +409,12 @@ export class JobRecords<V, R> {
 
   async #findPlain(id: string): Promise<PlainJob | undefined> {
     const { clock } = this.#queue.cluster.runtime;
-    if (!this.#plain || clock.monotonicMs() < this.#plainDeniedUntilMs) return undefined;
+    if (!this.#plain || clock.monotonicMs() < this.#shared.plainDeniedUntilMs) return undefined;
     try {
       return await this.#plain.find(id);
     } catch (error) {
       // A page that may read only the statuses of its user must not be advised to get more permissions.
-      if (isDenied(error)) this.#plainDeniedUntilMs = clock.monotonicMs() + DENIED_MS;
+      if (isDenied(error)) this.#shared.plainDeniedUntilMs = clock.monotonicMs() + DENIED_MS;
       else if (!(error instanceof ForeignTopicError)) throw error;
       return undefined;
     }
@@ -433,9 +455,12 @@ export class JobRecords<V, R> {
     const beforeMs = this.#queue.cluster.runtime.clock.wallMs() - olderThanMs;
     const tokens = new Map<string, Set<string>>();
     for (let from: string | null | undefined = null; from !== undefined; ) {
-      const page = await this.#tracked
-        .topicOf()
-        .list({ state: 'failed', limit: JOBS_LISTED_MAX, from, isNewestFirst: false });
+      const page = await this.#topic.list({
+        state: 'failed',
+        limit: JOBS_LISTED_MAX,
+        from,
+        isNewestFirst: false,
+      });
       const old = page.statuses.filter(({ finishedAt = 0 }) => olderThanMs === 0 || finishedAt <= beforeMs);
       for (const { queue, tracking } of old.filter((status) => !isClaimable(status)))
         tokens.set(queue, (tokens.get(queue) ?? new Set<string>()).add(tracking.token));

@@ -2,10 +2,11 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Isolate } from '../../platform/ports.ts';
-import { sleep } from '../../platform/time/retry.ts';
+import { atMost, sleep } from '../../platform/time/retry.ts';
 import { REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
+import { warnUnconfirmed } from '../close-limit.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError, isRetriable } from '../errors.ts';
@@ -14,7 +15,7 @@ import { lossHandler } from '../json-options.ts';
 import type { Delivery } from '../share/delivery.ts';
 import { ShareMember } from '../share/member.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
-import { Alarm, ChangeSignal } from '../waiting.ts';
+import { Alarm, ChangeSignal, untilAborted } from '../waiting.ts';
 import { startJobSpan } from './attempt.ts';
 import { Claimer, type ClaimerHost } from './claims/claimer.ts';
 import type { QueueContext } from './context.ts';
@@ -51,8 +52,8 @@ const RETRY_MS = 1_000;
 const SETTINGS_REFRESH_MS = 10_000;
 /** A repeated error or warning is reported once in this interval. */
 const REPEAT_MS = 10_000;
-/** The time for the last acknowledgements and for leaving the group, without and after a deadline. */
-const LEAVE_MS = { max: 10_000, min: 1_000 };
+/** The time for the last acknowledgements and for leaving the group, without a deadline, after one, and after a signal. */
+const LEAVE_MS = { max: 10_000, min: 1_000, aborted: 250 };
 /** The time for which free slots wait for a fetched job that had to be returned, before claimable jobs get them. */
 const REFETCH_MS_MAX = 500;
 
@@ -98,6 +99,8 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   #isConfigured = false;
   #hasStopped = false;
   #closeByMs = Number.POSITIVE_INFINITY;
+  /** Fires when `close` no longer waits for the cluster. */
+  readonly #giveUp = new AbortController();
   #closing: Promise<void> | undefined;
 
   constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>, spec: WorkerSpec<V, R>) {
@@ -164,11 +167,15 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   }
 
   /** Waits for running jobs and leaves the group. A later call can shorten the wait. */
-  close(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
+  async close(timeoutMs = Number.POSITIVE_INFINITY, signal?: AbortSignal): Promise<void> {
     this.#closeByMs = Math.min(this.#closeByMs, this.time.clock.monotonicMs() + timeoutMs);
     this.#progress.notify();
     this.#closing ??= Promise.resolve().then(() => this.#close());
-    return this.#closing;
+    await untilAborted(this.#closing, signal);
+    if (!signal?.aborted) return;
+    await atMost(this.time.timers, LEAVE_MS.aborted, this.close(0));
+    this.#giveUp.abort();
+    await this.#closing;
   }
 
   onEnded(attempt: DeliveryReporter<V, R>): void {
@@ -238,12 +245,16 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
       await this.#progress.next(this.#closeByMs);
     this.#refetchAlarm?.clear();
     this.#hasStopped = true;
+    const { cluster, name: queue } = this.queue;
+    if (this.#held > 0)
+      warnUnconfirmed(cluster, { queue }, `the last results of jobs of ${queue}; those jobs may run again`);
+    const { signal } = this.#giveUp;
     for (const attempt of [...this.#running]) attempt.abandon(closedError('worker'));
     const leaveMs = Math.min(LEAVE_MS.max, Math.max(LEAVE_MS.min, leftMs()));
     await Promise.all([
-      this.#member.close(leaveMs),
-      this.transactions.close(leaveMs),
-      this.#claimer?.close(leaveMs),
+      this.#member.close(leaveMs, signal),
+      this.transactions.close(leaveMs, signal),
+      this.#claimer && untilAborted(this.#claimer.close(leaveMs), signal),
     ]);
   }
 

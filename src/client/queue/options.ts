@@ -83,8 +83,8 @@ const CALLS = {
   request: REQUEST,
   waitForJob: { timeoutMs: integer(1, INT_MAX), signal: checkedLater },
   postpone: { scope: oneOf('job', 'key') },
-  watchJob: { signal: checkedLater },
-  close: { timeoutMs: between(0, Number.POSITIVE_INFINITY, '0 or more') },
+  watchJob: { timeoutMs: checkedLater, signal: checkedLater },
+  close: { timeoutMs: between(0, Number.POSITIVE_INFINITY, '0 or more'), signal: checkedLater },
 };
 
 export function checkConcurrency(concurrency: unknown): void {

@@ -3,12 +3,13 @@
 import { Admin } from '../admin/admin.ts';
 import type { DrainedJobs, DrainOptions } from '../admin/queues/job-control-types.ts';
 import type { QueueDescription } from '../admin/queues/types.ts';
+import { closeWithin } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied } from '../producer/record-serializer.ts';
 import { forClient, json } from '../serde.ts';
-import type { Abortable } from '../waiting.ts';
-import { timeoutError, WriteDeadline, type WriteTimeout, within } from '../write-deadline.ts';
+import { bounded, boundedIteration, type CallOptions, timeoutError } from '../waiting.ts';
+import { WriteDeadline, type WriteTimeout, within } from '../write-deadline.ts';
 import type {
   AddedJob,
   AddOptions,
@@ -53,6 +54,13 @@ import type {
 } from './types.ts';
 import { Worker } from './worker.ts';
 
+/** The time for pending writes if running jobs have used up the `timeoutMs` of `close`. */
+const FLUSH_MS_MIN = 1_000;
+
+/** Returns the options for a step of a call, whose limit `signal` stands for. */
+const limitedBy = <Options>(signal: AbortSignal | undefined, options: Options): Options =>
+  signal ? { ...options, signal, timeoutMs: undefined } : options;
+
 /**
  * A job queue: each job goes to one worker, and is retried until it succeeds or becomes a dead letter. Create one
  * with `client.queue()` and reuse it. Its topics are created as needed.
@@ -87,7 +95,7 @@ export class Queue<V = unknown, R = unknown> {
     const admin = new Admin(cluster);
     this.name = name;
     const value = forClient(options.value ?? json<V>(), cluster.runtime);
-    this.deadLetters = new DeadLetters({ admin, name, value });
+    this.deadLetters = new DeadLetters({ cluster, admin, name, value });
     this.#cluster = cluster;
     this.#admin = admin;
     this.#options = options;
@@ -147,19 +155,21 @@ export class Queue<V = unknown, R = unknown> {
    */
   getJob<P = unknown, Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
     id: string,
+    options?: CallOptions,
   ): Promise<NoInfer<Found> | undefined>;
   /** The signature that a stub or a mock must satisfy: it may return only a status. Calls use the first signature. */
   getJob<P = unknown, _Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
     id: string,
+    options?: CallOptions,
   ): Promise<(JobStatus<R, P> & Partial<JobRecord<V, R, P>>) | undefined>;
   // TypeScript erases the type parameters of overloads when it checks a stub, so `Found` accepts any result there.
-  getJob(id: string): Promise<JobRecord<V, R> | undefined> {
-    return this.#call(id, ({ records }) => records.get(id));
+  getJob(id: string, options?: CallOptions): Promise<JobRecord<V, R> | undefined> {
+    return this.#bounded(id, options, ({ records }, signal) => records.until(signal).get(id));
   }
 
   /** Returns the lines that handlers have logged for a tracked job, oldest first. Requires feature level 21. */
-  getJobLogs(id: string): Promise<string[]> {
-    return this.#call(id, ({ tracked }) => tracked.logOf(id));
+  getJobLogs(id: string, options?: CallOptions): Promise<string[]> {
+    return this.#bounded(id, options, ({ tracked }, signal) => tracked.logOf(id, signal));
   }
 
   /**
@@ -167,49 +177,55 @@ export class Queue<V = unknown, R = unknown> {
    * queue is closed. Requires feature level 21.
    */
   async *events(options?: JobEventsOptions): AsyncIterable<JobEvent> {
-    yield* (await this.#load()).tracked.events(options);
+    yield* boundedIteration(this.#cluster, options, async ({ signal }) =>
+      (await this.#load()).tracked.events(limitedBy(signal, options)),
+    );
   }
 
   /** Lists the jobs in one state, including the children of this queue's flows. Plain jobs require `allJobs`. Requires feature level 18. */
   listJobs(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
-    return this.#call(options, ({ records }, kept) => records.list(kept));
+    return this.#bounded(options, options, ({ records }, signal, kept) => records.until(signal).list(kept));
   }
 
   /** Counts the jobs by state. Plain jobs require the client's `allJobs`, which the edition sets. Requires feature level 18. */
-  countJobs(): Promise<JobStateCounts> {
-    return this.#call(undefined, ({ records }) => records.count());
+  countJobs(options?: CallOptions): Promise<JobStateCounts> {
+    return this.#bounded(undefined, options, ({ records }, signal) => records.until(signal).count());
   }
 
   /** Deletes finished jobs with their dead letters, or cancels unfinished ones. Plain jobs require `allJobs`. Requires feature level 18. */
   clean(options: CleanJobsOptions): Promise<CleanedJobs> {
-    return this.#call(options, ({ records }, kept) => records.clean(kept));
+    return this.#bounded(options, options, ({ records }, signal, kept) => records.until(signal).clean(kept));
   }
 
   /**
    * Changes the value, due time or priority of a tracked job. Returns false if the job is unknown or has finished, or
    * if it is running and more than its value would change. Requires feature level 18.
    */
-  updateJob(id: string, changes: JobChanges<V>): Promise<boolean> {
-    return this.#call(changes, ({ records }, kept) => records.update(id, kept));
+  updateJob(id: string, changes: JobChanges<V>, options?: CallOptions): Promise<boolean> {
+    return this.#bounded(changes, options, ({ records }, signal, kept) =>
+      records.until(signal).update(id, kept),
+    );
   }
 
   /** Ends the delay or backoff of a job, and returns false if it has none. Requires feature level 18. */
-  promote(id: string): Promise<boolean> {
-    return this.#call(id, ({ records }) => records.promote(id));
+  promote(id: string, options?: CallOptions): Promise<boolean> {
+    return this.#bounded(id, options, ({ records }, signal) => records.until(signal).promote(id));
   }
 
   /** Runs a dead letter or a finished tracked job again, from its first attempt. Returns false for any other job. */
-  retry(id: string): Promise<boolean> {
-    return this.#call(id, ({ records }) => records.retry(id));
+  retry(id: string, options?: CallOptions): Promise<boolean> {
+    return this.#bounded(id, options, ({ records }, signal) => records.until(signal).retry(id));
   }
 
   /**
    * Yields the status of a tracked job and each change of it, and ends with the final one. For an unknown job, it ends
    * after 10 s, or at once without an edition.
    */
-  async *watchJob<P = unknown>(id: string, options: Abortable = {}): AsyncIterable<JobStatus<R, P>> {
+  async *watchJob<P = unknown>(id: string, options: CallOptions = {}): AsyncIterable<JobStatus<R, P>> {
     checkOptions('watchJob', options);
-    yield* (await this.#load()).tracked.watch(id, options) as AsyncIterable<JobStatus<R, P>>;
+    yield* boundedIteration(this.#cluster, options, async ({ signal }) =>
+      (await this.#load()).tracked.watch(id, { signal }),
+    ) as AsyncIterable<JobStatus<R, P>>;
   }
 
   /**
@@ -229,8 +245,8 @@ export class Queue<V = unknown, R = unknown> {
    * finished, a plain job unless it is running, and a deduplicated or delayed job while it is delayed or retrying.
    * For a flow that has failed, it cancels the descendants that are still unfinished, and returns true if there were any.
    */
-  cancel(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
-    return this.#call(id, ({ adder }) => adder.cancel(id, options));
+  cancel(id: string, options: QueueWriteOptions & CallOptions = {}): Promise<boolean> {
+    return this.#bounded(id, options, ({ adder }, signal) => adder.cancel(id, limitedBy(signal, options)));
   }
 
   /** Creates or replaces the schedule `id`, which adds a job with this value at each tick of a cron expression. */
@@ -241,18 +257,24 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /** Removes a schedule. Returns false if it does not exist. */
-  unschedule(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
-    return this.#call(id, ({ adder }) => adder.unschedule(id, options));
+  unschedule(id: string, options: QueueWriteOptions & CallOptions = {}): Promise<boolean> {
+    return this.#bounded(id, options, ({ adder }, signal) =>
+      adder.unschedule(id, limitedBy(signal, options)),
+    );
   }
 
   /** Yields the jobs that are not due yet. */
-  async *delayed(): AsyncIterable<DelayedJob<V>> {
-    yield* (await this.#load()).adder.delayed();
+  async *delayed(options?: CallOptions): AsyncIterable<DelayedJob<V>> {
+    yield* boundedIteration(this.#cluster, options, async ({ signal }) =>
+      (await this.#load()).adder.delayed(signal),
+    );
   }
 
   /** Yields the schedules. */
-  async *schedules(): AsyncIterable<JobSchedule<V>> {
-    yield* (await this.#load()).adder.schedules();
+  async *schedules(options?: CallOptions): AsyncIterable<JobSchedule<V>> {
+    yield* boundedIteration(this.#cluster, options, async ({ signal }) =>
+      (await this.#load()).adder.schedules(signal),
+    );
   }
 
   /** @internal */
@@ -296,7 +318,7 @@ export class Queue<V = unknown, R = unknown> {
     if (typeof handler !== 'function')
       throw new ClientError('INVALID_CONFIG', 'work: the first argument must be the handler function');
     checkOptions('work', options);
-    const worker = new Worker(this.#load(), handler, copied(options), this.#cluster.runtime);
+    const worker = new Worker(this.#load(), handler, copied(options), this.#cluster);
     this.#workers = [...this.#workers.filter(({ closed }) => !closed), worker];
     return worker;
   }
@@ -305,27 +327,33 @@ export class Queue<V = unknown, R = unknown> {
    * Creates the queue if necessary and stores its settings, which take effect for running workers too. `work`
    * does the same, so this is needed only to change settings or to prepare a queue for other clients.
    */
-  async configure(settings: QueueSettings = {}): Promise<void> {
+  async configure(settings: QueueSettings = {}, options?: CallOptions): Promise<void> {
     checkOptions('configure', settings);
-    await this.#call(settings, (engine, kept) => engine.configure(kept));
+    await this.#bounded(settings, options, (engine, _, kept) => engine.configure(kept));
   }
 
   /** Stops all workers of the queue from starting jobs, until `resume`. Running jobs finish, and jobs can be added. */
-  async pause(): Promise<void> {
-    await this.#call(undefined, (engine) => engine.create());
-    await this.#admin.setQueuePaused(this.name, true);
+  pause(options?: CallOptions): Promise<void> {
+    return this.#bounded(undefined, options, async (engine, signal) => {
+      await engine.create();
+      return this.#admin.setQueuePaused(this.name, true, { signal });
+    });
   }
 
   /** Lets the workers of a paused queue start jobs again. */
-  async resume(): Promise<void> {
-    await this.#call(undefined, (engine) => engine.create());
-    await this.#admin.setQueuePaused(this.name, false);
+  resume(options?: CallOptions): Promise<void> {
+    return this.#bounded(undefined, options, async (engine, signal) => {
+      await engine.create();
+      return this.#admin.setQueuePaused(this.name, false, { signal });
+    });
   }
 
   /** Removes the jobs that wait for a worker or for a retry. Running jobs, dead letters and schedules stay. */
-  async drain(options: DrainOptions = {}): Promise<DrainedJobs> {
-    await this.#call(undefined, (engine) => engine.create());
-    return this.#admin.drainQueue(this.name, options);
+  drain(options: DrainOptions = {}): Promise<DrainedJobs> {
+    return this.#bounded(undefined, options, async (engine, signal) => {
+      await engine.create();
+      return this.#admin.drainQueue(this.name, limitedBy(signal, options));
+    });
   }
 
   /**
@@ -333,8 +361,8 @@ export class Queue<V = unknown, R = unknown> {
    *
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the queue has not been created yet
    */
-  describe(): Promise<QueueDescription> {
-    return this.#admin.describeQueue(this.name);
+  describe(options?: CallOptions): Promise<QueueDescription> {
+    return this.#admin.describeQueue(this.name, options);
   }
 
   /** True once `close` has completed. */
@@ -344,9 +372,16 @@ export class Queue<V = unknown, R = unknown> {
 
   /** Closes this object's workers, waits for the jobs that are being added, and fails pending requests. */
   async close(options: WorkerCloseOptions = {}): Promise<void> {
-    await this.closeWorkers(options);
-    if (this.#state === 'draining') this.#state = 'flushing';
-    await (await this.#loading?.catch(() => undefined))?.close(options);
+    const { clock } = this.#cluster.runtime;
+    const { timeoutMs } = options;
+    const startMs = clock.monotonicMs();
+    await closeWithin(this.#cluster, options, async (signal) => {
+      await this.closeWorkers({ ...options, signal });
+      if (this.#state === 'draining') this.#state = 'flushing';
+      const leftMs =
+        timeoutMs && Math.max(startMs + timeoutMs - clock.monotonicMs(), Math.min(timeoutMs, FLUSH_MS_MIN));
+      await (await this.#loading?.catch(() => undefined))?.close({ timeoutMs: leftMs, signal });
+    });
     this.#state = 'closed';
   }
 
@@ -361,7 +396,18 @@ export class Queue<V = unknown, R = unknown> {
     return this.close();
   }
 
-  /** Like `#call`, for a call that accepts `timeoutMs`. The engine enforces the deadline once it is loaded. */
+  /** Like `#call`, within the limits of `options`. */
+  #bounded<I, T>(
+    input: I,
+    options: CallOptions | undefined,
+    call: (engine: QueueEngine<V, R>, signal: AbortSignal | undefined, input: I) => Promise<T>,
+  ): Promise<T> {
+    return bounded(this.#cluster, options, ({ signal }) =>
+      this.#call(input, (engine, kept) => call(engine, signal, kept)),
+    );
+  }
+
+  /** Like `#call`, for a write that reports `maybeWritten`. The engine enforces the deadline once it is loaded. */
   #add<I, T>(
     input: I,
     options: WriteTimeout,

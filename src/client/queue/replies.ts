@@ -12,7 +12,7 @@ import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied, headersOf } from '../producer/record-serializer.ts';
 import { errorText } from '../share/delivery.ts';
-import { Alarm, abortable } from '../waiting.ts';
+import { type Abortable, Alarm, bounded } from '../waiting.ts';
 import type { JobAdder } from './adder.ts';
 import type { QueueContext } from './context.ts';
 import { errorWithCauses } from './error-report.ts';
@@ -78,28 +78,28 @@ export class Requester<V, R> {
   }
 
   async request(value: V, { timeoutMs = REQUEST_TIMEOUT_MS, ...options }: RequestOptions): Promise<R> {
-    const { clock, random, timers } = this.#queue.cluster.runtime;
+    const { clock, random } = this.#queue.cluster.runtime;
     const id = uuidFrom(random.bytes(16));
     const headers = [...headersOf(options.headers ?? []), { key: REPLY_ID_HEADER, value: id }];
     // The application may modify the value before the job is added.
     const kept = copied(value);
     const replied = new Promise<ReplyRecord>((resolve, reject) => this.#pending.set(id, { resolve, reject }));
+    replied.catch(() => {}); // Nothing awaits it if the signal has already fired.
     const fail = (error: unknown) => this.#pending.get(id)?.reject(error);
-    const timer = timers.set(timeoutMs, () =>
-      fail(
-        new ClientError(
-          'TIMED_OUT',
-          `no worker of ${this.#queue.name} replied within ${timeoutMs} ms (timeoutMs); the job may still run`,
-        ),
-      ),
-    );
-    this.#listen()
-      .then(() => (this.#pending.has(id) ? this.#adder.add(kept, { ...options, headers }) : undefined))
-      .catch(fail);
+    const ask = async ({ signal }: Abortable) => {
+      this.#listen()
+        .then(() =>
+          this.#pending.has(id) ? this.#adder.add(kept, { ...options, headers, signal }) : undefined,
+        )
+        .catch(fail);
+      return await this.#resultOf(await replied);
+    };
     try {
-      return await this.#resultOf(await abortable(replied, options.signal));
+      return await bounded(this.#queue.cluster, { timeoutMs, signal: options.signal }, ask, () => {
+        const message = `no worker of ${this.#queue.name} replied within ${timeoutMs} ms (timeoutMs); the job may still run`;
+        return new ClientError('TIMED_OUT', message);
+      });
     } finally {
-      timers.clear(timer);
       this.#pending.delete(id);
       if (this.#pending.size === 0 && this.#reader !== undefined)
         this.#idle.set(clock.monotonicMs() + IDLE_MS);

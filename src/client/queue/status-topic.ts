@@ -45,12 +45,13 @@ import {
 } from '../../protocol/messages/update-jobs.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
 import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
-import type { AdminCalls } from '../admin/calls.ts';
+import { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { hasLongInteger, parseExact } from '../exact-json.ts';
 import type { JsonContext } from '../json-options.ts';
-import { BATCH_KEYS_MAX, LookupBatches } from '../live/lookup-batches.ts';
+import { BATCH_KEYS_MAX, haveLeft, LookupBatches, type LookupCall } from '../live/lookup-batches.ts';
+import { abortedError } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { JobStateCounts } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
@@ -111,6 +112,7 @@ export interface FoundStatus {
 interface Pending {
   readonly command: JobCommandInput;
   readonly deadline: WriteDeadline | undefined;
+  readonly signal: AbortSignal | undefined;
   resolve(result: CommandResult): void;
   reject(error: unknown): void;
 }
@@ -174,8 +176,10 @@ export interface TopicCounts {
 
 export class StatusTopic {
   readonly name: string;
-  /** True once the cluster is known to have the feature level of job records. */
-  hasRecords = false;
+  readonly #queue: string;
+  /** The object whose requests this one shares. It is this one, unless `until` has created it. */
+  readonly #shared: StatusTopic;
+  #hasRecords = false;
   readonly #calls: AdminCalls;
   readonly #batches = new LookupBatches();
   readonly #ordered: Lane;
@@ -186,12 +190,31 @@ export class StatusTopic {
   /** True if the previous start waited for the disk anyway, because its ticket was new. */
   #startsWait = false;
 
-  constructor(calls: AdminCalls, queue: string) {
+  constructor(calls: AdminCalls, queue: string, shared?: StatusTopic) {
     this.name = statusTopicOf(queue);
+    this.#queue = queue;
+    this.#shared = shared ?? this;
     this.#calls = calls;
-    this.#ordered = new Lane(calls, this.name);
-    this.#reports = new Lane(calls, this.name);
-    this.#starts = new Lane(calls, this.name);
+    this.#ordered = shared ? shared.#ordered : new Lane(calls, this.name);
+    this.#reports = shared ? shared.#reports : new Lane(calls, this.name);
+    this.#starts = shared ? shared.#starts : new Lane(calls, this.name);
+  }
+
+  /** Returns a view for one call, which starts no attempt once the signal has fired. */
+  until(signal: AbortSignal | undefined): StatusTopic {
+    return signal
+      ? new StatusTopic(new AdminCalls(this.#calls.cluster, { signal }), this.#queue, this.#shared)
+      : this;
+  }
+
+  /** True once the cluster is known to have the feature level of job records. */
+  get hasRecords(): boolean {
+    return this.#shared.#hasRecords;
+  }
+
+  /** True while a command of a caller has no outcome. */
+  get hasCommands(): boolean {
+    return this.#ordered.running !== undefined;
   }
 
   /**
@@ -199,7 +222,7 @@ export class StatusTopic {
    * @throws KafkaError if the command is rejected, or if its outcome is unknown after the retries
    */
   send(command: JobCommandInput, deadline?: WriteDeadline): Promise<CommandResult> {
-    return (command.lease ? this.#reports : this.#ordered).send(command, deadline);
+    return (command.lease ? this.#reports : this.#ordered).send(command, deadline, this.#calls.signal);
   }
 
   /** Sends the first `start` of an attempt, together with the outcome of the previous job if that costs no time. */
@@ -420,7 +443,7 @@ export class StatusTopic {
           isUnknownTopic(error) ? undefined : Promise.reject(error),
         ),
       );
-      this.hasRecords ||= response !== undefined;
+      this.#shared.#hasRecords ||= response !== undefined;
       return response;
     } catch (error) {
       throw isUnsupported(error) ? unsupported(FEATURE_LEVEL.jobRecords, 'this use of jobs requires') : error;
@@ -444,11 +467,16 @@ export class StatusTopic {
 
   async #lookUp(ids: readonly string[]): Promise<(FoundRecord | undefined)[]> {
     const found: (FoundRecord | undefined)[] = [];
-    const find = (keys: Uint8Array[]) => this.#search((lookup) => findNewest(lookup, keys));
+    const shared = this.#shared;
+    const call = { limit: this.#calls };
+    const find = (keys: Uint8Array[], calls: LookupCall[]) =>
+      shared.#search((lookup) =>
+        haveLeft(calls) ? Promise.reject(abortedError(call.limit.signal)) : findNewest(lookup, keys),
+      );
     for (let at = 0; at < ids.length; at += BATCH_KEYS_MAX) {
       const finding = ids
         .slice(at, at + BATCH_KEYS_MAX)
-        .map((id) => this.#batches.add('', textBytes(id), () => find));
+        .map((id) => shared.#batches.add('', textBytes(id), call, () => find));
       found.push(...(await Promise.all(finding)));
     }
     return found;
@@ -469,9 +497,9 @@ class Lane {
     this.#topic = topic;
   }
 
-  send(command: JobCommandInput, deadline?: WriteDeadline): Promise<CommandResult> {
+  send(command: JobCommandInput, deadline?: WriteDeadline, signal?: AbortSignal): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ command, deadline, resolve, reject });
+      this.#pending.push({ command, deadline, signal, resolve, reject });
       this.isCollecting ||= this.running === undefined;
       this.running ??= Promise.resolve().then(() => this.#run());
     });
@@ -497,12 +525,13 @@ class Lane {
     this.running = undefined;
   }
 
-  /** Removes from `batch` the commands that time out before any attempt can have reached the leader. */
+  /** Removes from `batch` the commands that are aborted, or that time out before any attempt can have reached the leader. */
   #request(batch: Pending[]) {
     return this.#calls.change(undefined, async (attempt) => {
       for (const pending of batch.splice(0)) {
-        const { deadline } = pending;
-        if (deadline?.isExpired && !deadline.maybeWritten) pending.reject(deadline.error(this.#topic));
+        const { deadline, signal } = pending;
+        if (signal?.aborted) pending.reject(abortedError(signal));
+        else if (deadline?.isExpired && !deadline.maybeWritten) pending.reject(deadline.error(this.#topic));
         else batch.push(pending);
       }
       if (batch.length === 0) return { results: [], offset: -1, hasPlaced: false };

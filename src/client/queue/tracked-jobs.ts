@@ -25,7 +25,7 @@ import type { SubscribeOptions } from '../live/options.ts';
 import type { Subscription } from '../live/subscription.ts';
 import { bytes } from '../serde.ts';
 import { errorText } from '../share/delivery.ts';
-import { type Abortable, abortable, abortedError } from '../waiting.ts';
+import { type Abortable, abortable, abortedError, onAbort } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { QueueAddOptions, QueueWriteOptions } from './add-types.ts';
 import { ClaimClient, type ClaimSession } from './claims/claim-client.ts';
@@ -99,15 +99,21 @@ export class TrackedJobs<R> {
 
   /** Returns the session for the logs and events that a queue's owner keeps. */
   sessionOf(queue = this.#queue.name): ClaimSession {
-    const { cluster } = this.#queue;
-    const options = { timeoutMs: this.#calls.timeoutMs, mayCreate: false, onError() {} };
-    const session = this.#sessions.get(queue) ?? ClaimClient.of(cluster).session(queue, options);
+    const session = this.#sessions.get(queue) ?? this.#newSession(queue);
     this.#sessions.set(queue, session);
     return session;
   }
 
-  logOf(id: string): Promise<string[]> {
-    return readLog(this.sessionOf(), id);
+  #newSession(queue: string): ClaimSession {
+    const options = { timeoutMs: this.#calls.timeoutMs, mayCreate: false, onError() {} };
+    return ClaimClient.of(this.#queue.cluster).session(queue, options);
+  }
+
+  logOf(id: string, signal?: AbortSignal): Promise<string[]> {
+    if (!signal) return readLog(this.sessionOf(), id);
+    // Only closing a session ends its retries.
+    const session = this.#newSession(this.#queue.name);
+    return readLog(session, id).finally(onAbort(signal, () => void session.close(0, abortedError(signal))));
   }
 
   events(options: JobEventsOptions = {}): AsyncGenerator<JobEvent> {
@@ -139,8 +145,8 @@ export class TrackedJobs<R> {
   }
 
   /** Asks the cluster whether the queue has a status topic. */
-  exists(): Promise<boolean> {
-    return hasStatusTopic(this.#calls, this.#queue.name);
+  exists(signal?: AbortSignal): Promise<boolean> {
+    return hasStatusTopic(new AdminCalls(this.#queue.cluster, { signal }), this.#queue.name);
   }
 
   /** Returns a string that no other job or request has. */
@@ -162,10 +168,11 @@ export class TrackedJobs<R> {
       }));
     if (signal?.aborted) return Promise.reject(abortedError(signal));
     const added = this.topicOf()
+      .until(signal)
       .send(command, deadline)
       .catch((error) =>
         isUnknownTopic(error) || isForbiddenTarget(error)
-          ? this.#addAgain(command, deadline)
+          ? this.#addAgain(command, deadline, signal)
           : Promise.reject(error),
       )
       .then(({ verdict, text, statusOffset }) => ({
@@ -209,7 +216,7 @@ export class TrackedJobs<R> {
   async cancel(id: string, { transaction, signal }: QueueWriteOptions): Promise<boolean> {
     const command = { type: JOB_COMMAND.cancel, id, token: this.newToken() };
     if (!transaction) {
-      const sent = this.topicOf().send(command);
+      const sent = this.topicOf().until(signal).send(command);
       const result = sent.catch((error) => (isUnknownTopic(error) ? undefined : Promise.reject(error)));
       return (await abortable(result, signal))?.verdict === JOB_VERDICT.applied;
     }
@@ -248,7 +255,7 @@ export class TrackedJobs<R> {
   /** Yields the current status of a job and each change, up to its final state. */
   async *watch(id: string, { signal }: Abortable): AsyncGenerator<JobStatus<R>> {
     const found = await this.#arrival(
-      () => this.#statusOf(id),
+      () => this.#statusOf(id, signal),
       this.#queue.cluster.runtime.edition ? undefined : 0,
       signal,
     );
@@ -261,7 +268,7 @@ export class TrackedJobs<R> {
   }
 
   /** Returns the result of the last job that was added with an id so far, or of the one that an `add` or a receipt names. */
-  async resultOf(job: string | Holder, signal: AbortSignal, timeoutMs?: number): Promise<R> {
+  async resultOf(job: string | Holder, signal: AbortSignal | undefined, timeoutMs?: number): Promise<R> {
     const id = typeof job === 'string' ? job : job.id;
     const final =
       typeof job === 'string'
@@ -334,7 +341,11 @@ export class TrackedJobs<R> {
   }
 
   /** The queue was deleted after this client had cached its topics. */
-  async #addAgain(command: JobCommandInput, deadline: WriteDeadline | undefined): Promise<CommandResult> {
+  async #addAgain(
+    command: JobCommandInput,
+    deadline: WriteDeadline | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<CommandResult> {
     const { jobs = [] } = command;
     const isDelayed = jobs.some(({ delayMs, dueAt }) => delayMs || dueAt);
     await this.#queue.create('status');
@@ -346,11 +357,15 @@ export class TrackedJobs<R> {
     }
     this.#allowed.clear();
     await this.allow(new Set(jobs.map((job) => job.queue)));
-    return await this.topicOf().send(command, deadline);
+    return await this.topicOf().until(signal).send(command, deadline);
   }
 
-  async #statusOf(key: string): Promise<FoundStatus | undefined> {
-    return (await this.topicOf().read([lookupId(key)]))[0];
+  async #statusOf(key: string, signal: AbortSignal | undefined): Promise<FoundStatus | undefined> {
+    return (
+      await this.topicOf()
+        .until(signal)
+        .read([lookupId(key)])
+    )[0];
   }
 
   /** Looks a job up until it exists. It ends before `timeoutMs`, so that an unknown job is reported as such. */
@@ -379,11 +394,11 @@ export class TrackedJobs<R> {
 
   async #lastFinal(
     id: string,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
     timeoutMs: number | undefined,
   ): Promise<StoredStatus | undefined> {
     if (isReceiptKey(id)) return await this.#finalByReceipt(id, signal, timeoutMs);
-    const found = await this.#arrival(() => this.#statusOf(id), timeoutMs, signal);
+    const found = await this.#arrival(() => this.#statusOf(id, signal), timeoutMs, signal);
     if (!found || isFinal(found.status)) return found?.status;
     const { token, followers = 0 } = found.status.tracking;
     return await this.#final({ id, token, statusOffset: found.offset + 1 }, followers, signal);
@@ -391,10 +406,10 @@ export class TrackedJobs<R> {
 
   async #finalByReceipt(
     key: string,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
     timeoutMs: number | undefined,
   ): Promise<StoredStatus | undefined> {
-    const topic = this.topicOf();
+    const topic = this.topicOf().until(signal);
     const receipt = await this.#arrival(() => topic.receipt(lookupId(key)), timeoutMs, signal);
     if (!receipt)
       throw new ClientError(
@@ -407,12 +422,12 @@ export class TrackedJobs<R> {
     const asideKey = ASIDE_KEY_PREFIX + token;
     // A job stays under that key while it waits for its id, and subscriptions do not deliver such keys.
     for (;;) {
-      const aside = await abortable(this.#statusOf(asideKey), signal);
+      const aside = await abortable(this.#statusOf(asideKey, signal), signal);
       if (!aside) break;
       if (isFinal(aside.status)) return aside.status;
       await this.#pause(ARRIVAL_MS.pauseMax, signal);
     }
-    const found = await abortable(this.#statusOf(id), signal);
+    const found = await abortable(this.#statusOf(id, signal), signal);
     // The job has finished, and was removed or has lost its id to a later one.
     if (found?.status.tracking.token !== token)
       return await abortable(topic.earlierFinal([id, asideKey], token), signal);
@@ -423,7 +438,7 @@ export class TrackedJobs<R> {
   async #final(
     { id, token, statusOffset }: Omit<Holder, 'duplicate'>,
     followers: number,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
   ): Promise<StoredStatus | undefined> {
     let last: StoredStatus | undefined;
     for await (const status of this.#changes(id, token, statusOffset, signal, followers)) last = status;

@@ -41,9 +41,9 @@ export class TransactionPool {
     }
   }
 
-  async close(timeoutMs: number): Promise<void> {
+  async close(timeoutMs: number, signal: AbortSignal): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#producers.values()].map((producer) => producer.close({ timeoutMs })));
+    await Promise.all([...this.#producers.values()].map((producer) => producer.close({ timeoutMs, signal })));
   }
 
   #takeId(): string | Promise<string> {
@@ -76,7 +76,7 @@ async function runScoped<T>(tx: Transaction, body: (tx: Transaction) => T | Prom
       ready: (...args) => open().ready(...args),
       send: (...args) => open().send(...args),
       sendMany: (...args) => open().sendMany(...args),
-      sendOffsets: (consumer, offsets) => open().sendOffsets(consumer, offsets),
+      sendOffsets: (...args) => open().sendOffsets(...args),
       acknowledge: (job) => open().acknowledge(job),
     });
   } finally {

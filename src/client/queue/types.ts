@@ -4,7 +4,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
-import type { Abortable } from '../waiting.ts';
+import type { Abortable, CallOptions } from '../waiting.ts';
 import type { JobStatus } from './job-status.ts';
 import type { Omissible } from './unchecked-types.ts';
 
@@ -140,17 +140,17 @@ export interface WorkerJobContext {
    * `run` adds become visible exactly once. Call it as the last step of the handler. It fails with
    * `INVALID_STATE` for a job that BullMQ has added.
    */
-  readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>) => Promise<T>;
+  readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>, options?: CallOptions) => Promise<T>;
   /**
    * Stores a JSON value of up to 16 KiB as the progress of a tracked job. It need not be awaited: only the newest
    * value is sent, and the promise never rejects. For a job that is not tracked, it has no effect.
    */
-  readonly progress: (value: unknown) => Promise<void>;
+  readonly progress: (value: unknown, options?: CallOptions) => Promise<void>;
   /**
    * Appends a line to the log of a tracked job, which `queue.getJobLogs` returns. It need not be awaited, and the
    * promise never rejects. For a job that is not tracked, it has no effect. Requires feature level 21.
    */
-  readonly log: (line: string) => Promise<void>;
+  readonly log: (line: string, options?: CallOptions) => Promise<void>;
   /**
    * Ends the attempt by throwing, and runs the job again after `delayMs`. The attempt is not counted.
    *
@@ -159,14 +159,14 @@ export interface WorkerJobContext {
    */
   readonly postpone: (delayMs: number, options?: PostponeOptions) => never;
   /** Replaces the value of a tracked job for its later attempts, for example with a cursor. Requires feature level 18. */
-  readonly update: (value: unknown) => Promise<void>;
+  readonly update: (value: unknown, options?: CallOptions) => Promise<void>;
   /**
    * Resolves if the job has no unfinished children. Otherwise it ends the attempt by throwing, and the job runs again
    * once they have finished. That attempt is not counted. Requires feature level 18.
    */
-  readonly waitForChildren: () => Promise<void>;
+  readonly waitForChildren: (options?: CallOptions) => Promise<void>;
   /** Returns the statuses of the job's children in a flow, with their results, in the order in which they were added. */
-  readonly children: <R = unknown>() => Promise<JobStatus<R>[]>;
+  readonly children: <R = unknown>(options?: CallOptions) => Promise<JobStatus<R>[]>;
 }
 
 /**
@@ -250,7 +250,10 @@ export interface WaitForJobOptions extends Abortable {
 export interface WorkerCloseOptions {
   /**
    * The time to wait for running jobs, in milliseconds. Then their signals fire, and they are released without
-   * counting an attempt. By default there is no limit.
+   * counting an attempt. By default there is no limit, but a client with an edition waits at most 8 s for an
+   * unreachable cluster.
    */
   readonly timeoutMs?: number;
+  /** Ends the wait as `timeoutMs` does. The call still closes, and resolves. */
+  readonly signal?: AbortSignal | undefined;
 }

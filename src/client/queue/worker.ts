@@ -1,9 +1,11 @@
 /** The public face of a worker. `job-runner.ts` implements it. */
 
 import { asError } from '../../platform/as-error.ts';
-import type { ClientRuntime } from '../cluster/rpc.ts';
+import { closeWithin } from '../close-limit.ts';
+import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { closedError } from '../errors.ts';
+import { bounded, type CallOptions } from '../waiting.ts';
 import type { QueueEngine } from './engine.ts';
 import type { JobRunner } from './job-runner.ts';
 import { checkConcurrency, checkOptions } from './options.ts';
@@ -11,6 +13,7 @@ import type { JobHandler, WorkerCloseOptions, WorkerEvents, WorkerOptions } from
 
 /** Runs the jobs of a queue until it is closed. Create one with `queue.work()`. */
 export class Worker<V = unknown, R = unknown> {
+  readonly #cluster: Cluster;
   readonly #events: Emitter<WorkerEvents<V, R>>;
   #ready: Promise<void>;
   #settleReady: (error?: Error) => void = () => {};
@@ -24,8 +27,10 @@ export class Worker<V = unknown, R = unknown> {
     engine: Promise<QueueEngine<V, R>>,
     handler: JobHandler<V, R>,
     options: WorkerOptions,
-    { warnings, captureContext }: ClientRuntime,
+    cluster: Cluster,
   ) {
+    const { warnings, captureContext } = cluster.runtime;
+    this.#cluster = cluster;
     const isolate = captureContext?.() ?? ((action) => action());
     const events = new Emitter<WorkerEvents<V, R>>(warnings, undefined, isolate);
     this.#concurrency = options.concurrency ?? 1;
@@ -69,8 +74,8 @@ export class Worker<V = unknown, R = unknown> {
    * that prevents this, such as a missing permission or a node's limit on sessions or connections, while the worker
    * keeps trying. Calling it is optional.
    */
-  ready(): Promise<void> {
-    return this.#ready;
+  ready(options?: CallOptions): Promise<void> {
+    return bounded(this.#cluster, options, () => this.#ready);
   }
 
   /**
@@ -114,7 +119,9 @@ export class Worker<V = unknown, R = unknown> {
     checkOptions('close', options);
     if (this.#state === 'open') this.#state = 'closing';
     this.#settleReady(closedError('worker'));
-    await this.#runner?.close(options.timeoutMs);
+    await closeWithin(this.#cluster, options, async (signal) =>
+      this.#runner?.close(options.timeoutMs, signal),
+    );
     this.#state = 'closed';
   }
 

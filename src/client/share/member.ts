@@ -9,6 +9,7 @@
 
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
+import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { closedError } from '../errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../waiting.ts';
@@ -157,27 +158,39 @@ export class ShareMember {
   }
 
   /** Sends the queued acknowledgements, releases all other records, and leaves the group. */
-  close(timeoutMs = CLOSE_TIMEOUT_MS): Promise<void> {
-    this.#closing ??= this.#close(timeoutMs);
+  close(timeoutMs = CLOSE_TIMEOUT_MS, signal?: AbortSignal): Promise<void> {
+    this.#closing ??= this.#close(timeoutMs, signal);
     return this.#closing;
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { runtime } = this.#cluster;
     const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
     this.buffer.release();
     this.#flush();
     const isFlushed = () => [...this.#sessions.values()].every(({ locks }) => locks.isFlushed);
-    while (!isFlushed() && !this.#cluster.closed && runtime.clock.monotonicMs() < deadlineMs)
-      await this.#flushed.next(deadlineMs);
+    while (
+      !isFlushed() &&
+      !signal?.aborted &&
+      !this.#cluster.closed &&
+      runtime.clock.monotonicMs() < deadlineMs
+    )
+      await this.#flushed.next(deadlineMs, signal);
+    const { groupId: group } = this.#host;
+    if (!isFlushed())
+      warnUnconfirmed(
+        this.#cluster,
+        { group },
+        `the last acknowledgements of ${group}; those jobs or records may be delivered again`,
+      );
     this.#isClosed = true;
     this.#alarm.clear();
     for (const cleanUp of this.#cleanUps) cleanUp();
     const cause = closedError('share group member');
     const closed = Promise.all([...this.#sessions.values()].map((session) => session.close(cause)));
     this.#suspects.update();
-    await atMostUntil(runtime, deadlineMs, closed);
-    await atMostUntil(runtime, deadlineMs, this.#membership.leave());
+    await atMostUntil(runtime, deadlineMs, closed, signal);
+    await atMostUntil(runtime, deadlineMs, this.#membership.leave(), signal);
   }
 
   /** Distributes the assigned partitions and the leases over the sessions of their leaders. */

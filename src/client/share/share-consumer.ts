@@ -1,10 +1,11 @@
 /** The public face of the share consumer. `member.ts` describes how it fetches. */
 
+import { type CloseOptions, closeWithin } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { withLimits } from '../limits.ts';
 import { check, deserializer, knownOptions } from '../option-rules.ts';
-import type { Abortable } from '../waiting.ts';
+import { type Abortable, bounded, type CallOptions } from '../waiting.ts';
 import type { SharePoller } from './share-poller.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';
 
@@ -72,34 +73,34 @@ export class ShareConsumer<K = Uint8Array, V = Uint8Array> {
   }
 
   /** Marks a record as processed, so that it is never delivered again. */
-  accept(record: ShareRecord<K, V>): Promise<void> {
-    return this.#acknowledge(record, 'accept');
+  accept(record: ShareRecord<K, V>, options?: CallOptions): Promise<void> {
+    return bounded(this.#cluster, options, () => this.#acknowledge(record, 'accept'));
   }
 
   /** Fails this attempt. The record is delivered again after the group's backoff, up to its delivery limit. */
-  release(record: ShareRecord<K, V>, error?: unknown): Promise<void> {
-    return this.#acknowledge(record, 'release', error);
+  release(record: ShareRecord<K, V>, error?: unknown, options?: CallOptions): Promise<void> {
+    return bounded(this.#cluster, options, () => this.#acknowledge(record, 'release', error));
   }
 
   /** Fails a record permanently. If the group has a dead-letter topic, the record moves there with `error`. */
-  reject(record: ShareRecord<K, V>, error?: unknown): Promise<void> {
-    return this.#acknowledge(record, 'reject', error);
+  reject(record: ShareRecord<K, V>, error?: unknown, options?: CallOptions): Promise<void> {
+    return bounded(this.#cluster, options, () => this.#acknowledge(record, 'reject', error));
   }
 
   /** Restarts a record's lock, which lasts for the group's `share.record.lock.duration.ms` (KIP-1222). */
-  renew(record: ShareRecord<K, V>): Promise<void> {
-    return this.#acknowledge(record, 'renew');
+  renew(record: ShareRecord<K, V>, options?: CallOptions): Promise<void> {
+    return bounded(this.#cluster, options, () => this.#acknowledge(record, 'renew'));
   }
 
-  /** Sends pending acknowledgements, releases all other records without counting an attempt, and leaves the group. */
-  async close(
-    options: {
-      /** The maximum time to wait, in milliseconds. Default 10,000. */
-      readonly timeoutMs?: number;
-    } = {},
-  ): Promise<void> {
+  /**
+   * Sends pending acknowledgements, releases all other records without counting an attempt, and leaves the group.
+   * `timeoutMs` defaults to 10,000.
+   */
+  async close(options: CloseOptions = {}): Promise<void> {
     if (this.#state === 'open') this.#state = 'closing';
-    await this.#poller?.close(options.timeoutMs);
+    await closeWithin(this.#cluster, options, async (signal) =>
+      this.#poller?.close(options.timeoutMs, signal),
+    );
     this.#state = 'closed';
   }
 

@@ -7,7 +7,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
 import { ENLIST, type TransactionParticipant } from '../producer/transactional-producer.ts';
 import { bytes, type Deserializer, forClient } from '../serde.ts';
-import { abortedError, ChangeSignal } from '../waiting.ts';
+import { abortedError, atMostUntil, ChangeSignal } from '../waiting.ts';
 import { type Delivery, errorText } from './delivery.ts';
 import { ShareMember } from './member.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';
@@ -57,6 +57,9 @@ export class SharePoller<K, V> {
   /** The error that the next poll throws. */
   #error: Error | undefined;
   #isPolling = false;
+  /** The records for the next poll. They outlast a poll that ends while their schema `#isLoading`. */
+  #taking: Promise<ShareRecord<K, V>[]> | undefined;
+  #isLoading = false;
   /** True from the start of a poll until records arrive, so that even polls that do not wait cause fetches. */
   #wantsRecords = false;
   #isClosed = false;
@@ -99,7 +102,12 @@ export class SharePoller<K, V> {
     try {
       for (let hasWaited = false; !this.#isClosed; hasWaited = true) {
         if (signal?.aborted) throw abortedError(signal);
-        const records = await this.#take();
+        this.#taking ??= this.#take();
+        if (this.#isLoading) await atMostUntil(this.#cluster.runtime, deadlineMs, this.#taking, signal);
+        if (signal?.aborted) throw abortedError(signal);
+        if (this.#isLoading) break;
+        const records = await this.#taking;
+        this.#taking = undefined;
         if (records.length > 0) return records;
         const error = this.#error;
         this.#error = undefined;
@@ -132,10 +140,10 @@ export class SharePoller<K, V> {
     });
   }
 
-  close(timeoutMs: number | undefined): Promise<void> {
+  close(timeoutMs: number | undefined, signal: AbortSignal | undefined): Promise<void> {
     this.#isClosed = true;
     this.#changed.notify();
-    return this.#member.close(timeoutMs);
+    return this.#member.close(timeoutMs, signal);
   }
 
   async #take(): Promise<ShareRecord<K, V>[]> {
@@ -144,6 +152,7 @@ export class SharePoller<K, V> {
     // A leader sends a last attempt alone, but the buffer joins the responses of several leaders.
     const mustWait = (next: Delivery) =>
       records[0] !== undefined && (this.#isLastRetry(records[0]) || this.#isLastRetry(next));
+    this.#isLoading = true;
     while (records.length < this.#recordsMax && this.#error === undefined) {
       const delivery = this.#member.buffer.take(clock.monotonicMs(), mustWait);
       if (delivery === undefined) break;
@@ -156,6 +165,7 @@ export class SharePoller<K, V> {
         else delivery.acknowledge(ACKNOWLEDGE_TYPE.release, errorText(error));
       }
     }
+    this.#isLoading = false;
     return records;
   }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Odradek } from '../../client/node.ts';
+import { bounded, type CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
@@ -30,9 +31,9 @@ export interface RunningSink {
   readonly done: Promise<void>;
   /**
    * Shuts down gracefully: writes buffered records, commits offsets and leaves the consumer group. Returns
-   * `done`.
+   * `done`. The options limit only the wait.
    */
-  stop(): Promise<void>;
+  stop(options?: CallOptions): Promise<void>;
 }
 
 /** Logging and metrics options for `sink`. */
@@ -54,6 +55,7 @@ export async function sink(
   { logger = client.internalCluster().runtime.warnings, meter = ownMeter() }: SinkOptions = {},
 ): Promise<RunningSink> {
   const { kind, settings } = await parsed(client, config);
+  const cluster = client.internalCluster();
   const endpoint = await serveEndpoint(meter, settings).catch(rethrowForSink);
   const store = await retrying(
     () => kind.open(settings, logger, meter),
@@ -76,10 +78,10 @@ export async function sink(
   logFailure(done, logger, { group: settings.group }, 'The sink has stopped');
   return {
     done,
-    stop() {
+    stop(limit) {
       endpoint.isReady = false;
       running.stop();
-      return done;
+      return bounded(cluster, limit, () => done);
     },
   };
 }

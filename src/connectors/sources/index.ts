@@ -4,6 +4,7 @@
  */
 
 import type { Odradek } from '../../client/node.ts';
+import { bounded, type CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
@@ -24,8 +25,11 @@ export { SOURCE_ADVICE, SourceError, type SourceErrorCode } from './errors.ts';
 export interface RunningSource {
   /** Resolves after `stop` or `client.close`. Rejects with a `SourceError` if the source needs an operator. */
   readonly done: Promise<void>;
-  /** Disconnects, so that a standby takes over. The slot remains and retains WAL. Returns `done`. */
-  stop(): Promise<void>;
+  /**
+   * Disconnects, so that a standby takes over. The slot remains and retains WAL. Returns `done`. The options limit
+   * only the wait.
+   */
+  stop(options?: CallOptions): Promise<void>;
 }
 
 /** Logging and metrics options for `source`. */
@@ -47,14 +51,16 @@ export async function source(
   options: SourceOptions = {},
 ): Promise<RunningSource> {
   const context = contextOf(client, config, options);
-  const { onClusterDeleted } = client.internalCluster().runtime;
+  const cluster = client.internalCluster();
+  const { onClusterDeleted } = cluster.runtime;
   const endpoint = await serveEndpoint(context.meter, context.settings).catch(rethrow);
   const outbox = tableOutboxOf(context.settings);
   const running = outbox ? new TableOutboxSource(context, outbox) : new PostgresSource(context);
   const started = await new Promise<RunningSource>((resolve, reject) => {
-    const stop = (): Promise<void> => {
+    const stop = (limit?: CallOptions): Promise<void> => {
       endpoint.isReady = false;
-      return running.close().then(() => done);
+      const closing = running.close();
+      return bounded(cluster, limit, () => closing.then(() => done));
     };
     const onStarted = (): void => {
       endpoint.isReady = true;

@@ -1,8 +1,10 @@
 /** What one of BullMQ's objects has open: a session for each queue that it uses, and its waits. */
 
+import { type CloseOptions, closeWithin, warnUnconfirmed } from '../../client/close-limit.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import type { OdradekClient } from '../../client/index.ts';
 import { ClaimClient, type ClaimSession } from '../../client/queue/claims/claim-client.ts';
+import { onAbort, untilAborted } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
@@ -22,10 +24,12 @@ const OUTAGE = { attempts: 8, reportMs: 5_000 };
 
 export interface SharedClient {
   open(): OdradekClient;
-  close(): Promise<void>;
+  close(options: CloseOptions): Promise<void>;
 }
 
 type Listener = (...args: unknown[]) => void;
+
+type Before = (signal: AbortSignal | undefined) => Promise<void>;
 
 interface Attendance {
   readonly queue: string;
@@ -55,6 +59,8 @@ export class Connection {
   #reportedAtMs = Number.NEGATIVE_INFINITY;
   /** Set while `close` waits for calls. */
   #giveUp: (() => void) | undefined;
+  /** True once a worker that pauses or closes has given up on a call. `close` then does not wait again. */
+  isUnreachable = false;
 
   constructor(
     shared: SharedClient,
@@ -150,36 +156,73 @@ export class Connection {
   /** Ends the waits. With `isLasting`, later ones end at once too, until this is called without it. */
   interrupt(isLasting: boolean): void {
     this.#waits.abort(connectionClosed());
-    if (!isLasting && !this.closing) this.#waits = new AbortController();
+    if (isLasting || this.closing) return;
+    this.#waits = new AbortController();
+    this.isUnreachable = false;
+  }
+
+  /**
+   * A worker awaits its calls before it closes its backend. So with an edition, a call fails if the cluster stays
+   * unreachable while the worker closes or pauses, which look the same to a backend.
+   */
+  unlessUnreachable<T>(call: Promise<T>, mayFail = () => true): Promise<T> {
+    if (!this.cluster.runtime.edition || this.role !== 'worker') return call;
+    return new Promise((resolve, reject) => {
+      let isSettled = false;
+      const settled = call.then(resolve, reject).then(() => {
+        isSettled = true;
+        stopListening();
+      });
+      const stopListening = onAbort(this.signal, async () => {
+        do await closeWithin(this.cluster, {}, (signal) => untilAborted(settled, signal));
+        while (!isSettled && !mayFail());
+        if (isSettled) return;
+        this.isUnreachable = true;
+        reject(connectionClosed());
+      });
+    });
   }
 
   /** Waits for the calls so far, unless `force` is set. `before` runs while calls can still be made. */
-  close(force: boolean, before?: () => Promise<void>): Promise<void> {
-    this.closing ??= this.#close(force, before);
+  close(force: boolean, before?: Before): Promise<void> {
+    this.closing ??= closeWithin(this.cluster, {}, (signal) =>
+      this.#close(force, before, this.isUnreachable ? AbortSignal.abort() : signal),
+    );
     return this.closing;
   }
 
-  async #close(force: boolean, before: (() => Promise<void>) | undefined): Promise<void> {
+  async #close(force: boolean, before: Before | undefined, signal: AbortSignal | undefined): Promise<void> {
     const { timers } = this.cluster.runtime;
     const { queue, timer } = this.#attending ?? {};
     const timeoutMs = force ? 0 : this.role === 'caller' ? this.timeoutMs : LEAVE_MS;
     if (timer) timers.clear(timer);
     this.interrupt(true);
-    await before?.();
+    await before?.(signal);
+    let isSettled = false;
     const outage = new Promise<void>((resolve) => (this.#giveUp = resolve));
     const settled = this.order
       .started()
       .then(() => Promise.allSettled(this.#unfinished))
-      .then(() => Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())));
-    if (!force) await atMost(timers, timeoutMs, Promise.race([settled, outage]));
+      .then(() => Promise.all(Array.from(this.#sessions.values(), (session) => session.settled())))
+      .then(() => (isSettled = true));
+    if (!force) await atMost(timers, timeoutMs, untilAborted(Promise.race([settled, outage]), signal));
+    if (this.isUnreachable || (!force && !isSettled)) {
+      const queues = [...this.#sessions.keys()];
+      warnUnconfirmed(
+        this.cluster,
+        { queues },
+        `the last calls of BullMQ to ${queues.join(', ')}; jobs may be missing or run again`,
+      );
+    }
     const leaving =
       queue === undefined ? undefined : this.session(queue).query('attend', { client: this.id });
-    if (leaving) await atMost(timers, force ? LEAVE_MS / 10 : LEAVE_MS, leaving).catch(() => {});
+    if (leaving)
+      await atMost(timers, force ? LEAVE_MS / 10 : LEAVE_MS, untilAborted(leaving, signal)).catch(() => {});
     const error = connectionClosed();
     this.#closedError = error;
     this.#stopListening();
     await Promise.all(Array.from(this.#sessions.values(), (session) => session.close(0, error)));
-    await this.#shared.close();
+    await this.#shared.close({ signal, ...(force && { timeoutMs: LEAVE_MS }) });
     this.emit('close');
   }
 }

@@ -84,10 +84,10 @@ function owned(options: OdradekOptions): SharedClient {
       client ??= new Odradek(options);
       return client;
     },
-    async close() {
+    async close(options) {
       const last = --users === 0 ? client : undefined;
       if (last) client = undefined;
-      await last?.close();
+      await last?.close(options);
     },
   };
 }

@@ -91,7 +91,9 @@ export class TicketBridge {
   async take({ rateLimit, worker }: ClaimRequest): Promise<unknown[] | undefined> {
     if (!this.#link.signal.aborted) this.#offerSlot();
     if (!this.hasReady) return undefined;
-    const { isGranted, throttledMs } = await this.#session.change('permit', { rateLimit });
+    const { isGranted, throttledMs } = await this.#link.unlessUnreachable(
+      this.#session.change('permit', { rateLimit }),
+    );
     // Another worker may be free of the limit, and a job that waits here would keep its lock meanwhile.
     if (!isGranted) this.#giveBack(throttledMs || CLOSE_MS / 4);
     const held = this.#ready.shift();
@@ -140,7 +142,7 @@ export class TicketBridge {
   async release({ id, delayMs = 0 }: ChangeArgs<'release'>): Promise<Claimed> {
     const { context } = this.get(id) as Held;
     this.#end(id, 'moveToDelayed', () => context.postpone(delayMs));
-    return { throttledMs: (await this.#session.query('throttledMs', {})) ?? 0 };
+    return { throttledMs: (await this.#link.unlessUnreachable(this.#session.query('throttledMs', {}))) ?? 0 };
   }
 
   /** Returns the jobs that BullMQ has not taken, and fetches no others until it asks for one. */
@@ -149,9 +151,9 @@ export class TicketBridge {
     this.#giveBack(0);
   }
 
-  async close(): Promise<void> {
+  async close(signal: AbortSignal | undefined): Promise<void> {
     this.pause();
-    await this.#queue.close({ timeoutMs: this.#running.size > 0 ? 0 : CLOSE_MS });
+    await this.#queue.close({ timeoutMs: this.#running.size > 0 ? 0 : CLOSE_MS, signal });
   }
 
   get #session() {

@@ -44,7 +44,7 @@ export class Working {
 
   async close(force = false): Promise<void> {
     if (!this.#scope.ownsLink) return;
-    await this.#scope.link.close(force, async () => await this.#bridge?.close());
+    await this.#scope.link.close(force, async (signal) => await this.#bridge?.close(signal));
     this.#spans?.close();
   }
 
@@ -82,9 +82,19 @@ export class Working {
     // A worker also calls this after the wait that its pause or close has ended.
     if (this.#scope.link.signal.aborted) return [];
     const request = claimRequestOf(this.#scope.opts, token, name);
-    return (
-      (await this.#bridge?.take(request)) ?? this.#next(await this.#scope.session.change('claim', request))
-    );
+    return (await this.#bridge?.take(request)) ?? (await this.#claim(request, token));
+  }
+
+  async #claim(request: ClaimRequest, token: string): Promise<unknown[]> {
+    const { link, session } = this.#scope;
+    const claiming = session.change('claim', request);
+    try {
+      return this.#next(await link.unlessUnreachable(claiming));
+    } catch (error) {
+      // The claim of a paused worker can still succeed, and its job must not stall.
+      claiming.then(({ job }) => job && this.moveJobFromActiveToWait(job.id, token)).catch(() => {});
+      throw error;
+    }
   }
 
   async moveToCompleted(
@@ -250,18 +260,24 @@ export class Working {
     const finishedOn = applicationTimeMs();
     args.metricsMinutes = metricsMinutesOf(this.#scope.opts);
     if (this.#bridge?.get(id)) return { result: await this.#bridge.finish(job, args), finishedOn };
+    const { link, session } = this.#scope;
+    const isClosing = () => Boolean((job as { queue?: { closing?: unknown } }).queue?.closing);
     args.next = this.#nextClaim(lock, fetchNext);
-    const claimed = await this.#scope.session
-      .change('finish', args)
-      .catch(failing({ command: 'moveToFinished', id }));
+    const claimed = await link
+      .unlessUnreachable(session.change('finish', args), isClosing)
+      .catch(async (error) => {
+        // Unless its backend is closed, BullMQ would go on to fail a job that has completed.
+        if (link.isUnreachable && isClosing()) await this.close();
+        return failing({ command: 'moveToFinished', id })(error);
+      });
     this.#spans?.end(id, error);
     return { result: args.next ? this.#next(claimed) : fetchNext ? undefined : [], finishedOn };
   }
 
   async #release(command: string, args: ChangeArgs<'release'>): Promise<Claimed> {
     if (this.#bridge?.get(args.id)) return await this.#bridge.release(args);
-    const claimed = await this.#scope.session
-      .change('release', args)
+    const claimed = await this.#scope.link
+      .unlessUnreachable(this.#scope.session.change('release', args))
       .catch(failing({ command, id: args.id }));
     this.#spans?.end(args.id, args.error);
     return claimed;

@@ -1,7 +1,7 @@
 /** Runs a query on the instances whose active tasks have the store, and merges their committed rows. */
 
 import { addTo } from '../../client/grouping.ts';
-import { abortable } from '../../client/waiting.ts';
+import { bounded, type CallOptions, throwIfAborted } from '../../client/waiting.ts';
 import { retry } from '../../platform/time/retry.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { Context } from '../runtime/context.ts';
@@ -43,16 +43,23 @@ export class QueryRouter implements QueryHandler {
   }
 
   /** Retries for `queryTimeoutMs` while a task is moving or restoring. It never returns a partial result. */
-  async query(store: string, query: StoreQuery): Promise<StoreRow[]> {
+  query(store: string, query: StoreQuery, options?: CallOptions): Promise<StoreRow[]> {
+    return bounded(this.#context.cluster, options, ({ signal }) => this.#query(store, query, signal));
+  }
+
+  async #query(store: string, query: StoreQuery, signal: AbortSignal | undefined): Promise<StoreRow[]> {
     const { cluster, settings, telemetry } = this.#context;
     const { clock, timers } = cluster.runtime;
     this.#check(query);
     const deadlineMs = clock.monotonicMs() + settings.queryTimeoutMs;
     return retry(
       timers,
-      () => this.#attempt(store, query, Math.min(deadlineMs, clock.monotonicMs() + ATTEMPT_MS)),
+      () => {
+        throwIfAborted(signal);
+        return this.#attempt(store, query, Math.min(deadlineMs, clock.monotonicMs() + ATTEMPT_MS));
+      },
       (cause) => {
-        if (cause instanceof StreamsError) throw cause;
+        if (cause instanceof StreamsError || signal?.aborted) throw cause;
         if (telemetry.state !== 'stopped' && clock.monotonicMs() + RETRY_MS < deadlineMs) return RETRY_MS;
         const message = `the store "${store}" was not available within queryTimeoutMs: ${reasonOf(cause)}`;
         throw new StreamsError('STORE_UNAVAILABLE', message, { cause });
@@ -186,20 +193,18 @@ export class QueryRouter implements QueryHandler {
   }
 
   async #remote(owner: QueryEndpoint, request: Request, deadlineMs: number): Promise<StoreRow[]> {
-    const { clock, timers } = this.#context.cluster.runtime;
-    const timeout = new AbortController();
-    const timer = timers.set(Math.max(0, deadlineMs - clock.monotonicMs()), () => timeout.abort());
-    try {
-      const sent = (this.channel as QueryChannel).send(owner, JSON.stringify(request), timeout.signal);
-      const response = decodeState(await abortable(sent, timeout.signal)) as Response;
-      if ('rows' in response) return response.rows;
-      checkQuery(response.retriable, response.error);
-      throw new Error(response.error);
-    } catch (error) {
-      throw timeout.signal.aborted ? new Error(`${owner.host}:${owner.port} did not respond`) : error;
-    } finally {
-      timers.clear(timer);
-    }
+    const { cluster } = this.#context;
+    const text = await bounded(
+      cluster,
+      { timeoutMs: Math.max(1, Math.ceil(deadlineMs - cluster.runtime.clock.monotonicMs())) },
+      ({ signal }) =>
+        (this.channel as QueryChannel).send(owner, JSON.stringify(request), signal as AbortSignal),
+      () => new Error(`${owner.host}:${owner.port} did not respond`),
+    );
+    const response = decodeState(text) as Response;
+    if ('rows' in response) return response.rows;
+    checkQuery(response.retriable, response.error);
+    throw new Error(response.error);
   }
 }
 

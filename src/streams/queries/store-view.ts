@@ -1,5 +1,6 @@
 /** The query methods of `app.store()`. */
 
+import type { CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { idOf, type Key, keyFrom } from '../state/keys.ts';
 import type { StoreQuery, StoreRow } from '../topology/types.ts';
@@ -26,22 +27,22 @@ export interface KeyedRow<V, K> extends Omit<StoreRow<V>, 'key'> {
  * with the code `INVALID_QUERY` or `STORE_UNAVAILABLE`.
  */
 export class StoreView<V, K = string> {
-  readonly #query: (query: StoreQuery) => Promise<StoreRow[]>;
+  readonly #query: (query: StoreQuery, options?: CallOptions) => Promise<StoreRow[]>;
   readonly #rowsMax: number;
 
   /** @internal Use `app.store()`. */
-  constructor(query: (query: StoreQuery) => Promise<StoreRow[]>, rowsMax: number) {
+  constructor(query: (query: StoreQuery, options?: CallOptions) => Promise<StoreRow[]>, rowsMax: number) {
     this.#query = query;
     this.#rowsMax = rowsMax;
   }
 
   /** Returns the value of a key, or undefined. For a windowed store, it is the value of the latest open window. */
-  async get(key: NonNullable<Key>): Promise<V | undefined> {
-    return (await this.windows(key)).at(-1)?.value;
+  async get(key: NonNullable<Key>, options?: CallOptions): Promise<V | undefined> {
+    return (await this.windows(key, options)).at(-1)?.value;
   }
 
   /** Returns the open windows of a key, oldest first. */
-  async windows(key: NonNullable<Key>): Promise<KeyedRow<V, K>[]> {
+  async windows(key: NonNullable<Key>, options?: CallOptions): Promise<KeyedRow<V, K>[]> {
     let id: string | null = null;
     try {
       id = idOf(key);
@@ -49,16 +50,20 @@ export class StoreView<V, K = string> {
       checkQuery(false, `the key is invalid: ${asError(error).message}`);
     }
     checkQuery(id !== null, 'a key must not be null or undefined');
-    return this.#rows({ key: id });
+    return this.#rows({ key: id }, options);
   }
 
   /** Returns the rows of a range of keys, in key order. A row has a scalar key as a string. */
-  range({ from, to, limit }: KeyRange = {}): Promise<KeyedRow<V, K>[]> {
-    return this.#rows({ from, to }, limit);
+  range({ from, to, limit }: KeyRange = {}, options?: CallOptions): Promise<KeyedRow<V, K>[]> {
+    return this.#rows({ from, to }, options, limit);
   }
 
-  async #rows(keys: Omit<StoreQuery, 'limit'>, limit = this.#rowsMax + 1): Promise<KeyedRow<V, K>[]> {
-    const rows = await this.#query({ ...keys, limit });
+  async #rows(
+    keys: Omit<StoreQuery, 'limit'>,
+    options?: CallOptions,
+    limit = this.#rowsMax + 1,
+  ): Promise<KeyedRow<V, K>[]> {
+    const rows = await this.#query({ ...keys, limit }, options);
     checkQuery(
       rows.length <= this.#rowsMax,
       `the result exceeds queryRowsMax (${this.#rowsMax}); narrow the range, set a limit, or raise queryRowsMax`,

@@ -1,6 +1,7 @@
 /** The public types of finding a job and of draining a queue. */
 
 import type { JobState, JobStatus } from '../../queue/job-status.ts';
+import type { CallOptions } from '../../waiting.ts';
 import type { ListedJob } from './job-types.ts';
 import type { DeadLetter } from './types.ts';
 
@@ -23,7 +24,7 @@ export interface FoundJob {
 }
 
 /** The options of `queue.drain`. */
-export interface DrainOptions {
+export interface DrainOptions extends CallOptions {
   /** Also removes the delayed jobs. Schedules always stay. Default false. */
   readonly delayed?: boolean | undefined;
 }

@@ -27,6 +27,7 @@ import {
   type StoredStatus,
 } from '../../queue/status-topic.ts';
 import { explainUnknownConfig } from '../../queue/unsupported.ts';
+import { CALL_RULES } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';
 import { alterConfigs } from '../configs.ts';
 import { listDeadLetters } from './dead-letters.ts';
@@ -37,7 +38,7 @@ import { discardJobs, jobsIn, spanEndOf } from './jobs.ts';
 import { findTopic, offsetOf, type PartitionRef, partitionsOf } from './partition-reads.ts';
 import type { DeadLetter } from './types.ts';
 
-const DRAIN_OPTIONS = object({ delayed: ofType('boolean') });
+const DRAIN_OPTIONS = object({ ...CALL_RULES, delayed: ofType('boolean') });
 const POSITION = /^(.+)-(\d{1,9})-(\d{1,15})$/;
 const BATCH_JOBS = 1_000;
 const BATCH_BYTES = 16 * 2 ** 20;
@@ -215,7 +216,10 @@ export class Remover {
       const { key, headers } = entry;
       const job = { topic: targetOf(entry) ?? this.#queue, partition: -1, offset: -1, attempts: 0, headers };
       if ((await this.#cancelTracked(job)) === JOB_VERDICT.applied) return true;
-      const { ignored } = await this.#producer.send({ topic, partition: 0, key, value: null });
+      const { ignored } = await this.#producer.send(
+        { topic, partition: 0, key, value: null },
+        { signal: this.#calls.signal },
+      );
       if (!ignored) await this.#reply(headers);
       return !ignored;
     });

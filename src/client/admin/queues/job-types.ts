@@ -2,6 +2,7 @@
 
 import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
+import type { CallOptions } from '../../waiting.ts';
 
 /** What a partition leader knows about an unfinished job. */
 export interface ListedJobState {
@@ -34,7 +35,7 @@ export interface ListedJob extends ListedJobState, TopicPartition {
 }
 
 /** The options of `listJobs`. */
-export interface ListJobsOptions {
+export interface ListJobsOptions extends CallOptions {
   /** Lists only the jobs in this state. */
   readonly state?: ListedJobState['state'] | undefined;
   /** The maximum number of jobs to return, from 1 to 1,000. Default 100. */

@@ -16,6 +16,7 @@ import { check, checkedLater, integer, object, oneOf, shown } from '../../option
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
+import { CALL_RULES } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';
 import { only } from '../retry.ts';
 import type { JobPage, ListedJob, ListedJobState, ListJobsOptions } from './job-types.ts';
@@ -24,6 +25,7 @@ import { findTopic, type PartitionRef, partitionsOf, readCommitted } from './par
 const lenientDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const PAGE_BYTES_MAX = 16 * 2 ** 20;
 export const LIST_OPTIONS = object({
+  ...CALL_RULES,
   state: oneOf(...SHARE_RECORD_STATES),
   limit: integer(1, 1_000),
   from: checkedLater,

@@ -12,12 +12,13 @@ import { check, integer, object } from '../../option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { isForeign } from '../../queue/ownership.ts';
 import { unsupported } from '../../queue/unsupported.ts';
+import { CALL_RULES, type CallOptions } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';
 import { atLeader, type PartitionRef } from './partition-reads.ts';
 import { QueueSurvey } from './survey.ts';
 
 /** The options for listing the keys of a queue. */
-export interface ListQueueKeysOptions {
+export interface ListQueueKeysOptions extends CallOptions {
   /** The maximum number of keys to return, from 1 to 100. Default 20. */
   readonly limit?: number | undefined;
 }
@@ -44,7 +45,7 @@ export interface QueueKeys {
   readonly isExact: boolean;
 }
 
-const OPTIONS = object({ limit: integer(1, LISTED_KEYS_MAX) });
+const OPTIONS = object({ ...CALL_RULES, limit: integer(1, LISTED_KEYS_MAX) });
 
 export async function listQueueKeys(
   calls: AdminCalls,

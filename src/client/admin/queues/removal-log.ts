@@ -14,7 +14,7 @@ import { ClientError } from '../../errors.ts';
 import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';
 import { TransactionalProducer } from '../../producer/transactional-producer.ts';
 import { queueTopicNames } from '../../queue/names.ts';
-import { abortedError } from '../../waiting.ts';
+import { throwIfAborted } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';
 import { deleteRecords } from '../logs.ts';
 import { only } from '../retry.ts';
@@ -174,7 +174,6 @@ export class RemovalLog {
 
   async #attempt(own: PartitionRef, plan: Plan, compression: 'none' | 'gzip'): Promise<number> {
     const calls = this.#calls;
-    if (calls.signal?.aborted) throw abortedError(calls.signal);
     const producer = new TransactionalProducer(calls.cluster, {
       transactionalId: this.#name,
       compression,
@@ -184,7 +183,7 @@ export class RemovalLog {
       deliveryTimeoutMs: TRANSACTION_TIMEOUT_MS,
     });
     try {
-      await producer.begin();
+      await producer.begin({ signal: calls.signal });
       // The plan refers to dead letters that a forced promotion may have lost.
       if ((await this.#currentId()) !== this.#dead.topicId)
         throw new KafkaError('UNKNOWN_TOPIC_ID', `the topic ${this.#dead.name} was restored or promoted`);
@@ -203,6 +202,7 @@ export class RemovalLog {
       // The conditional write also protects against a state that was read from a deposed leader.
       await producer.send({ topic: this.#name, partition: 0, value, expectedEndOffset: end });
       await producer.sendMany(await notices(await producer.sendMany(jobs)));
+      throwIfAborted(calls.signal);
       await producer.commit();
       // The commit marker is written asynchronously. Wait for it, so that the caller's next listing is current.
       // The transaction is committed even if the wait fails.

@@ -2,6 +2,7 @@
 
 import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
+import type { CallOptions } from '../../waiting.ts';
 
 /** The unfinished jobs of a queue or of one of its partitions. */
 export interface JobCounts {
@@ -95,7 +96,7 @@ export interface DeadLetterFilter {
 export type DeadLetterSelection = 'all' | readonly Pick<DeadLetter, 'position'>[] | DeadLetterFilter;
 
 /** The options for listing dead letters. */
-export interface ListDeadLettersOptions extends DeadLetterFilter {
+export interface ListDeadLettersOptions extends DeadLetterFilter, CallOptions {
   /** The maximum number of dead letters to return, from 1 to 1,000. Default 100. */
   readonly limit?: number | undefined;
   /** The position to start at, which is `next` of the previous page. Defaults to the oldest dead letter. */
@@ -111,7 +112,7 @@ export interface DeadLetterPage<Letter = DeadLetter> {
 }
 
 /** The options for redriving or purging dead letters. */
-export interface RemoveDeadLettersOptions {
+export interface RemoveDeadLettersOptions extends CallOptions {
   /** Called after each transaction with the number of dead letters that were removed so far. */
   readonly onProgress?: ((count: number) => void) | undefined;
 }

@@ -11,7 +11,6 @@ import {
 } from '../../../protocol/messages/job-calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import { ClientError } from '../../errors.ts';
-import { abortable } from '../../waiting.ts';
 import type { JobOwner, Outcome } from './job-owner.ts';
 
 const BATCH_BYTES = 2 ** 20;
@@ -107,7 +106,7 @@ export class CallLane {
         mayCreate: () => this.#options.mayCreate !== false,
       },
     );
-    return parse(name, (await abortable(sending, stop)).results[0] as string);
+    return parse(name, (await sending).results[0] as string);
   }
 
   settled(): Promise<void> {

@@ -6,6 +6,7 @@ import { AdminCalls } from '../../admin/calls.ts';
 import { mapped, NO_JOBS, type Pages } from '../../admin/queues/pages.ts';
 import { StoredJobs } from '../../admin/queues/stored-jobs.ts';
 import { ClientError } from '../../errors.ts';
+import { throwIfAborted } from '../../waiting.ts';
 import type { DelayedJob, JobSchedule, QueueWriteOptions } from '../add-types.ts';
 import type { QueueContext } from '../context.ts';
 import { decodeValue } from '../job-content.ts';
@@ -17,9 +18,9 @@ export class ClaimableDelays<V> {
   readonly #calls: AdminCalls;
   #opened: ClaimSession | undefined;
 
-  constructor(context: QueueContext<V>) {
+  constructor(context: QueueContext<V>, signal?: AbortSignal) {
     this.#context = context;
-    this.#calls = new AdminCalls(context.cluster, {});
+    this.#calls = new AdminCalls(context.cluster, { signal });
     this.#stored = new StoredJobs(this.#calls, context.name);
   }
 
@@ -56,7 +57,8 @@ export class ClaimableDelays<V> {
   }
 
   get #session(): ClaimSession {
-    const { cluster, timeoutMs } = this.#calls;
+    const { cluster, timeoutMs, signal } = this.#calls;
+    throwIfAborted(signal);
     this.#opened ??= ClaimClient.of(cluster).session(this.#context.name, {
       timeoutMs,
       mayCreate: false,

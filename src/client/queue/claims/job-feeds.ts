@@ -15,7 +15,11 @@ import type { JobState, JobStatus } from '../job-status.ts';
 import type { StatusTopic, StoredStatus } from '../status-topic.ts';
 import type { ClaimSession } from './claim-client.ts';
 
-const EVENTS = object({ after: integer(0, Number.MAX_SAFE_INTEGER), signal: checkedLater });
+const EVENTS = object({
+  after: integer(0, Number.MAX_SAFE_INTEGER),
+  signal: checkedLater,
+  timeoutMs: checkedLater,
+});
 const WHOLE = { start: 0, end: -1 };
 const CHILD_STATES: readonly (readonly [ChildState, JobState])[] = [
   ['completed', 'completed'],

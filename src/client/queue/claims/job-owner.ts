@@ -1,6 +1,5 @@
 /** The requests to the leader of one status topic, which owns the queue's claimable jobs. */
 
-import { retry } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { statusTopicOf } from '../../../protocol/job-tracking.ts';
@@ -11,9 +10,9 @@ import {
   RunJobCalls,
 } from '../../../protocol/messages/job-calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
-import { retryDelayMs } from '../../cluster/backoff.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
-import { closedError, isRetriable } from '../../errors.ts';
+import { retryUntil } from '../../cluster/retry.ts';
+import { isRetriable } from '../../errors.ts';
 import { idleBackoffFactor } from '../../share/crowd.ts';
 import { QueueContext, withRoleAdvice } from '../context.ts';
 import { toLeader } from '../status-topic.ts';
@@ -114,34 +113,31 @@ export class JobOwner {
   }
 
   /** Repeats `attempt` while it fails retriably, and creates the queue if that is missing. */
-  retry<T>(
+  async retry<T>(
     attempt: (number: number) => Promise<T>,
     { timeoutMs, signal, mayCreate, isWait }: RetryLimits,
   ): Promise<T> {
     const { cluster } = this;
-    const { clock, timers, random } = cluster.runtime;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const deadlineMs = cluster.runtime.clock.monotonicMs() + timeoutMs;
     let isMissing = false;
-    return retry(
-      timers,
-      (failures) => {
-        if (cluster.closed) throw closedError('client');
-        signal.throwIfAborted();
-        return isMissing ? this.#create().then(() => attempt(failures)) : attempt(failures);
-      },
-      (error, failures) => {
-        const isKnown = isMissing;
-        isMissing = isUnknownTopic(error);
-        if (isMissing) this.hasOtherJobs = undefined;
-        const factor = isWait ? idleBackoffFactor(cluster) : 1;
-        const delayMs = isMissing && !isKnown ? 0 : factor * retryDelayMs(cluster.limits, failures, random);
-        const isFinal = isMissing ? !mayCreate() : !isRetriable(error);
-        if (isFinal || clock.monotonicMs() + delayMs >= deadlineMs) throw this.#explain(error);
-        if (!isMissing) cluster.noteRetry('call', error, failures, { topic: this.#topic });
-        return delayMs;
-      },
-      signal,
-    );
+    const prepared = (number: number) =>
+      isMissing ? this.#create().then(() => attempt(number)) : attempt(number);
+    try {
+      return await retryUntil(cluster, deadlineMs, prepared, signal, {
+        delayMs: (error, backoffMs) => {
+          const isKnown = isMissing;
+          isMissing = isUnknownTopic(error);
+          if (isMissing) this.hasOtherJobs = undefined;
+          if (isMissing ? !mayCreate() : !isRetriable(error)) return undefined;
+          return isMissing && !isKnown ? 0 : backoffMs * (isWait ? idleBackoffFactor(cluster) : 1);
+        },
+        onRetry: (error, failures) => {
+          if (!isMissing) cluster.noteRetry('call', error, failures, { topic: this.#topic });
+        },
+      });
+    } catch (error) {
+      throw this.#explain(error);
+    }
   }
 
   /** True if a call has failed for lack of a leader, and not for its own sake. */

@@ -1,12 +1,11 @@
 /** The connection to the cluster that receives a restore, and the retries of all restore steps. */
 
 import { Admin } from '../../../client/admin/admin.ts';
-import { retryDelayMs } from '../../../client/cluster/backoff.ts';
 import type { Cluster } from '../../../client/cluster/cluster.ts';
+import { retryUntil } from '../../../client/cluster/retry.ts';
 import { isRetriable } from '../../../client/errors.ts';
-import { abortable, abortedError } from '../../../client/waiting.ts';
+import { abortedError } from '../../../client/waiting.ts';
 import { asError } from '../../../platform/as-error.ts';
-import { retry } from '../../../platform/time/retry.ts';
 import type { Api } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../../protocol/feature-levels.ts';
@@ -46,26 +45,24 @@ export class Target {
 
   /** Repeats `step` while the cluster or the store is unavailable. The step calls `progressed` to renew its time. */
   retry<T>(step: (attempt: number, progressed: () => void) => Promise<T>): Promise<T> {
-    const { clock, timers, random } = this.cluster.runtime;
+    const { clock } = this.cluster.runtime;
     let progressMs = clock.monotonicMs();
     const progressed = () => {
       progressMs = clock.monotonicMs();
     };
-    const signal = this.newSignal();
-    return retry(
-      timers,
-      (failures) => {
-        this.checkRunning();
-        return abortable(step(failures, progressed), signal);
+    return retryUntil(
+      this.cluster,
+      Number.POSITIVE_INFINITY,
+      (attempt) => step(attempt, progressed),
+      this.#signal,
+      {
+        delayMs: (error, backoffMs) =>
+          isTemporary(error) && clock.monotonicMs() - progressMs <= STALLED_MS_MAX ? backoffMs : undefined,
+        onRetry: (error, failures) => {
+          // The first failures are routine: for example, a leader learns of a new topic slightly after the client.
+          if (failures > 3) this.#onRetry?.(asError(error));
+        },
       },
-      (error, failures) => {
-        this.checkRunning();
-        if (!isTemporary(error) || clock.monotonicMs() - progressMs > STALLED_MS_MAX) throw error;
-        // The first failures are routine: for example, a leader learns of a new topic slightly after the client.
-        if (failures > 3) this.#onRetry?.(asError(error));
-        return retryDelayMs(this.cluster.limits, failures, random);
-      },
-      signal,
     );
   }
 
