@@ -24,8 +24,8 @@ export interface HealthStatus {
 }
 
 /**
- * Checks that the cluster responds and accepts the credentials. A server must also be listening, have its permissions,
- * and have no event that it cannot store. A failed check resolves with `down`, as Terminus 11 and later expect.
+ * Checks that the cluster has a quorum and accepts the credentials. A server must also be listening, have its
+ * permissions, and have no event that it cannot store. A failed check resolves with `down`, as Terminus 11 and later expect.
  *
  * ```ts
  * health.check([() => checkHealth('odradek', server)]);
@@ -39,14 +39,14 @@ export async function checkHealth<Key extends string>(
   const { timeoutMs } = withLimits('checkHealth', { timeoutMs: 1_000 }, options);
   const client = 'unwrap' in target ? target.unwrap() : target;
   const check = async () => {
-    const admin = client.admin({ timeoutMs });
-    await (target instanceof ServerOdradek ? target.check(admin) : admin.describeTopics([]));
+    if (target instanceof ServerOdradek) await target.check(client.admin({ timeoutMs }));
+    await client.ping({ timeoutMs });
   };
   let result: HealthStatus = {
     status: 'down',
     message: `the cluster did not respond within ${timeoutMs} ms`,
   };
-  // The timeout of an admin call does not interrupt a request that is in flight.
+  // The check of a server makes several calls, which share the time limit.
   await atMost(
     nodeTimers,
     timeoutMs,

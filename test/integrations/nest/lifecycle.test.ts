@@ -198,6 +198,15 @@ test('a server and a client are down without their cluster, and a server also be
   });
 });
 
+test('checkHealth is down without a quorum, although a node responds', async () => {
+  await using own = await startCluster({ nodes: 3 });
+  const client = own.client();
+  const status = async (timeoutMs: number) => (await checkHealth('bus', client, { timeoutMs })).bus.status;
+  expect(await status(20_000)).toBe('up');
+  await Promise.all([own.node(2).kill(), own.node(3).kill()]);
+  expect(await status(300)).toBe('down');
+});
+
 /** Each returns the function that shuts the application down. */
 async function standalone(module: Type, strategy: ServerOdradek) {
   const app = await NestFactory.createMicroservice(module, { strategy, logger: false });
