@@ -216,6 +216,8 @@ async function consume(given: ConsumeOptions): Promise<void> {
         ...(options.schemas && (await deserializers(options))),
         autoOffsetReset: 'earliest',
         ...(options.isolationLevel && { isolationLevel: options.isolationLevel }),
+        // A script needs an exit status, not a wait for the registry or the password.
+        autoRecover: false,
         onDeserializationError: (error) => onUnreadable(error, options.skipUnreadable),
         autoCommitIntervalMs: COMMIT_INTERVAL_MS,
         pollRecordsMax: matches ? POLL_RECORDS_MAX : Math.min(recordsMax, POLL_RECORDS_MAX),
