@@ -42,7 +42,7 @@ export class Instance {
   }
 
   async run(userEndpoint: QueryEndpoint | null): Promise<void> {
-    const { cluster, state } = this.#context;
+    const { cluster, state, topology } = this.#context;
     const { signal } = this.#stop;
     const member = this.#createMember(userEndpoint);
     this.member = member;
@@ -61,6 +61,9 @@ export class Instance {
       await this.#recovering(async () => {
         // This waits for the inputs, and creates the outputs that the application owns.
         if (this.#isFollowingNewCluster) await this.#checkStartup();
+        // A restored or new cluster may have given the ids of the outputs' schemas to others.
+        if (wasReset) await abortable(topology.prepare(), signal);
+        if (this.#fatal) throw this.#fatal;
         if (wasReset) state.invalidateAll();
         wasReset = false;
         if (member.isLost) member.rejoin();
@@ -91,10 +94,13 @@ export class Instance {
     );
   }
 
-  /** Returns whether `autoRecover` covers an error. */
+  /** Returns whether to wait for the repair of a topic, the credentials or the schema registry. */
   #awaitsRepair(error: unknown): boolean {
     if (error instanceof StreamsError) return error.code === 'MISSING_TOPIC' && this.#isFollowingNewCluster;
     if (isRejectedCredential(error)) return this.#recoversByItself;
+    const { isOutage = false, isTemporary } = Object(error);
+    if (isTemporary)
+      return this.#checkedClusterId !== null || (isOutage && this.#context.settings.autoRecover);
     return (error instanceof ClientError || error instanceof KafkaError) && this.#awaitsRepair(error.cause);
   }
 

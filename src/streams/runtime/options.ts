@@ -82,7 +82,8 @@ export interface StreamsOptions extends Partial<StreamsLimits>, ViewOptions {
   readonly semantics?: Semantics | undefined;
   /**
    * Once the application has started, it logs a warning and keeps trying, instead of stopping, while the nodes reject
-   * its credentials, or while a new cluster lacks its topics. Default false, or true with an edition.
+   * its credentials, or while a new cluster lacks its topics. It also waits for a schema registry that is down at
+   * its start. Default false, or true with an edition.
    */
   readonly autoRecover?: boolean;
   /** The compression of output, repartition and changelog records. Default `none`. */

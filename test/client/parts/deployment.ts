@@ -39,6 +39,7 @@ export class Deployment {
   /** The host of the application's bootstrap address. */
   host = 'n1';
   oneAddress = false;
+  isRegistryDown = false;
   /** The full client authenticates with the password, and the live client with the token. */
   credentials: { readonly password: string; token: string } | undefined;
   /** Returns the machine that the application reaches under a host name. */
@@ -72,7 +73,7 @@ export class Deployment {
 
   /** The registry at the application's bootstrap address. */
   get registry() {
-    return this.#registryAt(this.host, (host) => this.route(host));
+    return this.#registryAt(this.host, (host) => (this.isRegistryDown ? 'nowhere' : this.route(host)));
   }
 
   get peerRegistry() {

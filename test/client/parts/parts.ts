@@ -207,12 +207,16 @@ export const PARTS: Readonly<Record<string, Part>> = {
     isReader: true,
     open(site) {
       const app = streams(site.client, { applicationId: 'app' });
-      app.stream(TOPIC).groupByKey().aggregate('counts', count()).to('counts');
+      const value = avro<number>({ registry: site.registry, schema: '"int"' });
+      app.stream(TOPIC).groupByKey().aggregate('counts', count()).to('counts', { value });
       site.background(app.run());
       return {
         async works(item) {
           await write(site, item);
-          const counts = site.peer.table<number>('counts', { waitForTopic: true });
+          const counts = site.peer.table('counts', {
+            value: avro({ registry: site.peerRegistry }),
+            waitForTopic: true,
+          });
           await received(site, item, { has: (key) => counts.get(key) === 1 });
           counts.close();
         },

@@ -7,6 +7,7 @@ import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { type Deserializer, json, OdradekClient } from '../../../src/client/index.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
 import { streams } from '../../../src/streams/index.ts';
+import { setUp } from '../../streams/runtime/support.ts';
 import { simulatedLive } from '../live/simulated-live.ts';
 
 async function withReaders(
@@ -74,6 +75,8 @@ test('in an unrelated cluster, only a subscription from stored positions fails, 
   await wait(1_000);
   cluster.wipe(cluster.member(1));
   await start();
+  // The new cluster has no users either.
+  await wait(15_000);
   await setPassword('right');
   await wait(30_000);
   expect([table.status, table.error]).toEqual(['reconnecting', failure('UNKNOWN_TOPIC_OR_PARTITION')]);
@@ -88,6 +91,22 @@ test('in an unrelated cluster, only a subscription from stored positions fails, 
   await run(admin.deleteTopics(['t']));
   await wait(30_000);
   expect([table.status, seen[2]?.at(-1)]).toEqual(['closed', failure('MISSING_TOPIC')]);
+});
+
+test('without autoRecover, a streams application still prepares its serializers for a new cluster', async () => {
+  const { launch, cluster, start, admin, send, run } = await setUp();
+  let prepared = 0;
+  const value = { serialize: () => new Uint8Array(1), prepare: async () => void prepared++ };
+  const { machine, runs, processed } = launch((app) => app.stream('in').to('out', { value }));
+  await runs(2);
+  machine.pause();
+  cluster.wipe(cluster.member(1));
+  await start();
+  await run(admin.createTopics([{ name: 'in' }, { name: 'out' }]));
+  machine.resume();
+  await send();
+  await processed(1);
+  expect(prepared).toBe(2);
 });
 
 describe('while a schema cannot be loaded', () => {

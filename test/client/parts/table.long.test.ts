@@ -157,11 +157,11 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   },
 };
 
-/** BullMQ uses the global timers and clock, so they must follow virtual time. */
+/** BullMQ and the serdes use the global timers and clock, so they must follow virtual time. */
 function useVirtualTime({ world }: Deployment): void {
   vi.useFakeTimers({
     now: world.startWallMs,
-    toFake: ['Date', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
+    toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
   });
   onTestFinished(() => void vi.useRealTimers());
   const stepMs = 20;
@@ -172,12 +172,24 @@ function useVirtualTime({ world }: Deployment): void {
   world.schedule(stepMs, 'global timers', step);
 }
 
+async function deployed(): Promise<Deployment> {
+  const site = new Deployment();
+  useVirtualTime(site);
+  await site.start();
+  await site.createTopics();
+  return site;
+}
+
 describe.each(Object.entries(PARTS))('%s', (_, part) => {
-  test.each(Object.entries(SITUATIONS))('%s', async (_name, situation) => {
-    const site = new Deployment();
-    useVirtualTime(site);
-    await site.start();
-    await site.createTopics();
-    await situation(site, part);
-  });
+  test.each(Object.entries(SITUATIONS))('%s', async (_name, situation) => situation(await deployed(), part));
+});
+
+test('a streams application starts after a registry outage that outlasts the retries of its serializer', async () => {
+  const site = await deployed();
+  site.isRegistryDown = true;
+  const running = PARTS.streams.open(site);
+  await site.wait(40_000);
+  expect(site.warnings).not.toEqual([]);
+  site.isRegistryDown = false;
+  await running.works('first');
 });
