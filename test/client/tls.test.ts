@@ -37,11 +37,17 @@ describe.skipIf(!hasOpenssl)('the tls option (needs openssl)', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  function connect(tls: TlsOptions, { logger } = recordingLogger()) {
+  function connect(tls: TlsOptions | (() => TlsOptions), { logger } = recordingLogger()) {
     const client = new Odradek({ bootstrap, tls, logger });
     onTestFinished(() => client.close());
     return client;
   }
+
+  test('can be a function, which is called again after it has failed or returned the wrong certificates', async () => {
+    const results = [{ ca: 'half a file' }, { ca: other.cert }];
+    await connect(() => results.shift() ?? own).ping({ timeoutMs: 30_000 });
+    expect(results).toEqual([]);
+  });
 
   test('both clients verify the node with ca, and authenticate with cert and key', async () => {
     const log = recordingLogger();

@@ -9,7 +9,12 @@ import { backoffMs } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ApiVersionsResponse } from '../../protocol/messages/api-versions.ts';
-import { Metadata, type MetadataResponse, NO_TOPICS } from '../../protocol/messages/metadata.ts';
+import {
+  Metadata,
+  type MetadataRequest,
+  type MetadataResponse,
+  NO_TOPICS,
+} from '../../protocol/messages/metadata.ts';
 import { RpcClient, type RpcClientOptions } from '../../transport/rpc/rpc-client.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { SESSION_DEFAULTS } from '../../transport/rpc/rpc-session.ts';
@@ -21,7 +26,9 @@ import type { NodeLink, SendOptions } from './rpc.ts';
 /** The first and the longest interval at which a proxied link tries the advertised address again. */
 const RECHECK_MS = 2_000;
 const RECHECK_MS_MAX = 600_000;
-const DISCOVERY = { timeoutMs: 30_000 };
+const RECHECK_TIMEOUT_MS = 30_000;
+
+const watching = (request: MetadataRequest): MetadataRequest => ({ watchesNodes: true, ...request });
 
 export interface RpcLinkOptions extends Omit<RpcClientOptions, 'handshake' | 'onClose'> {
   readonly nodes: NodeDirectory;
@@ -98,7 +105,9 @@ export class RpcLink implements NodeLink, DirectoryLink {
         return undefined as Response;
       }
       const response = await (api.key === Metadata.key
-        ? (this.#metadata(client, request as typeof NO_TOPICS, options) as Promise<Response>)
+        ? (this.#learnFrom(
+            client.call(Metadata, watching(request as MetadataRequest), options),
+          ) as Promise<Response>)
         : client.call(api, stream ? { ...request, subscriptionId: stream.id } : request, options));
       if (stream) options.push?.onOpen(stream);
       this.#lastResponseMs = this.#options.clock.monotonicMs();
@@ -137,8 +146,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
       handshake: {
         timeoutMs: (step) => this.#nodes.connectTimeoutMs(url, step, connectTimeoutMs),
         onHello: (hello) => this.#onHello(hello),
-        verify: (call) =>
-          this.#hello?.clusterId === null || this.#hello?.successorId ? this.#verify(call) : undefined,
+        verify: (call) => this.#onAuthenticated(call),
         // A node of the former cluster may not know of a switch yet.
         onAnnouncement: (nodes) => void (nodes.clusterId === this.#nodes.clusterId && this.#learn(nodes)),
       },
@@ -165,6 +173,14 @@ export class RpcLink implements NodeLink, DirectoryLink {
     // The client follows a redirect only in `#verify`, which also returns the nodes of the successor.
     const isFollowed = hello.successorId && hello.clusterId === this.#nodes.clusterId;
     if (hello.clusterId !== null && !isFollowed) this.#rejectFor(this.#nodes.identify(this.url, hello));
+  }
+
+  #onAuthenticated(call: SendRequest): Promise<void> | undefined {
+    if (this.#hello?.clusterId === null || this.#hello?.successorId) return this.#verify(call);
+    // The other nodes must be known before this one fails. The queued requests follow at once, so it costs no round trip.
+    if (this.#metadataRequests === 0 && !this.#nodes.isReady)
+      this.#learnFrom(call(Metadata, watching(NO_TOPICS))).catch(() => {});
+    return undefined;
   }
 
   /** Completes the handshake of a node that redirects, or that is too old to name its cluster in ApiVersions. */
@@ -196,21 +212,15 @@ export class RpcLink implements NodeLink, DirectoryLink {
     if (client !== this.#client) return;
     onOpen?.(nodeId);
     this.#recheckLater(nodeId, 1);
-    // The other nodes must be known before this one fails, whatever the first request is.
-    if (this.#metadataRequests === 0 && !this.#nodes.isReady)
-      this.#metadata(client, NO_TOPICS, DISCOVERY).catch(() => {});
   }
 
-  async #metadata(
-    client: RpcClient,
-    request: typeof NO_TOPICS,
-    options: SendOptions,
-  ): Promise<MetadataResponse> {
+  async #learnFrom(pending: Promise<MetadataResponse>): Promise<MetadataResponse> {
+    const client = this.#client;
     const nodes = this.#nodes;
     const known = nodes.clusterId;
     this.#metadataRequests++;
     try {
-      const response = await client.call(Metadata, { watchesNodes: true, ...request }, options);
+      const response = await pending;
       // A response that was overtaken by a change of the cluster must not undo that change.
       const isOvertaken = known && known !== nodes.clusterId && response.clusterId !== nodes.clusterId;
       if (isOvertaken) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster was replaced');
@@ -266,7 +276,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
     this.#recheck = this.#options.timers.set(backoffMs(attempt, RECHECK_MS, RECHECK_MS_MAX), async () => {
       const link = new RpcLink({ ...this.#options, url, onDisconnected: () => {} });
       this.#recheckLink = link;
-      await link.send(Metadata, NO_TOPICS, DISCOVERY).catch(() => {});
+      await link.send(Metadata, NO_TOPICS, { timeoutMs: RECHECK_TIMEOUT_MS }).catch(() => {});
       link.close();
       if (this.#recheckLink === link) this.#recheckLater(nodeId, attempt + 1);
     });
