@@ -18,6 +18,7 @@ import type { ClientAuthenticator } from '../transport/rpc/sasl-client.ts';
 import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from './admin/types.ts';
 import type { ClientEvents, ClientStatus } from './client-events.ts';
+import { type CloseOptions, closeWithin } from './close-limit.ts';
 import { type Closable, OpenParts } from './closing.ts';
 import { CLUSTER_DEFAULTS, Cluster } from './cluster/cluster.ts';
 import { NodeDirectory } from './cluster/node-directory.ts';
@@ -50,6 +51,7 @@ import { ShareConsumer } from './share/share-consumer.ts';
 import type { ShareConsumerOptions } from './share/types.ts';
 import { TokenSource } from './token-source.ts';
 import { unknownOptions, warnOfUnknown } from './unknown-options.ts';
+import { bounded, type CallOptions } from './waiting.ts';
 
 export { type ErrorName, KafkaError } from '../protocol/errors.ts';
 export type { RecordHeader } from '../protocol/record-batch-builder.ts';
@@ -62,6 +64,7 @@ export type { ListQueueKeysOptions, QueueKey, QueueKeys } from './admin/queues/k
 export type * from './admin/queues/types.ts';
 export type * from './admin/types.ts';
 export type { ClientEvents, ClientStatus } from './client-events.ts';
+export type { CloseOptions } from './close-limit.ts';
 export { Consumer, type PollOptions } from './consumer/consumer.ts';
 export type { OffsetAndTimestamp } from './consumer/offset-lookups.ts';
 export type {
@@ -137,7 +140,7 @@ export {
 export { ShareConsumer } from './share/share-consumer.ts';
 export type * from './share/types.ts';
 export type { TracedRecord, Tracing } from './tracing.ts';
-export type { Abortable } from './waiting.ts';
+export type { Abortable, CallOptions } from './waiting.ts';
 export type { WriteTimeout } from './write-deadline.ts';
 
 /** The services that the client needs from its platform, which is Node.js or a browser. */
@@ -385,10 +388,12 @@ export class OdradekClient<E extends number = number> {
    * @throws ClientError `TOKEN_UNAVAILABLE` if the token function fails, in which case the client keeps trying
    * @throws KafkaError `SASL_AUTHENTICATION_FAILED` if the token is rejected or the user is signed out
    */
-  async refreshToken(): Promise<void> {
+  async refreshToken(options?: CallOptions): Promise<void> {
     if (this.#cluster.closed) throw closedError('client');
-    await this.#tokens?.refresh();
-    this.#live?.onTokenRefreshed();
+    await bounded(this.#cluster, options, async () => {
+      await this.#tokens?.refresh();
+      this.#live?.onTokenRefreshed();
+    });
   }
 
   /**
@@ -483,18 +488,14 @@ export class OdradekClient<E extends number = number> {
    * Shuts down gracefully. Workers finish their running jobs. Consumers then finish their running handlers, or the
    * record of a `for await` loop, and commit. Until then, producers and queues accept writes; they flush last.
    * A handler or loop body must not await this call, because the call waits for it.
+   *
+   * `timeoutMs` limits the whole shutdown, including producers and consumers that are already closing.
    */
-  async close(
-    options: {
-      /**
-       * The time limit for the whole shutdown in milliseconds, including producers and consumers that are already
-       * closing. By default, a producer waits up to its `deliveryTimeoutMs` and a consumer up to 10,000 ms.
-       */
-      readonly timeoutMs?: number;
-    } = {},
-  ): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
     try {
-      await this.#open.close(this.#cluster.runtime, options);
+      await closeWithin(this.#cluster, options, (signal) =>
+        this.#open.close(this.#cluster.runtime, { ...options, signal }),
+      );
     } finally {
       this.#cluster.close();
       this.#live?.close();
