@@ -1,6 +1,6 @@
 /** The client for Node.js: `OdradekClient` with the WebSockets, clock, timers and codecs of Node.js. */
 
-import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
+import { installNativeCrc32cLater } from '../platform/crypto/crc32c.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
 import type { EditionOption } from '../platform/editions.ts';
@@ -49,7 +49,7 @@ export class Odradek<E extends number = number> extends OdradekClient<E> {
     if (!triedNativeCrc32c) {
       triedNativeCrc32c = true;
       const install = { js: crc32cJs, install: setCrc32c };
-      void installNativeCrc32c(install, options?.logger ?? silentLogger);
+      installNativeCrc32cLater(install, options?.logger ?? silentLogger);
     }
     const [dialer, portable] = splitTls(options, ports.logger ?? options?.logger);
     const { clock = nodeClock, timers = nodeTimers, hasPunctualTimers = true } = ports;

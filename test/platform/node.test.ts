@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { installNativeCrc32c } from '../../src/platform/crypto/crc32c.ts';
+import { installNativeCrc32c, installNativeCrc32cLater } from '../../src/platform/crypto/crc32c.ts';
 import { nodeRandom } from '../../src/platform/crypto/random.ts';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
@@ -80,4 +80,20 @@ describe('the Node.js ports', () => {
     expect(stdout).toContain('the log ends before it starts');
     expect(stdout).not.toContain('graceful');
   });
+});
+
+test('a client computes CRC-32C in JavaScript until the addon pays off', async () => {
+  const installed: (typeof crc32cJs)[] = [];
+  installNativeCrc32cLater(
+    { js: crc32cJs, install: (each) => installed.push(each as typeof crc32cJs) },
+    createLogger({ level: 'silent' }),
+  );
+  const bytes = new Uint8Array(200_000).fill(7);
+  const expectValid = () =>
+    expect(installed.at(-1)?.(bytes, 0, bytes.length, 0)).toBe(crc32cJs(bytes, 0, bytes.length, 0));
+  expectValid();
+  expect(installed).toHaveLength(1);
+  expectValid();
+  await expect.poll(() => installed).toHaveLength(3);
+  expectValid();
 });

@@ -29,3 +29,19 @@ export async function installNativeCrc32c(
     logger.debug({ err }, 'CRC-32C is computed in JavaScript, which is slower');
   }
 }
+
+/** JavaScript computes the checksum of this many bytes in less time than it takes to load the addon. */
+const LAZY_BYTES = 2 ** 18;
+
+/** Calls `installNativeCrc32c` once that pays off, so that a process that writes a few records never loads the addon. */
+export function installNativeCrc32cLater(...[ports, logger]: Parameters<typeof installNativeCrc32c>): void {
+  let leftBytes = LAZY_BYTES;
+  ports.install((bytes, start, end, before) => {
+    leftBytes -= end - start;
+    if (leftBytes <= 0) {
+      ports.install(ports.js);
+      void installNativeCrc32c(ports, logger);
+    }
+    return ports.js(bytes, start, end, before);
+  });
+}
