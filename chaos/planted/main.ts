@@ -48,7 +48,9 @@ if (chosen.length === 0) {
 }
 
 const known = knownSeeds();
-const tests = values.quick ? chosen.flatMap(({ test }) => test ?? []) : [];
+const tests = chosen
+  .filter(({ scenario }) => values.quick || scenario === 'scripted')
+  .flatMap(({ test }) => test ?? []);
 /** One process runs all directed tests on the real source. */
 const realTests = tests.length > 0 ? await runTests(tests) : undefined;
 let done = 0;
@@ -75,7 +77,8 @@ async function check(bug: PlantedBug): Promise<void> {
 }
 
 async function judge(bug: PlantedBug): Promise<Verdict> {
-  if (realTests && bug.test) return judgeTest(bug.test, realTests, await runTests([bug.test], bug));
+  if (realTests && bug.test && tests.includes(bug.test))
+    return judgeTest(bug.test, realTests, await runTests([bug.test], bug));
   const search = {
     knownSeed: known[bug.name],
     first: isRare(bug) ? seedBase : 1,

@@ -18,7 +18,8 @@ export interface Replacement {
 export interface PlantedBug extends Replacement {
   /** The bug's origin: its usual name and reference, or how it was found in this project. */
   readonly row: string;
-  readonly scenario: ScenarioName;
+  /** `scripted` if no generated plan has the fault that exposes the bug, so that only `test` can catch it. */
+  readonly scenario: ScenarioName | 'scripted';
   /** The number of seeds within which the bug must be caught. */
   readonly seedsMax: number;
   /** Text that the simulator's failure message must contain. By default, any failure that the bug causes counts. */

@@ -1,8 +1,6 @@
 /** Ends the `close` of a client or of one of its parts if the cluster is unreachable. */
 
 import { closeOutageMsOf } from '../platform/editions.ts';
-import { ERROR_CODE } from '../protocol/errors.ts';
-import { Metadata } from '../protocol/messages/metadata.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import { Alarm, withEitherSignal } from './waiting.ts';
 
@@ -19,8 +17,6 @@ export interface CloseOptions {
 
 /** A shutdown that is faster than this sends no probe. */
 const PROBE_MS = 1_000;
-/** A node confirms this request with the quorum. It requires no permission. */
-const PROBE = { topics: [], allowAutoTopicCreation: false, isLinearizable: true };
 
 /** The parts of a client that close at the same time share a watch, so that their waits do not add up. */
 const watches = new WeakMap<Cluster, OutageWatch>();
@@ -89,8 +85,10 @@ class OutageWatch {
 
   async #probe(): Promise<void> {
     this.#nextProbe.set(this.#nowMs() + PROBE_MS);
-    const response = await this.#cluster.sendHedged(Metadata, PROBE).catch(() => undefined);
-    if (response?.errorCode === ERROR_CODE.NONE && response.controllerId !== -1) this.renew();
+    await this.#cluster.confirmQuorum().then(
+      () => this.renew(),
+      () => {},
+    );
   }
 
   #nowMs(): number {

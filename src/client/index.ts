@@ -466,14 +466,12 @@ export class OdradekClient<E extends number = number> {
   /**
    * Resolves once a node has accepted the client, and a majority of the voters has responded to that node. It needs no
    * permission. `timeoutMs` defaults to 5,000.
+   *
+   * @throws ClientError `TIMED_OUT`, with the last failure as its cause
+   * @throws KafkaError if the credentials or the `clusterId` are wrong
    */
-  ping({ timeoutMs = 5_000, signal }: AdminOptions = {}): Promise<void> {
-    const cluster = this.#cluster;
-    return cluster.retry(
-      cluster.runtime.clock.monotonicMs() + timeoutMs,
-      () => cluster.confirmQuorum(),
-      signal,
-    );
+  ping({ timeoutMs = 5_000, signal }: CallOptions = {}): Promise<void> {
+    return this.#cluster.ping({ timeoutMs, signal });
   }
 
   /**

@@ -15,7 +15,7 @@ import { simulated } from './support/simulated.ts';
 
 /** A cluster with a topic that has a partition on each node, and an application whose hosts can be redirected. */
 async function scene(nodes: 1 | 3, config: Partial<NodeConfigInput> = {}) {
-  const sim = await simulated(nodes, 1, config);
+  const sim = await simulated(nodes, 1, { topicDefaults: { replicationFactor: nodes }, ...config });
   const admin = sim.program('operator').client.admin();
   await sim.run(admin.createTopic({ name: 't', partitions: nodes, replicationFactor: nodes }));
   const hosts: Record<string, string> = {};

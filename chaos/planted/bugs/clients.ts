@@ -17,6 +17,8 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     file: 'src/client/cluster/node-directory.ts',
     replace: '(this.#isPinned || !(isBootstrap || isSwitch))',
     by: 'this.#isPinned',
+    scenario: 'scripted',
+    seedsMax: 1,
     test: { file: 'test/client/connections.test.ts', title: 'a tunnel bypasses another cluster' },
   },
   {
@@ -25,6 +27,8 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     file: 'src/server/apis/node-announcements.ts',
     replace: 'if (hasAppeared)',
     by: 'if (false)',
+    scenario: 'scripted',
+    seedsMax: 1,
     test: { file: 'test/client/connections.test.ts', title: 'an idle client learns of a node' },
   },
   {
@@ -33,7 +37,13 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     file: 'src/transport/rpc/rpc-client.ts',
     replace: 'session.awaitsProbe()',
     by: 'false',
-    test: { file: 'test/client/connections.test.ts', title: 'a process that was frozen' },
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: {
+      file: 'test/client/connections.test.ts',
+      title: 'a process that was frozen',
+      trips: 'may still be written',
+    },
   },
   {
     name: 'connections: a read overtakes a change',
@@ -41,6 +51,8 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     file: 'src/client/cluster/own-changes.ts',
     replace: 'if (!isRead(api)) this',
     by: 'if (false) this',
+    scenario: 'scripted',
+    seedsMax: 1,
     test: { file: 'test/client/connections.test.ts', title: 'a client reads its own admin changes' },
   },
 ];

@@ -14,6 +14,7 @@ import { Metadata, type MetadataResponse, NO_TOPICS } from '../../protocol/messa
 import type { ClientEvents, ClientStatus } from '../client-events.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
+import { bounded, type CallOptions } from '../waiting.ts';
 import { Coordinators } from './coordinators.ts';
 import { MetadataCache, type TopicMetadata } from './metadata-cache.ts';
 import { MetadataRefresh, type UpdateListener } from './metadata-refresh.ts';
@@ -107,6 +108,13 @@ export class Cluster {
     this.#links.mayIdle = false;
     this.#readiness.observe();
     return this.#readiness.status;
+  }
+
+  /** Repeats `confirmQuorum` until it succeeds. */
+  ping(options: CallOptions): Promise<void> {
+    return bounded(this, options, ({ signal }) =>
+      this.retry(Number.POSITIVE_INFINITY, () => this.confirmQuorum(), signal),
+    );
   }
 
   /** Resolves if a node has confirmed its metadata with the quorum. */

@@ -182,6 +182,8 @@ export class MetadataRefresh {
     const { runtime, limits, metadata, stats } = this.#cluster;
     const { clock, random, logger } = runtime;
     this.#state = 'refreshing';
+    // The first request covers all topics that the first call needs.
+    if (stats.connects === 0) await Promise.resolve();
     this.#lastRefreshMs = clock.monotonicMs();
     let isFresh = false;
     let hasNewTopics = false;

@@ -47,7 +47,8 @@ export type { Subscription, SubscriptionEvents } from './subscription.ts';
 export type { Table, TableEvents } from './table.ts';
 
 /** The options of `new OdradekLive`. */
-export interface LiveOptions extends Pick<ClientOptions, 'bootstrap' | 'clientId' | 'json' | 'edition'> {
+export interface LiveOptions
+  extends Pick<ClientOptions, 'bootstrap' | 'clusterId' | 'clientId' | 'json' | 'edition'> {
   /** Opens all connections to the bootstrap address, such as a load balancer. Default false. */
   readonly oneAddress?: boolean;
   /** The token provider. Authentication with a password requires the full client. */
@@ -67,6 +68,7 @@ export type LiveRecord = Pick<
 const CLIENT_RULES: Rules<LiveOptions> = {
   bootstrap: checkedLater,
   clientId: ofType('string'),
+  clusterId: ofType('string'),
   oneAddress: ofType('boolean'),
   // The message omits the value, which may be a token.
   sasl: (value) => (typeof Object(value).token === 'function' ? undefined : 'sasl.token must be a function'),
@@ -105,6 +107,7 @@ export class LiveClient<E extends number = number> {
       bootstrap,
       ...ports,
       oneAddress,
+      clusterId: options.clusterId,
       clientId,
       // A browser delays new WebSockets by up to 5 s after failed connections.
       connectTimeoutMs: 7_000,

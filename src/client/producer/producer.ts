@@ -124,6 +124,11 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     return this.#stats.snapshot(this.bufferedBytes);
   }
 
+  /** @internal Requests the producer id now, for a record that will be sent shortly. */
+  prepare(): void {
+    if (!this.closed) this.#sender.prepare();
+  }
+
   /** True once `close` has completed. */
   get closed(): boolean {
     return this.#state === 'closed';

@@ -338,6 +338,7 @@ export class JobAdder<V> {
     const before = this.#preparing;
     if (!target && !others && !schema && !before && !write.after)
       return this.#send(write, this.#recordOf(write));
+    if (!write.tracked && !write.delay && !write.options.transaction) context.producer.prepare();
     const ready = within(
       write.options.deadline,
       context.name,

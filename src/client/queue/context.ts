@@ -115,7 +115,11 @@ export class QueueContext<V = unknown, R = unknown> {
   async #create(role: TopicRole): Promise<void> {
     const { runtime, limits } = this.cluster;
     const name = this.topics[role];
+    // A new client looks its topics up while it tries to create the main one, which saves two round trips.
+    const isNewClient = this.cluster.stats.connects === 0;
+    if (isNewClient) this.cluster.addInterest(name);
     if (role !== 'normal') await this.create('normal');
+    if (isNewClient && this.cluster.metadata.topic(name)?.queue === this.name) return;
     let lastPartition = 0;
     try {
       const topic = { name, ...this.#layout(role), configs: queueTopicConfigs(this.name, role) };
