@@ -597,8 +597,11 @@ export class Admin {
   }
 
   /** Returns one page of a queue's dead letters, oldest first. */
-  listDeadLetters(queue: string, options: ListDeadLettersOptions = {}): Promise<DeadLetterPage> {
-    return this.#calls.run(options, async (calls) =>
+  async listDeadLetters(
+    queue: string,
+    { timeoutMs, signal, ...options }: ListDeadLettersOptions = {},
+  ): Promise<DeadLetterPage> {
+    return this.#calls.run({ timeoutMs, signal }, async (calls) =>
       (await queues()).listAllDeadLetters(calls, queue, options),
     );
   }

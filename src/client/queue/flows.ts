@@ -11,7 +11,7 @@ import {
 import { ClientError } from '../errors.ts';
 import { copied, RecordSerializer } from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';
-import { throwIfAborted } from '../waiting.ts';
+import { bounded, throwIfAborted } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { QueueAddOptions } from './add-types.ts';
 import type { QueueContext } from './context.ts';
@@ -91,7 +91,12 @@ export class FlowAdder<V> {
         'JOB_NOT_FOUND',
         `${this.#context.name} has no unfinished tracked job ${id}; it may have failed with an earlier child`,
       );
-    const [parent] = await this.#tracked.topicOf().read([lookupId(id)]);
+    const [parent] = await bounded(this.#context.cluster, options, ({ signal }) =>
+      this.#tracked
+        .topicOf()
+        .until(signal)
+        .read([lookupId(id)]),
+    );
     if (!parent) throw notFound();
     const { queue } = parent.status;
     const own =

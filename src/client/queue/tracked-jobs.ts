@@ -221,7 +221,7 @@ export class TrackedJobs<R> {
       return (await abortable(result, signal))?.verdict === JOB_VERDICT.applied;
     }
     await this.#sendIn(transaction, command, signal);
-    const [found] = await this.topicOf().read([id]);
+    const [found] = await this.topicOf().until(signal).read([id]);
     return found !== undefined && !isFinal(found.status);
   }
 

@@ -108,6 +108,13 @@ export class Locks {
     return this.#requests.size === 0 && !this.#all().some(isOpen);
   }
 
+  /** The deliveries whose outcome the application has decided, and the leader has not confirmed. */
+  get unconfirmed(): Delivery[] {
+    return this.#all().filter(
+      ({ state, type }) => (state === 'queued' || state === 'sent') && type !== ACKNOWLEDGE_TYPE.unprocessed,
+    );
+  }
+
   /** True if the member holds no record here. */
   get isEmpty(): boolean {
     for (const { deliveries } of this.#partitions.values()) if (deliveries.size > 0) return false;

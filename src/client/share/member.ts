@@ -168,6 +168,7 @@ export class ShareMember {
     const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
     this.buffer.release();
     this.#flush();
+    const decided = [...this.#sessions.values()].flatMap(({ locks }) => locks.unconfirmed);
     const isFlushed = () => [...this.#sessions.values()].every(({ locks }) => locks.isFlushed);
     while (
       !isFlushed() &&
@@ -177,7 +178,7 @@ export class ShareMember {
     )
       await this.#flushed.next(deadlineMs, signal);
     const { groupId: group } = this.#host;
-    if (!isFlushed())
+    if (!isFlushed() || decided.some(({ error }) => error))
       warnUnconfirmed(
         this.#cluster,
         { group },
