@@ -10,6 +10,7 @@ import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { type ClientOptions, OdradekClient } from '../../src/client/index.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import type { Dialer } from '../../src/platform/ports.ts';
+import { Metadata, NO_TOPICS } from '../../src/protocol/messages/metadata.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import { simulated } from './support/simulated.ts';
 
@@ -106,6 +107,56 @@ test('a client returns to an advertised address once it is reachable', async () 
   await write(client);
   expect(urls()).toEqual(['ws://n1:7001', 'ws://n2:7001', 'ws://n3:7001']);
   expect(await ends()).toEqual([2, 2, 2]);
+});
+
+test('a client that starts while a node restarts does not stay behind a proxy', async () => {
+  const { cluster, connect, run, wait, write, warnings } = await scene(3);
+  const client = connect();
+  await run(client.ping());
+  cluster.kill(cluster.member(2), 'process');
+  await expect(run(client.internalCluster().send(2, Metadata, NO_TOPICS))).rejects.toThrow('ws://n2:7001');
+  cluster.start(cluster.member(2));
+  await wait(5_000);
+  await write(client);
+  const inner = client.internalCluster();
+  await run(inner.retry(Number.POSITIVE_INFINITY, () => inner.send(2, Metadata, NO_TOPICS)));
+  expect([inner.nodes.urlOf(2), warnings]).toEqual(['ws://n2:7001', []]);
+});
+
+test('the return to an advertised address does not repeat a running job', async () => {
+  const { world, connect, run, wait } = await scene(3);
+  world.network.cut('app', ['n2', 'n3']);
+  const queue = connect().queue('q', { partitions: 3 });
+  await run(queue.addMany(Array.from({ length: 12 }, (_, value) => ({ value, key: `${value}` }))));
+  let started = 0;
+  queue.work(() => new Promise(() => started++), { concurrency: 30 });
+  await wait(10_000);
+  expect(started).toBe(12);
+  world.network.heal();
+  await wait(40_000);
+  expect(started).toBe(12);
+});
+
+test('bootstrap addresses of two clusters do not make a client alternate', async () => {
+  const { connect, startOther, run, write } = await scene(3);
+  await startOther();
+  const client = connect({ bootstrap: 'ws://n1:7001,ws://other1:7001' });
+  await write(client);
+  const ids = new Set();
+  for (let count = 0; count < 20; count++) ids.add((await run(client.admin().describeCluster())).clusterId);
+  expect(ids.size).toBe(1);
+});
+
+test.each([
+  [undefined, 0],
+  [2027, 1],
+])('an idle client with the edition %s reopens %i connections', async (edition, links) => {
+  const { world, connect, run, wait, warnings } = await scene(1);
+  const client = connect({ edition });
+  await run(client.ping());
+  world.network.resetConnections('app', 'n1');
+  await wait(10_000);
+  expect([client.internalCluster().nodes.links.size, warnings]).toEqual([links, []]);
 });
 
 test('an idle client learns of a node that has joined, without a request', async () => {

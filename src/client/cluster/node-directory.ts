@@ -4,7 +4,7 @@
  */
 
 import type { Clock, ConnectionStep, Dialer, Logger, Random } from '../../platform/ports.ts';
-import { addressOfNode, addressText, pointsTo } from '../../platform/text/address.ts';
+import { addressOfNode, addressText, nodeIn, pointsTo } from '../../platform/text/address.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
@@ -15,6 +15,7 @@ const CONNECT_TIMEOUT_MS_MAX = 30_000;
 const BYPASS_AFTER_MS = 15_000;
 /** A node that has failed gets another chance after this time. */
 const FAILURE_MEMORY_MS = 60_000;
+const RECENT_MS = 1_000;
 const NEVER = Number.NEGATIVE_INFINITY;
 
 interface DirectoryRuntime {
@@ -35,8 +36,12 @@ export interface Identity {
 /** A connection that is open or opening. */
 export interface DirectoryLink {
   readonly url: string;
+  /** True once its handshake has been recorded. */
+  readonly isOpen: boolean;
   /** True if it is open, and its node has last reported a controller. */
   readonly isReady: boolean;
+  /** True if it is open, and closing it would fail a request, or end a subscription or the locks of jobs. */
+  readonly isInUse: boolean;
   /** Closes the connection, and fails its requests retriably. */
   reset(reason: string): void;
 }
@@ -51,6 +56,7 @@ class AddressHealth {
   /** True if the last node that responded here was the expected one. */
   isProven = false;
   isForeign = false;
+  isForgiven = false;
   timeouts = 0;
   /** The duration of the last handshake. */
   handshakeMs = 0;
@@ -60,6 +66,8 @@ class AddressHealth {
 /** A cluster that has moved in a planned switch responds with the id and nodes of its successor, and with no topic. */
 export const isRedirect = ({ controllerId, metadataOffset, brokers }: MetadataResponse): boolean =>
   metadataOffset === 0 && brokers.length > 0 && controllerId === -1;
+
+const baseOf = (url: string): string => url.split('?')[0] as string;
 
 export class NodeDirectory {
   readonly bootstrap: readonly string[];
@@ -124,12 +132,15 @@ export class NodeDirectory {
     );
   }
 
-  /** Like `candidates`, but without proxied routes, and always with the bootstrap addresses. */
+  /** Like `candidates`, but without proxied routes. */
   entryPoints(): string[] {
     const direct = this.#mayGoDirect
       ? [...this.#advertised].filter(([id, url]) => !this.#isBypassed(id, url))
       : [];
-    return this.#byHealth([...this.bootstrap, ...direct.map(([, url]) => url)], true);
+    // Only the successor can redirect the client back, unless it is gone.
+    const hasSuccessor =
+      this.isRedirected && direct.some(([, url]) => this.#of(url).downSinceMs === undefined);
+    return this.#byHealth([...(hasSuccessor ? [] : this.bootstrap), ...direct.map(([, url]) => url)], true);
   }
 
   /** Returns the advertised address that `url` stands in for, if it is a route that the client did not choose freely. */
@@ -138,9 +149,8 @@ export class NodeDirectory {
     return direct && url.includes('?') && this.#routesTo(nodeId, direct)[0] === direct ? direct : undefined;
   }
 
-  /** Returns whether an address is one that the application gave, or has led to this cluster before. */
-  isTrusted(url: string): boolean {
-    return this.#isBootstrap(url) || this.#of(url).isProven;
+  isBootstrap(url: string): boolean {
+    return this.bootstrap.includes(baseOf(url));
   }
 
   /** Returns the time for one step of a handshake, which grows with consecutive timeouts and with a slow last handshake. */
@@ -162,10 +172,11 @@ export class NodeDirectory {
     const found = successorId ?? ownId;
     if (!found)
       return known ? new KafkaError('BROKER_NOT_AVAILABLE', `${url} has not joined a cluster`) : undefined;
-    const isBootstrap = this.#isBootstrap(url);
-    const isSwitch = !!successorId && (ownId ? ownId === known : this.isTrusted(url));
+    const isBootstrap = this.isBootstrap(url);
+    const isSwitch = !!successorId && (ownId ? ownId === known : isBootstrap || this.#of(url).isProven);
     const isOther = known !== undefined && found !== known;
-    this.#of(url).isForeign = isOther && (this.#isPinned || !(isBootstrap || isSwitch));
+    this.#of(url).isForeign =
+      isOther && (this.#isPinned || !(isSwitch || (isBootstrap && !this.#isContradicted(url))));
     if (this.#of(url).isForeign) return this.#reject(url, found);
     if (successorId || isBootstrap) this.isRedirected = !!successorId;
     this.clusterId = found;
@@ -184,7 +195,8 @@ export class NodeDirectory {
     );
     // A node that is starting lists no broker yet.
     if (error || brokers.length === 0) return error;
-    this.#advertised = new Map();
+    // A node without a controller may be outdated, so it cannot remove a node or change its address.
+    if (response.controllerId !== -1 || isRedirect(response)) this.#advertised = new Map();
     this.#routes.clear();
     for (const broker of brokers) this.add(broker);
     // An address that all nodes advertise is a load balancer.
@@ -193,7 +205,7 @@ export class NodeDirectory {
     const direct = [...this.#advertised.values()];
     // A node that returns after it was fenced starts with a clean record.
     for (const known of this.#health.keys())
-      if (known !== url && !direct.includes(known) && !this.#isBootstrap(known)) this.#health.delete(known);
+      if (known !== url && !direct.includes(known) && !this.isBootstrap(known)) this.#health.delete(known);
     for (const each of new Set([...(this.#mayGoDirect ? direct : []), ...this.bootstrap]))
       this.#runtime.dialer?.prefetch?.(each);
     return undefined;
@@ -230,14 +242,22 @@ export class NodeDirectory {
 
   /** Records a completed handshake. `nodeId` is -1 if the node is too old to state it. */
   noteOpen(url: string, nodeId: number, handshakeMs: number): void {
+    const hadFailed = this.#of(url).downSinceMs !== undefined;
+    const bypassed = this.bypassedBy(url, nodeId);
+    const direct = this.#advertised.get(nodeId);
+    const proxied = [...this.links].filter(
+      (link) => nodeIn(link.url) === nodeId && this.bypassedBy(link.url, nodeId),
+    );
     this.#hasConnected = true;
     this.#health.set(url, Object.assign(new AddressHealth(), { isProven: true, handshakeMs }));
     this.#routes.clear();
-    const direct = this.#advertised.get(nodeId);
-    if (url === direct) {
-      for (const link of [...this.links])
-        if (link.url.endsWith(addressOfNode('', nodeId)) && this.bypassedBy(link.url, nodeId))
-          link.reset(`${url} is reachable again`);
+    if (
+      url === direct ||
+      (bypassed && !proxied.some((link) => link.isOpen) && this.#forgive(bypassed, hadFailed))
+    ) {
+      if (!proxied.some((link) => link.isInUse))
+        for (const link of proxied) link.reset(`returning to ${direct}`);
+      else if (direct) this.#of(direct).bypassedAtMs = this.#runtime.clock.monotonicMs();
     } else if (nodeId >= 0 && [...this.#advertised.values()].includes(url))
       this.noteWrongNode(url, `it belongs to node ${nodeId}`);
     else if (direct && url.includes('?') && !this.#runtime.oneAddress && !this.#hasWarned) {
@@ -275,6 +295,16 @@ export class NodeDirectory {
       return;
     health.bypassedAtMs = nowMs;
     this.#routes.clear();
+  }
+
+  /** Gives an address a second chance if it may have failed only because its node was down, and returns whether it did. */
+  #forgive(url: string, hasProxyFailed: boolean): boolean {
+    const health = this.#of(url);
+    const isRecent = this.#runtime.clock.monotonicMs() - health.bypassedAtMs < RECENT_MS;
+    if (health.isForeign || (!hasProxyFailed && (isRecent || health.isForgiven))) return false;
+    health.isForgiven = true;
+    health.bypassedAtMs = NEVER;
+    return true;
   }
 
   #reject(url: string, found: string): KafkaError {
@@ -318,8 +348,11 @@ export class NodeDirectory {
     return !this.#runtime.oneAddress || this.#isBootstrapANode;
   }
 
-  #isBootstrap(url: string): boolean {
-    return this.bootstrap.includes(url.split('?')[0] as string);
+  /** True if another bootstrap address still leads to the current cluster. The client would otherwise alternate. */
+  #isContradicted(url: string): boolean {
+    return [...this.links].some(
+      (link) => link.isReady && this.isBootstrap(link.url) && baseOf(link.url) !== baseOf(url),
+    );
   }
 
   #byHealth(urls: readonly string[], prefersProven: boolean): string[] {

@@ -7,8 +7,8 @@ import type { CloseReason, ConnectionStep, Timer } from '../../platform/ports.ts
 import { nodeIn } from '../../platform/text/address.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import type { ApiVersionsResponse } from '../../protocol/messages/api-versions.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ApiVersions, type ApiVersionsResponse } from '../../protocol/messages/api-versions.ts';
 import {
   Metadata,
   type MetadataRequest,
@@ -19,6 +19,7 @@ import { RpcClient, type RpcClientOptions } from '../../transport/rpc/rpc-client
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { SESSION_DEFAULTS } from '../../transport/rpc/rpc-session.ts';
 import type { SendRequest } from '../../transport/rpc/sasl-client.ts';
+import { isRetriable } from '../errors.ts';
 import { type DirectoryLink, isRedirect, type NodeDirectory } from './node-directory.ts';
 import { type PushListener, type PushStream, PushStreams } from './push-streams.ts';
 import type { NodeLink, SendOptions } from './rpc.ts';
@@ -47,6 +48,7 @@ export class ResponseLimitError extends KafkaError {
 
 export class RpcLink implements NodeLink, DirectoryLink {
   readonly url: string;
+  isOpen = false;
   isReady = false;
   readonly #options: RpcLinkOptions;
   readonly #nodes: NodeDirectory;
@@ -61,6 +63,8 @@ export class RpcLink implements NodeLink, DirectoryLink {
   #wantedId = -1;
   #startedAtMs = 0;
   #lastResponseMs = Number.NEGATIVE_INFINITY;
+  /** True once the link has carried a subscription or a share session. */
+  #hasSessions = false;
   #metadataRequests = 0;
   #recheck: Timer | undefined;
   #recheckLink: RpcLink | undefined;
@@ -75,6 +79,10 @@ export class RpcLink implements NodeLink, DirectoryLink {
 
   get step(): ConnectionStep | undefined {
     return this.#client.pendingRequests > 0 ? this.#client.step : undefined;
+  }
+
+  get isInUse(): boolean {
+    return this.isOpen && (this.#hasSessions || this.#client.pendingRequests > 0);
   }
 
   get nodeId(): number | undefined {
@@ -97,6 +105,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
     if (this.#client.connected) this.#checkNode();
     const client = this.#client;
     const sentAtMs = this.#options.clock.monotonicMs();
+    if (options.channel || options.push) this.#hasSessions = true;
     if (!client.connected) this.#onConnecting(sentAtMs);
     const stream = options.push && this.addStream(options.push);
     try {
@@ -145,7 +154,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
       ...(serverId !== undefined && { serverId }),
       handshake: {
         timeoutMs: (step) => this.#nodes.connectTimeoutMs(url, step, connectTimeoutMs),
-        onHello: (hello) => this.#onHello(hello),
+        onHello: (hello, call) => this.#onHello(hello, call),
         verify: (call) => this.#onAuthenticated(call),
         // A node of the former cluster may not know of a switch yet.
         onAnnouncement: (nodes) => void (nodes.clusterId === this.#nodes.clusterId && this.#learn(nodes)),
@@ -167,12 +176,36 @@ export class RpcLink implements NodeLink, DirectoryLink {
     this.#nodes.onLinkChange?.();
   }
 
-  #onHello(hello: ApiVersionsResponse): void {
+  #onHello(hello: ApiVersionsResponse, call: SendRequest): Promise<void> | undefined {
     this.#hello = hello;
     this.#clusterId = hello.clusterId;
     // The client follows a redirect only in `#verify`, which also returns the nodes of the successor.
     const isFollowed = hello.successorId && hello.clusterId === this.#nodes.clusterId;
     if (hello.clusterId !== null && !isFollowed) this.#rejectFor(this.#nodes.identify(this.url, hello));
+    const isUnknown = hello.clusterId === null && this.#options.login && !this.#nodes.isBootstrap(this.url);
+    return isUnknown ? this.#expectCluster(hello, call) : undefined;
+  }
+
+  /** Keeps the credentials from an old node of another cluster. It does not name its cluster, but compares it (KIP-1242). */
+  async #expectCluster(
+    { nodeId = -1, catalogueVersion }: ApiVersionsResponse,
+    call: SendRequest,
+  ): Promise<void> {
+    const client = this.#client;
+    const { clusterId = null } = this.#nodes;
+    const request = {
+      clientSoftwareName: null,
+      clientSoftwareVersion: null,
+      catalogueVersion,
+      clusterId,
+      nodeId,
+    };
+    const response = await call(ApiVersions, request).catch(() => undefined);
+    if (client !== this.#client || !this.#nodes.links.has(this) || response?.errorCode === ERROR_CODE.NONE)
+      return;
+    const problem = `${this.url} has not confirmed that it belongs to the cluster ${clusterId}`;
+    if (response) this.#nodes.noteWrongNode(this.url, problem);
+    this.reset(problem);
   }
 
   #onAuthenticated(call: SendRequest): Promise<void> | undefined {
@@ -186,22 +219,21 @@ export class RpcLink implements NodeLink, DirectoryLink {
   /** Completes the handshake of a node that redirects, or that is too old to name its cluster in ApiVersions. */
   async #verify(call: SendRequest): Promise<void> {
     const client = this.#client;
+    const hello = this.#hello;
     try {
       const response = await call(Metadata, NO_TOPICS);
       if (client !== this.#client) return;
       if (response.clusterId) this.#learn(response);
       else this.#rejectFor(this.#nodes.identify(this.url, {}));
     } catch (error) {
-      // At a trusted address, the queued requests get their own denials.
-      if (client === this.#client && error instanceof KafkaError) this.#rejectFor(this.#unverified(error));
+      // At a bootstrap address, the queued requests get their own denials.
+      const isDenied =
+        error instanceof KafkaError && !isRetriable(error) && this.#nodes.isBootstrap(this.url);
+      if (!isDenied && this.#hello === hello && this.#nodes.links.has(this)) {
+        this.#nodes.noteUnreachable(this.url, (error as Error).message);
+        this.reset((error as Error).message);
+      }
     }
-  }
-
-  /** An old node of another cluster cannot be recognized if it rejects the client's credentials. */
-  #unverified(cause: KafkaError): KafkaError | undefined {
-    if (this.#hello?.clusterId !== null || this.#nodes.isTrusted(this.url)) return undefined;
-    this.#nodes.noteUnreachable(this.url, cause.message);
-    return new KafkaError('BROKER_NOT_AVAILABLE', `${this.url}: ${cause.message}`, { cause });
   }
 
   #onOpen(nodeId: number): void {
@@ -210,6 +242,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
     this.#nodes.noteOpen(url, nodeId, clock.monotonicMs() - this.#startedAtMs);
     this.#checkNode();
     if (client !== this.#client) return;
+    this.isOpen = true;
     onOpen?.(nodeId);
     this.#recheckLater(nodeId, 1);
   }
@@ -302,6 +335,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
   }
 
   #leave(): void {
+    this.isOpen = false;
     this.isReady = false;
     this.#nodes.links.delete(this);
     if (this.#recheck) this.#options.timers.clear(this.#recheck);
@@ -311,7 +345,6 @@ export class RpcLink implements NodeLink, DirectoryLink {
   }
 
   #translate(error: unknown, client: RpcClient): unknown {
-    if (error instanceof KafkaError && error.code.includes('SASL')) return this.#unverified(error) ?? error;
     if (!(error instanceof RpcError)) return error;
     const { code, message, maybeExecuted } = error;
     const options = { cause: error };

@@ -44,8 +44,8 @@ import type { ClientAuthenticator, CredentialSource, Login, SendRequest } from '
 export interface ClientHandshake {
   /** Replaces `connectTimeoutMs`. It applies to each round trip, so that a slow link gets the time that it needs. */
   timeoutMs(step: ConnectionStep): number;
-  /** Called before any credentials are sent. */
-  onHello(hello: ApiVersionsResponse): void;
+  /** No credentials are sent until the result has resolved. */
+  onHello(hello: ApiVersionsResponse, call: SendRequest): Promise<void> | undefined;
   /** Called after authentication. Calls stay queued until the result has resolved. */
   verify(call: SendRequest): Promise<void> | undefined;
   onAnnouncement(nodes: MetadataResponse): void;
@@ -355,8 +355,13 @@ export class RpcSession {
     // then omit checksums for the whole connection.
     if (frame.hasChecksum !== this.#protocolVersion >= FEATURE_LEVEL.messageChecksums)
       throw new Error('the message was corrupted in transit');
-    const { login, handshake } = this.#options;
-    handshake?.onHello(response);
+    const accepted = this.#options.handshake?.onHello(response, this.#handlers.call);
+    if (accepted) void accepted.then(() => this.#onAccepted());
+    else this.#onAccepted();
+  }
+
+  #onAccepted(): void {
+    const { login } = this.#options;
     if (this.#ended) return;
     if (typeof login === 'object') login.sessions.add(this);
     this.step = 'authentication';
@@ -474,7 +479,7 @@ export class RpcSession {
   }
 
   #onProgress(): void {
-    if (!this.#isOpen && this.#options.handshake) this.#setDeadline(true);
+    if (this.#isProbing || (!this.#isOpen && this.#options.handshake)) this.#setDeadline(true);
   }
 
   #timeoutMs(step: ConnectionStep): number {
