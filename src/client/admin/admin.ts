@@ -446,7 +446,7 @@ export class Admin {
   alterOffsets(groupId: string, offsets: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
     return this.#calls.run(options, (calls) =>
       calls.request(({ deadlineMs, signal }) => {
-        const alter = () => alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs);
+        const alter = () => alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs, signal);
         return abortable(this.#cluster.acrossSwitch(alter), signal);
       }),
     );

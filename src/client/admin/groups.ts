@@ -77,10 +77,11 @@ export async function alterGroupOffsets(
   group: string,
   offsets: readonly PartitionOffset[],
   deadlineMs: number,
+  signal?: AbortSignal,
 ): Promise<void> {
   const commits = await commitsOf(cluster, offsets, deadlineMs);
   try {
-    await new OffsetCommitter(cluster, group, () => NO_MEMBER).commit(commits, deadlineMs, true);
+    await new OffsetCommitter(cluster, group, () => NO_MEMBER).commit(commits, deadlineMs, true, signal);
   } catch (error) {
     if (!(error instanceof ClientError && mustRejoin(error.cause))) throw error;
     const message = `group ${group} has members, whose commits would overwrite these offsets; stop them first`;

@@ -1,6 +1,7 @@
 /** Performs a consumer's manual and automatic offset commits. */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, mustRejoin } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
@@ -30,6 +31,8 @@ export class ConsumerCommits {
   readonly #committer: OffsetCommitter | undefined;
   readonly #identity: () => CommitIdentity | undefined;
   readonly #alarm: Alarm;
+  /** The partitions whose last automatic commit is in flight or has failed. */
+  readonly #unconfirmed = new WeakSet<PartitionState>();
   #renewAtMs = Number.NEGATIVE_INFINITY;
   /** Resolves once the callbacks of all asynchronous commits so far were called. */
   #called: Promise<void> = Promise.resolve();
@@ -52,7 +55,11 @@ export class ConsumerCommits {
   }
 
   /** Commits the given offsets or, by default, the current position of each assigned partition. */
-  async commit(offsets: readonly PartitionOffset[] | undefined, deadlineMs: number): Promise<void> {
+  async commit(
+    offsets: readonly PartitionOffset[] | undefined,
+    deadlineMs: number,
+    signal?: AbortSignal,
+  ): Promise<void> {
     if (this.#isClosed) throw closedError('consumer');
     if (this.#committer === undefined)
       throw new ClientError('INVALID_STATE', 'commits need a consumer with a group');
@@ -64,7 +71,7 @@ export class ConsumerCommits {
     // commit too, or the next automatic commit would move the offsets back to the start of the last poll.
     if (offsets === undefined) this.#positions.markProcessed();
     for (const state of this.#positions.all()) state.committed = -1;
-    await this.#committer.commit(commits, deadlineMs, offsets !== undefined);
+    await this.#committer.commit(commits, deadlineMs, offsets !== undefined, signal);
   }
 
   /** Returns offsets and the member's identity, for a transactional offset commit. */
@@ -139,11 +146,15 @@ export class ConsumerCommits {
     // Mark the cached committed offset as unknown while this commit is in flight. Otherwise, if the
     // application seeks back to the cached offset, the next automatic commit would skip the partition as
     // unchanged.
-    for (const state of changed) state.committed = -1;
+    for (const state of changed) {
+      state.committed = -1;
+      this.#unconfirmed.add(state);
+    }
     try {
       const committed = this.#committer.commit(commits, deadlineMs, false);
       const { settled } = this.#committer;
       await committed;
+      for (const state of changed) this.#unconfirmed.delete(state);
       // Cache the offsets that were just committed, unless another commit was queued in the meantime. That
       // commit may overwrite them on the coordinator, so they stay marked as unknown.
       if (this.#committer.settled !== settled) return;
@@ -163,6 +174,17 @@ export class ConsumerCommits {
           `consumer: an automatic commit of the group ${this.#settings.group} failed (${error.code}), so records may be processed again`,
         );
     }
+  }
+
+  /** Warns if automatic commits have not stored the processed offsets of partitions that are being released. */
+  reportUncommitted(states: readonly PartitionState[]): void {
+    const { group } = this.#settings;
+    if (states.some((state) => this.#unconfirmed.has(state)))
+      warnUnconfirmed(
+        this.#cluster,
+        { group },
+        `the last offsets of ${group}; records may be processed again`,
+      );
   }
 
   /** Resolves once all pending commits have succeeded or failed and their callbacks have run. */

@@ -22,9 +22,9 @@ import {
   abortedError,
   atMostUntil,
   bounded,
+  boundedIteration,
   type CallOptions,
   ChangeSignal,
-  untilAborted,
 } from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
 import { FetchPositions } from './fetch-positions.ts';
@@ -204,7 +204,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    */
   unsubscribe(options: CloseOptions = {}): Promise<void> {
     const { timeoutMs = CLOSE_TIMEOUT_MS } = options;
-    return this.#subscription.unsubscribe(this.#nowMs() + timeoutMs).finally(() => this.#fetcher.push.pump());
+    return closeWithin(this.#cluster, options, (signal) =>
+      this.#subscription.unsubscribe(this.#nowMs() + timeoutMs, signal),
+    ).finally(() => this.#fetcher.push.pump());
   }
 
   /**
@@ -293,13 +295,17 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws ClientError `INVALID_STATE` unless `assign` was used, because a group could reassign partitions
    * during the loop
    */
-  untilEnd(): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
-    return readUntilEnd(this.#positions, this.#loop, (partitions) => {
-      if (this.closed) throw closedError('consumer');
-      if (this.#subscription.mode !== 'assigned')
-        throw new ClientError('INVALID_STATE', 'untilEnd needs assign');
-      return this.#lookups.ends(partitions, this.#deadline());
-    });
+  untilEnd(options?: CallOptions): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
+    const read = ({ signal }: Abortable) => {
+      const endsOf = (partitions: readonly TopicPartition[]) => {
+        if (this.closed) throw closedError('consumer');
+        if (this.#subscription.mode !== 'assigned')
+          throw new ClientError('INVALID_STATE', 'untilEnd needs assign');
+        return this.#lookups.ends(partitions, this.#deadline(), signal);
+      };
+      return readUntilEnd(this.#positions, this.#loop, endsOf, signal);
+    };
+    return options ? boundedIteration(this.#cluster, options, async (limit) => read(limit)) : read({});
   }
 
   /**
@@ -465,7 +471,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws KafkaError if the coordinator rejects an offset or stays unavailable
    */
   commitSync(offsets?: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
-    return this.#call(options, (deadlineMs) => this.#commits.commit(offsets, deadlineMs));
+    return this.#call(options, (deadlineMs, signal) => this.#commits.commit(offsets, deadlineMs, signal));
   }
 
   /**
@@ -532,9 +538,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   async #close(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     try {
-      await untilAborted(this.#subscription.close(this.#nowMs() + timeoutMs), signal);
+      await this.#subscription.close(this.#nowMs() + timeoutMs, signal);
     } finally {
-      for (const { inProgress } of this.#positions.all()) inProgress?.abandon();
       this.#commits.close();
       this.#fetcher.push.pump();
       for (const stop of this.#stopListening) stop();

@@ -12,6 +12,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, mustRejoin } from '../errors.ts';
 import { addTo, topicsOf } from '../grouping.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';
+import { throwIfAborted } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { PartitionOffset } from './options.ts';
 
@@ -49,6 +50,8 @@ interface QueuedCommit {
    */
   readonly resets: number;
   readonly isExplicit: boolean;
+  /** Ends the retries. Such a commit replaces no earlier one, which would fail with it. */
+  readonly signal: AbortSignal | undefined;
   /**
    * The commit's partitions as one string, used to find a newer queued commit for the same partitions. It is
    * set once their topic ids are known.
@@ -103,9 +106,15 @@ export class OffsetCommitter {
     commits: readonly Commit[] | Promise<readonly Commit[]>,
     deadlineMs: number,
     isExplicit: boolean,
+    signal?: AbortSignal,
   ): Promise<void> {
     const { resets } = this.#cluster.metadata.history;
-    const queued: QueuedCommit = { queuedMembership: this.#identity()?.membership, resets, isExplicit };
+    const queued: QueuedCommit = {
+      queuedMembership: this.#identity()?.membership,
+      resets,
+      isExplicit,
+      signal,
+    };
     this.#waiting.push(queued);
     const turn = this.#sendInOrder(queued, this.#last, commits, deadlineMs);
     this.#last = turn.catch(() => {});
@@ -136,13 +145,18 @@ export class OffsetCommitter {
       .finally(() => before)
       .finally(() => this.#waiting.shift());
     const newer = this.#waiting.findLast(
-      ({ partitions, queuedMembership, isExplicit }) =>
+      ({ partitions, queuedMembership, isExplicit, signal }) =>
+        !signal &&
         partitions === queued.partitions &&
         queuedMembership === queued.queuedMembership &&
         isExplicit === queued.isExplicit,
     );
     if (newer !== undefined || found.length === 0) return newer;
-    await retryChange(this.#cluster, deadlineMs, undefined, () => this.#send(found, queued));
+    // The next commit must not overtake an attempt in flight, so the signal is checked only between attempts.
+    await retryChange(this.#cluster, deadlineMs, undefined, () => {
+      throwIfAborted(queued.signal);
+      return this.#send(found, queued);
+    });
     return undefined;
   }
 

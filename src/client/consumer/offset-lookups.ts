@@ -82,13 +82,17 @@ export class OffsetLookups {
   }
 
   /** Returns the end offsets of the partitions at this consumer's isolation level. */
-  async ends(partitions: readonly TopicPartition[], deadlineMs: number): Promise<number[]> {
+  async ends(
+    partitions: readonly TopicPartition[],
+    deadlineMs: number,
+    signal?: AbortSignal,
+  ): Promise<number[]> {
     const latest = partitions.map(({ topic, partition }) => ({
       topic,
       partition,
       timestamp: LATEST_TIMESTAMP,
     }));
-    return (await this.#offsetsAt(latest, deadlineMs, undefined)).map((found) => found?.offset ?? 0);
+    return (await this.#offsetsAt(latest, deadlineMs, signal)).map((found) => found?.offset ?? 0);
   }
 
   #offsetsAt(

@@ -9,7 +9,7 @@ import { ClientError, closedError, DeserializationError } from '../errors.ts';
 import { check, deserializer, knownOptions } from '../option-rules.ts';
 import { bytes, type Deserializer, forClient } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
-import { abortedError, type ChangeSignal } from '../waiting.ts';
+import { abortedError, type ChangeSignal, throwIfAborted } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { GroupSubscription } from './group-subscription.ts';
 import type { ConsumerRecord, DeserializationPolicy } from './options.ts';
@@ -141,7 +141,10 @@ export class RecordLoop<K, V> {
    * The loop is calm from the time it runs out of records until anything happens other than a routine push. Meanwhile
    * it neither reconciles nor looks for requests to send, which would be most of the cost of a single record.
    */
-  async next(isUntilEnd = false): Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> {
+  async next(
+    isUntilEnd = false,
+    signal?: AbortSignal,
+  ): Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> {
     if (this.#host.mode() === 'closed') return this.exit();
     if (this.#onExit) {
       this.#markProcessed();
@@ -157,6 +160,7 @@ export class RecordLoop<K, V> {
         if (isUntilEnd || !changes.isCalm) {
           await this.#reconcile();
           if (this.#host.mode() === 'closed' || this.#host.mode() === 'none') return END;
+          throwIfAborted(signal);
           this.#throwFailure();
           const records = await this.#takeReady(1);
           this.#host.work();
@@ -166,7 +170,8 @@ export class RecordLoop<K, V> {
           if (isUntilEnd && this.#positions.isAtEnd) return END;
           changes.isCalm = !isUntilEnd;
         }
-        await changes.next(Number.POSITIVE_INFINITY);
+        await changes.next(Number.POSITIVE_INFINITY, signal);
+        throwIfAborted(signal);
         if (!changes.isCalm) continue;
         // Only a message can have woken a calm loop, so the event loop has just run.
         this.#yieldAtMs = this.#nowMs() + YIELD_INTERVAL_MS;
@@ -374,13 +379,14 @@ export async function* readUntilEnd<K, V>(
   positions: FetchPositions,
   loop: RecordLoop<K, V>,
   endsOf: (partitions: readonly TopicPartition[]) => Promise<readonly number[]>,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
   const states = [...positions.all()];
   const ends = await endsOf(states);
   for (const [i, state] of states.entries()) state.untilOffset = ends[i] ?? 0;
   try {
     for (;;) {
-      const { done, value } = await loop.next(true);
+      const { done, value } = await loop.next(true, signal);
       if (done) return;
       yield value;
     }

@@ -9,7 +9,7 @@ import type { TopicMetadata } from '../cluster/metadata-cache.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { keyOf, type TopicPartition, toTopicPartition } from '../topic-partition.ts';
-import { abortable, atMostUntil, type ChangeSignal } from '../waiting.ts';
+import { abortable, atMostUntil, type ChangeSignal, onAbort } from '../waiting.ts';
 import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import { GroupSubscription } from './group-subscription.ts';
@@ -112,12 +112,12 @@ export class SubscriptionState {
   }
 
   /** Releases all partitions and leaves the group. The consumer can then subscribe or assign again. */
-  async unsubscribe(deadlineMs: number): Promise<void> {
+  async unsubscribe(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#mode === 'closed') throw closedError('consumer');
     if (this.#mode === 'none') return;
     this.#stopReading();
     try {
-      await this.#releaseAssignment(deadlineMs);
+      await this.#releaseAssignment(deadlineMs, signal);
     } finally {
       this.#membership = undefined;
       if (!this.isClosed) this.#mode = 'none';
@@ -129,11 +129,11 @@ export class SubscriptionState {
    * Releases all partitions and leaves the group permanently, waiting no longer than the deadline
    * (monotonic).
    */
-  async close(deadlineMs: number): Promise<void> {
+  async close(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     this.#mode = 'closed';
     this.#stopReading();
     this.#parts.changes.notify();
-    await this.#releaseAssignment(deadlineMs);
+    await this.#releaseAssignment(deadlineMs, signal);
   }
 
   /** Applies pending assignment changes and detects recreated topics. */
@@ -160,9 +160,9 @@ export class SubscriptionState {
     this.#parts.commits.stopSchedule();
   }
 
-  #releaseAssignment(deadlineMs: number): Promise<void> {
+  #releaseAssignment(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     const { cluster, positions, commits } = this.#parts;
-    return releaseAssignment(cluster.runtime, deadlineMs, {
+    return releaseAssignment(cluster.runtime, deadlineMs, signal, {
       positions,
       commits,
       membership: this.#membership,
@@ -190,19 +190,26 @@ interface AssignmentParts {
 async function releaseAssignment(
   runtime: ClientRuntime,
   deadlineMs: number,
+  signal: AbortSignal | undefined,
   { positions, commits, membership }: AssignmentParts,
 ): Promise<void> {
-  const inTime = (step: Promise<void>) => atMostUntil(runtime, deadlineMs, step);
+  const inTime = (step: Promise<void>) => atMostUntil(runtime, deadlineMs, step, signal);
   const owned = [...positions.all()];
   // Stop a concurrent `poll` from returning more records. The final commit below would not include them, so
   // the partition's next owner would consume them again.
   for (const state of owned) positions.suspend(state);
+  // A handler that fails because the client's writers have closed must not count as finished.
+  const stopListening = onAbort(signal, () => {
+    for (const { inProgress } of owned) inProgress?.abandon();
+  });
   try {
     await inTime(commits.drainAndCommit(owned, deadlineMs));
     const names = owned.map(toTopicPartition);
     if (membership && names.length > 0) await inTime(membership.revokeAll(names));
     await inTime(commits.settled());
   } finally {
+    stopListening();
+    commits.reportUncommitted(owned);
     for (const state of [...positions.all()]) positions.remove(state);
     if (membership) await inTime(membership.leave(deadlineMs));
   }

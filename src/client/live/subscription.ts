@@ -26,6 +26,7 @@ import {
 import { type KeyFilter, keyFilterOf } from '../key-filter.ts';
 import { isRejectedCredential } from '../rejected-credentials.ts';
 import { type Deserializer, forClient, string } from '../serde.ts';
+import { bounded, type CallOptions } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 import {
   checkOptions,
@@ -186,6 +187,15 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     return this.#from === 'earliest'
       ? positions
       : [...positions, { partition: -1, offset: -1, from: this.#from }];
+  }
+
+  /** Waits for `ready` within a limit. The subscription keeps connecting after a timeout or an abort. */
+  untilReady(options?: CallOptions): Promise<void> {
+    return bounded(
+      { runtime: this.#connection.runtime, failureSince: () => this.error },
+      options,
+      () => this.ready,
+    );
   }
 
   /**

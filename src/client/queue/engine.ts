@@ -58,8 +58,8 @@ export class QueueEngine<V, R> {
     return new JobRunner(this.#context, this.tracked, spec);
   }
 
-  async configure(settings: QueueSettings): Promise<void> {
-    await reconfigureQueue(this.#context, settings);
+  async configure(settings: QueueSettings, signal?: AbortSignal): Promise<void> {
+    await reconfigureQueue(this.#context, settings, signal);
   }
 
   addFlow(flow: Flow<V>, options: QueueAddOptions, deadline?: WriteDeadline): Promise<AddedFlow> {

@@ -329,7 +329,7 @@ export class Queue<V = unknown, R = unknown> {
    */
   async configure(settings: QueueSettings = {}, options?: CallOptions): Promise<void> {
     checkOptions('configure', settings);
-    await this.#bounded(settings, options, (engine, _, kept) => engine.configure(kept));
+    await this.#bounded(settings, options, (engine, signal, kept) => engine.configure(kept, signal));
   }
 
   /** Stops all workers of the queue from starting jobs, until `resume`. Running jobs finish, and jobs can be added. */

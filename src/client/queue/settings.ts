@@ -26,6 +26,7 @@ export async function configureQueue(
   queue: QueueContext,
   settings: QueueSettings,
   warnsOfUnnamed = false,
+  signal?: AbortSignal,
 ): Promise<number> {
   const resource = { group: queue.name };
   const { statusRetentionMs, deadLetterRetentionMs } = settings;
@@ -34,8 +35,8 @@ export async function configureQueue(
     (role) => role !== 'status' || queue.tracksAll || statusRetentionMs !== undefined,
   );
   const [stored, topics] = await Promise.all([
-    readConfigs(queue, resource),
-    lookUpTopics(new AdminCalls(queue.cluster, {}), queue.name, usedRoles),
+    readConfigs(queue, resource, signal),
+    lookUpTopics(new AdminCalls(queue.cluster, { signal }), queue.name, usedRoles),
   ]);
   const isNew = stored.every(({ source }) => source !== 'group');
   const foreign = topics.foreign.filter(({ role }) => role !== 'status');
@@ -58,11 +59,11 @@ export async function configureQueue(
   if (deadLetterRetentionMs !== undefined) {
     // This fails for an unrelated topic that has the name of the queue's.
     await ensure('dead');
-    await setTopicConfig(queue, 'dead', 'retention.ms', deadLetterRetentionMs ?? -1);
+    await setTopicConfig(queue, 'dead', 'retention.ms', deadLetterRetentionMs ?? -1, signal);
   }
   if (statusRetentionMs !== undefined) {
     await ensure('status');
-    await setTopicConfig(queue, 'status', 'job.status.retention.ms', statusRetentionMs);
+    await setTopicConfig(queue, 'status', 'job.status.retention.ms', statusRetentionMs, signal);
   } else if (queue.tracksAll)
     // Workers do not need the topic before the first tracked job, and may lack the permission to create it.
     await ensure('status').catch((error) =>
@@ -96,34 +97,40 @@ export async function configureQueue(
     queue.cluster.warnOnce(
       `work: the queue ${queue.name} keeps stored settings that this worker does not name: ${unnamed.map(({ name, value }) => `${name}=${value}`).join(', ')}. They still apply. If one is left from an earlier deployment, remove it with admin.alterConfigs({ group }, { [name]: null })`,
     );
-  if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes);
+  if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes, { signal });
   return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
 }
 
 /** Also removes the limits that BullMQ has set. A worker does not, or each restart would undo an operator's limit. */
-export async function reconfigureQueue(queue: QueueContext, settings: QueueSettings): Promise<void> {
-  await configureQueue(queue, settings);
+export async function reconfigureQueue(
+  queue: QueueContext,
+  settings: QueueSettings,
+  signal?: AbortSignal,
+): Promise<void> {
+  await configureQueue(queue, settings, false, signal);
   const removed = QUEUE_LIMITS.filter(({ option }) => settings[option] === null);
-  await removeOtherLimits(new AdminCalls(queue.cluster, {}), queue.name, removed, 'BullMQ');
+  await removeOtherLimits(new AdminCalls(queue.cluster, { signal }), queue.name, removed, 'BullMQ');
 }
 
 /** Omits the documentation, which is most of a full description. */
 const readConfigs = (
   { cluster }: QueueContext,
   resource: { group: string } | { topic: string },
+  signal?: AbortSignal,
 ): Promise<ConfigDescription[]> =>
-  new AdminCalls(cluster, {}).retry(() => describeConfigs(cluster, resource, false));
+  new AdminCalls(cluster, { signal }).retry(() => describeConfigs(cluster, resource, false));
 
 async function setTopicConfig(
   queue: QueueContext,
   role: 'status' | 'dead',
   config: string,
   value: number,
+  signal?: AbortSignal,
 ): Promise<void> {
   const resource = { topic: queue.topics[role] };
-  const stored = await readConfigs(queue, resource);
+  const stored = await readConfigs(queue, resource, signal);
   if (stored.find(({ name }) => name === config)?.value !== String(value))
-    await queue.admin.alterConfigs(resource, { [config]: value });
+    await queue.admin.alterConfigs(resource, { [config]: value }, { signal });
 }
 
 /** Returns the queue's attempt limit, which another client may have changed. */

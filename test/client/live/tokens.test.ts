@@ -268,6 +268,17 @@ test('a partition that a key-scoped writer chose wrongly fails only that record'
 });
 
 describe('refreshToken', () => {
+  test.each(['user', 'service'] as const)('of a %s ends on time if the node is frozen', async (kind) => {
+    const sim = await withTokens();
+    const token = () => sim.sign();
+    const client = kind === 'user' ? sim.user(token).live : sim.service(token);
+    await sim.run(client.table('t').ready);
+    sim.cluster.member(1).machine.pause();
+    await expect(sim.world.settle(client.refreshToken({ timeoutMs: 1_000 }), 1_100)).rejects.toEqual(
+      failure('TIMED_OUT'),
+    );
+  });
+
   test.each(['user', 'service'] as const)('makes the readers of a %s follow new claims', async (kind) => {
     const sim = await withTokens(['teams/{team}/*']);
     const { sign, write, run, wait, follow } = sim;
