@@ -17,6 +17,8 @@ export interface Serializer<T> {
   prepare?(topic: string): Promise<void> | undefined;
   /** Receives the record's headers and returns the headers to write, so that a serializer can add its own. */
   headersFor?(topic: string, headers: readonly RecordHeader[]): readonly RecordHeader[];
+  /** @internal Returns a number that grows when the schema ids in earlier results of `serialize` become invalid. */
+  idGeneration?(): number;
 }
 
 /**

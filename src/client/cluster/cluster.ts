@@ -152,6 +152,7 @@ export class Cluster {
     const reason = this.metadata.takeReset();
     if (reason === undefined || this.#closed) return;
     const event = { reason, clusterId: this.metadata.history.clusterId ?? '' };
+    if (reason === 'restored') this.nodes.generation++;
     for (const listener of [...this.#resetListeners]) listener(isSwitch);
     const { logger, warnings } = this.runtime;
     const hasListener = this.events.emit('clusterReset', event);

@@ -73,6 +73,10 @@ export class NodeDirectory {
   readonly bootstrap: readonly string[];
   readonly links = new Set<DirectoryLink>();
   clusterId: string | undefined;
+  /** Grows when the cluster is restored or replaced, but not in a planned switch. Schema ids are then invalid. */
+  generation = 0;
+  /** Makes the client check its cluster, which may have been replaced while it was idle. Undefined once it is closed. */
+  recheck: (() => void) | undefined;
   /** True after a planned switch, while the bootstrap addresses serve nothing but the redirect. */
   isRedirected = false;
   /** Called when `clusterId` changes. Everything that was cached under the former id is then invalid. */
@@ -318,6 +322,7 @@ export class NodeDirectory {
     this.#advertised = new Map();
     // After a switch, the former cluster rejects new requests itself, and the responses in flight still count.
     if (!isSwitch) {
+      this.generation++;
       this.#health.clear();
       for (const link of [...this.links]) link.reset('the cluster was replaced');
     }

@@ -37,6 +37,7 @@ export class Readiness {
     this.#runtime = runtime;
     this.#reconnect = reconnect;
     nodes.onLinkChange = (error) => this.#update(error);
+    nodes.recheck = () => this.#checkAfter(0);
   }
 
   get status(): ClientStatus {
@@ -57,6 +58,7 @@ export class Readiness {
   }
 
   close(): void {
+    this.#nodes.recheck = undefined;
     this.#clearTimers();
     this.#enter('closed');
   }

@@ -60,6 +60,8 @@ export class LiveConnection {
   /** Avoided for the next choice, even if it serves other parts of the client. */
   #formerHome: string | undefined;
   #checked: Promise<unknown> | undefined;
+  /** The directory's generation at the last Metadata response. */
+  #generation = 0;
   #failures = 0;
   #openedAtMs = Number.POSITIVE_INFINITY;
   #retryAtMs = 0;
@@ -67,10 +69,11 @@ export class LiveConnection {
   #mayIdle = true;
 
   constructor(runtime: LiveRuntime) {
-    this.runtime = runtime;
     this.deadlines = new Deadlines(runtime.clock, runtime.timers);
     this.#wakeUp = new ChangeSignal(runtime);
     this.#nodes = runtime.nodes ?? new NodeDirectory(runtime.bootstrap, runtime, runtime.clusterId);
+    // Serdes find the directory here. Unlike a spread, `Object.assign` keeps one hidden class for all clients.
+    this.runtime = Object.assign({}, runtime, { nodes: this.#nodes });
     if (!runtime.nodes) this.#readiness = new Readiness(this.#nodes, runtime, () => this.connect());
     // A connection from the previous network is usually dead, but would take half a minute to time out.
     this.#stopListening = runtime.onOnline?.(() => this.move());
@@ -113,6 +116,9 @@ export class LiveConnection {
     if (found === 'undecided') throw new KafkaError('BROKER_NOT_AVAILABLE');
     // Another cluster has other topic ids, so its nodes can tell which positions are still valid.
     if (found !== 'same') this.history = { ...NO_HISTORY, resets: known.resets + +(found === 'restored') };
+    // Another part of the client may have counted the restore already.
+    if (found === 'restored' && this.#generation === this.#nodes.generation) this.#nodes.generation++;
+    this.#generation = this.#nodes.generation;
     this.history = extendHistory(this.history, response);
     return response;
   }

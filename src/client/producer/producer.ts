@@ -27,7 +27,14 @@ import { type ProducerOptions, type ProducerSettings, producerSettings } from '.
 import type { ProducerRecord, RecordMetadata } from './record.ts';
 import { bufferBytesOf, Entry, entriesOf, RecordBuffer } from './record-buffer.ts';
 import { RecordRouter } from './record-router.ts';
-import { copied, isSerialized, RecordSerializer, recordError, recordsError } from './record-serializer.ts';
+import {
+  copied,
+  type IdCheck,
+  isSerialized,
+  RecordSerializer,
+  recordError,
+  recordsError,
+} from './record-serializer.ts';
 import { SenderLoop } from './sender-loop.ts';
 import { ProducerStats } from './stats.ts';
 import type { ProducerIdentity } from './transaction-core.ts';
@@ -62,6 +69,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   readonly #stopListening: readonly (() => void)[];
   readonly #hasPartitioner: boolean;
   readonly #buffer: RecordBuffer<K, V>;
+  readonly #newIdCheck: () => IdCheck | undefined;
+  #idCheck: IdCheck | undefined;
   #recordCount = 0;
   /** The number of acknowledged records when a flush last checked its progress. */
   #recordsNoted = 0;
@@ -74,12 +83,14 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   #state: 'open' | 'closing' | 'closed' = 'open';
   #closing: Promise<void> | undefined;
 
-  /** @internal Use `client.producer()`. */
-  constructor(cluster: Cluster, options: ProducerOptions<K, V>) {
+  /** @internal Use `client.producer()`. A caller that serializes the records itself passes `newIdCheck`. */
+  constructor(cluster: Cluster, options: ProducerOptions<K, V>, newIdCheck?: () => IdCheck | undefined) {
     this.#cluster = cluster;
     this.#settings = producerSettings(options);
     this.#events = new Emitter(cluster.runtime.warnings, cluster.events);
     this.#serializer = new RecordSerializer(options, cluster.runtime);
+    this.#newIdCheck = newIdCheck ?? (() => this.#serializer.idCheck());
+    this.#idCheck = this.#newIdCheck();
     const { limits } = this.#settings;
     const telemetry = { events: this.#events, stats: this.#stats };
     this.#buffer = new RecordBuffer(limits, cluster.runtime, {
@@ -300,8 +311,17 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#sender.settle();
   }
 
+  /** Fails the pending records if their schema ids may now mean other schemas. Their values were not kept. */
+  #discardOutdated(): void {
+    const error = this.#idCheck?.();
+    if (!error) return;
+    this.#idCheck = this.#newIdCheck();
+    this.discard(error);
+  }
+
   /** @internal Drops the producer id and the sequence numbers. */
   protected onClusterReset(): void {
+    this.#discardOutdated();
     this.#router.onClusterReset();
     this.#sender.core.onClusterReset();
   }
@@ -338,13 +358,19 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     const prepare = async () => {
       // Copy the record, because the application may modify it after `send` returns.
       const kept = copied(record);
+      // Records that wait together share the outcome of one load, instead of each waiting for its own retries.
+      const loading = this.#prepare(kept);
       await before;
+      await loading;
       for (let left = this.#prepare(kept); left; left = this.#prepare(kept)) await left;
       this.#acceptPrepared(kept, timestamp, delivery, tag);
     };
     const settled = prepare().catch((cause: unknown) => {
       const message = `a record for ${record.topic} cannot be serialized: ${asError(cause).message}`;
-      delivery.failed(tag, new ClientError('SERIALIZATION_FAILED', message, { cause }));
+      delivery.failed(
+        tag,
+        new ClientError('SERIALIZATION_FAILED', message, { cause, retriable: Object(cause).isTemporary }),
+      );
     });
     this.#preparing = settled;
     void settled.then(() => {
@@ -423,6 +449,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       this.#shutDown();
       return;
     }
+    this.#discardOutdated();
     this.#router.onMetadata();
     this.#repartitionMisplaced();
     this.#sender.onMetadata();

@@ -50,6 +50,21 @@ export interface SerializedRecord extends Pick<RecordInput, 'key' | 'value'> {
 
 export const isSerialized = (record: object): record is SerializedRecord => 'serializedHeaders' in record;
 
+/** Returns an error if records that were serialized earlier must no longer be sent. */
+export type IdCheck = () => ClientError | undefined;
+
+/** Returns a check that fails once the schema ids that these serializers write now are invalid, if they write any. */
+export function idCheckOf(...serializers: Serializer<never>[]): IdCheck | undefined {
+  if (!serializers.some((each) => each.idGeneration)) return undefined;
+  const generation = () => serializers.reduce((sum, each) => sum + (each.idGeneration?.() ?? 0), 0);
+  const first = generation();
+  const message = 'the schema id belongs to a cluster that was restored or replaced; repeat the write';
+  return () =>
+    generation() === first
+      ? undefined
+      : new ClientError('SERIALIZATION_FAILED', message, { retriable: true });
+}
+
 export class RecordSerializer<K, V> {
   readonly #key: Serializer<K>;
   readonly #value: Serializer<V>;
@@ -66,6 +81,10 @@ export class RecordSerializer<K, V> {
     // batch.
     const reuse = partitioner === undefined ? bufferReusingVariants.get(this.#value.serialize) : undefined;
     this.#valueWriter = reuse === undefined ? this.#value : { serialize: reuse() };
+  }
+
+  idCheck(): IdCheck | undefined {
+    return idCheckOf(this.#key, this.#value);
   }
 
   /**

@@ -17,7 +17,12 @@ import type { CloseOptions } from '../close-limit.ts';
 import { ClientError } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
 import type { RecordMetadata } from '../producer/record.ts';
-import { copied, RecordSerializer, type SerializedRecord } from '../producer/record-serializer.ts';
+import {
+  copied,
+  type IdCheck,
+  RecordSerializer,
+  type SerializedRecord,
+} from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';
 import { abortable, atMostUntil, throwIfAborted } from '../waiting.ts';
 import { type WriteDeadline, within } from '../write-deadline.ts';
@@ -79,6 +84,7 @@ interface Write<V> {
   readonly delay: { readonly key: string; readonly instructions: Instructions } | undefined;
   /** Resolves once the record may be sent. */
   readonly after?: Promise<unknown> | undefined;
+  readonly idCheck?: IdCheck;
   readonly tracked?: {
     readonly id: string;
     readonly token: string;
@@ -121,7 +127,9 @@ export class JobAdder<V> {
       { key: string, value: context.value } as never,
       context.cluster.runtime,
     );
-    this.#delayProducer = new Producer(context.cluster, { lingerMs: 0, batchBytes: DELAY_BATCH_BYTES });
+    this.#delayProducer = new Producer(context.cluster, { lingerMs: 0, batchBytes: DELAY_BATCH_BYTES }, () =>
+      this.#serializer.idCheck(),
+    );
   }
 
   /** `third` is a surplus argument of `queue.add`. */
@@ -328,7 +336,9 @@ export class JobAdder<V> {
   }
 
   /** Sends a record once its topics and its serializer are ready, in the order of the calls. */
-  #write(write: Write<V>): Promise<Written> {
+  #write(given: Write<V>): Promise<Written> {
+    const idCheck = this.#serializer.idCheck();
+    const write = idCheck ? { ...given, idCheck } : given;
     const context = this.#context;
     const target = context.ensure(placeOf(write.job).role);
     const others = write.tracked
@@ -355,6 +365,8 @@ export class JobAdder<V> {
     const passed = (async () => {
       await before;
       await ready;
+      const outdated = idCheck?.();
+      if (outdated) throw outdated;
       throwIfAborted(write.options.signal);
       return { sent: this.#send(kept, record ?? this.#recordOf(kept)) };
     })();
@@ -428,7 +440,9 @@ export class JobAdder<V> {
     return sent;
   }
 
-  #dispatch({ job, options, delay, tracked }: Write<V>, record: SerializedRecord): Promise<Written> {
+  #dispatch({ job, options, delay, tracked, idCheck }: Write<V>, record: SerializedRecord): Promise<Written> {
+    const outdated = idCheck?.();
+    if (outdated) return Promise.reject(outdated);
     // Its transaction may have ended, and the record must not fail the next one.
     if (options.deadline?.isExpired) return Promise.reject(options.deadline.error(record.topic));
     if (!tracked) {
@@ -460,6 +474,7 @@ export class JobAdder<V> {
       rerun,
       request: tracked.receipt,
       jobs: [content],
+      idCheck,
     };
     return tracedAdd(this.#context.cluster.runtime, command, (traced) => this.#tracked.add(traced, options));
   }

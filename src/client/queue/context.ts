@@ -9,6 +9,7 @@ import type { NewTopic } from '../admin/types.ts';
 import type { CloseOptions } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
+import { idCheckOf } from '../producer/record-serializer.ts';
 import { withGrantCommand } from '../role-advice.ts';
 import { forClient, json, type Serde } from '../serde.ts';
 import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from './names.ts';
@@ -75,7 +76,7 @@ export class QueueContext<V = unknown, R = unknown> {
     this.hasValueSerde = options.value !== undefined;
     this.hasResultSerde = options.result !== undefined;
     this.tracksAll = options.track ?? false;
-    this.producer = new Producer(cluster, { lingerMs: 0 });
+    this.producer = new Producer(cluster, { lingerMs: 0 }, () => idCheckOf(this.value, this.result));
     this.#options = options;
     // A write to a topic that was deleted since `ensure` last saw it would otherwise wait until it times out.
     this.#stopListening = onMissingTopic(cluster, (topic) => {

@@ -9,7 +9,7 @@ import {
   type JobCommandInput,
 } from '../../protocol/messages/update-jobs.ts';
 import { ClientError } from '../errors.ts';
-import { copied, RecordSerializer } from '../producer/record-serializer.ts';
+import { copied, type IdCheck, RecordSerializer } from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';
 import { bounded, throwIfAborted } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
@@ -128,6 +128,8 @@ export class FlowAdder<V> {
           (!isRoot(node) && node.job.jobId),
       );
     await (needsRecords ? this.#tracked.ensureRecords() : this.#context.ensure('status'));
+    const idChecks: (IdCheck | undefined)[] = [];
+    const idCheck: IdCheck = () => idChecks.find((check) => check?.())?.();
     for (const node of nodes) {
       const { job, queue, parent } = node;
       const context = contexts.get(queue) ?? (await this.#resolve(queue ?? ''));
@@ -138,6 +140,7 @@ export class FlowAdder<V> {
           { key: string, value: context.value } as never,
           context.cluster.runtime,
         );
+      if (!serializers.has(context)) idChecks.push(serializer.idCheck());
       serializers.set(context, serializer);
       const { name, topics } = context;
       const { role, priority } = placeOf(job);
@@ -150,6 +153,8 @@ export class FlowAdder<V> {
           : []),
       ] as const;
       await Promise.all([...roles.map((each) => context.ensure(each)), serializer.prepare(name)]);
+      const outdated = idCheck();
+      if (outdated) throw outdated;
       const { key, value, headers = [] } = serialized(serializer, name, job);
       checkHeaders(headers);
       jobs.push({
@@ -170,7 +175,8 @@ export class FlowAdder<V> {
         isOpen: job.open === true,
       });
     }
-    return await tracedAdd(this.#context.cluster.runtime, { ...base, jobs }, async (traced) => {
+    const command = { ...base, jobs, idCheck };
+    return await tracedAdd(this.#context.cluster.runtime, command, async (traced) => {
       if (contentBytesOf(traced) > FLOW_LIMITS.bytes)
         throw invalidJob(
           `the jobs of a flow may have ${FLOW_LIMITS.bytes} bytes together, not ${contentBytesOf(traced)}${IN_PARTS}`,

@@ -51,6 +51,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { hasLongInteger, parseExact } from '../exact-json.ts';
 import type { JsonContext } from '../json-options.ts';
 import { BATCH_KEYS_MAX, haveLeft, LookupBatches, type LookupCall } from '../live/lookup-batches.ts';
+import type { IdCheck } from '../producer/record-serializer.ts';
 import { abortedError } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { JobStateCounts } from './job-record-types.ts';
@@ -110,7 +111,7 @@ export interface FoundStatus {
 }
 
 interface Pending {
-  readonly command: JobCommandInput;
+  readonly command: JobCommandInput & { readonly idCheck?: IdCheck | undefined };
   readonly deadline: WriteDeadline | undefined;
   readonly signal: AbortSignal | undefined;
   resolve(result: CommandResult): void;
@@ -530,7 +531,9 @@ class Lane {
     return this.#calls.change(undefined, async (attempt) => {
       for (const pending of batch.splice(0)) {
         const { deadline, signal } = pending;
-        if (signal?.aborted) pending.reject(abortedError(signal));
+        const outdated = pending.command.idCheck?.();
+        if (outdated) pending.reject(outdated);
+        else if (signal?.aborted) pending.reject(abortedError(signal));
         else if (deadline?.isExpired && !deadline.maybeWritten) pending.reject(deadline.error(this.#topic));
         else batch.push(pending);
       }
