@@ -8,6 +8,8 @@ import { currentRequest, workerdTimers } from '../platform/workerd.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { COMPRESSION, type CodecLoader } from '../protocol/compression.ts';
 import { WebSocketDialer } from '../transport/websocket/web-socket-dialer.ts';
+import type { ClientEvents, ClientStatus } from './client-events.ts';
+import type { CloseOptions } from './close-limit.ts';
 import { ClientError } from './errors.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
 import type { OdradekOptions } from './options.ts';
@@ -16,7 +18,7 @@ export * from './index.ts';
 
 const FACTORIES = ['producer', 'consumer', 'shareConsumer', 'queue', 'admin', 'subscribe', 'table'] as const;
 /** The methods of the client itself that use a connection. */
-const CALLS = ['get', 'getLast'] as const;
+const CALLS = ['get', 'getLast', 'ping'] as const;
 /** The time without a call after which connections are closed. It grows for an object that is then used again. */
 const IDLE_MS = { first: 250, factor: 4, max: 600_000 };
 
@@ -79,7 +81,26 @@ export class Odradek<E extends number = number> extends OdradekClient<E> {
     }
   }
 
-  override async close(options?: { readonly timeoutMs?: number }): Promise<void> {
+  override status(): ClientStatus {
+    this.#checkObservable();
+    return super.status();
+  }
+
+  override on<N extends keyof ClientEvents>(name: N, listener: (event: ClientEvents[N]) => void): () => void {
+    if (name === 'status') this.#checkObservable();
+    return super.on(name, listener);
+  }
+
+  /** A client keeps a connection open for its status, which no other request could use or close. */
+  #checkObservable(): void {
+    if (!this.#isOwnRequest?.())
+      throw new ClientError(
+        'INVALID_STATE',
+        'a client that is shared between requests has no status; call client.ping()',
+      );
+  }
+
+  override async close(options?: CloseOptions): Promise<void> {
     if (this.#isOwnRequest?.()) return super.close(options);
     // Resolving would suggest that the records of this request's producers have been sent.
     throw new ClientError(

@@ -35,6 +35,8 @@ const WORKER = `
     add: () => client.queue('emails').add('hello').then(() => 'added'),
     forget: async () => (await client.producer().send({ topic: 'keys', key: 'a', value: 'one' })).topic,
     admin: async () => (await client.admin().describeCluster()).brokers.length,
+    ping: () => client.ping().then(() => 'up'),
+    status: async () => client.status(),
     lookUp: async () =>
       (await Promise.all([client.get('keys', 'a'), client.getLast('keys', 'a', 1)])).flat().map(({ value }) => value),
     async transaction() {
@@ -142,6 +144,12 @@ describe.skipIf(!project).each([
     await get('forget');
     const found = [await get('lookUp'), ...(await Promise.all([get('lookUp'), get('lookUp')]))];
     expect(found).toEqual(Array(3).fill(['one', 'one']));
+    await untilDisconnected();
+  });
+
+  test('a shared client can ping in every request, but has no status', async () => {
+    expect([await get('ping'), await get('ping')]).toEqual(['up', 'up']);
+    expect(await get('status')).toContain('client.ping()');
     await untilDisconnected();
   });
 
