@@ -1,5 +1,6 @@
 /** Connects the commands to the cluster's schema registry. */
 
+import type { JsonContext } from '../client/json-options.ts';
 import type { TypedSchemas } from '../schemas/serdes/typed.ts';
 
 /** Returns the registry URLs of the bootstrap nodes, with the credentials from the environment. */
@@ -19,7 +20,11 @@ export function registryUrl(bootstrap: string): string {
  * Returns a registry client that encodes and decodes values. It is imported on demand, because the schema
  * codecs take longer to load than most commands take to run.
  */
-export async function typedSchemas(bootstrap: string, context: string | undefined): Promise<TypedSchemas> {
+export async function typedSchemas(
+  bootstrap: string,
+  context: string | undefined,
+  client?: JsonContext,
+): Promise<TypedSchemas> {
   const typed = await import('../schemas/serdes/typed.ts');
-  return new typed.TypedSchemas(registryUrl(bootstrap), context);
+  return new typed.TypedSchemas(registryUrl(bootstrap), context, client);
 }

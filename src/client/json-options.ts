@@ -23,12 +23,25 @@ export interface JsonOptions {
   readonly onLoss?: 'warn' | 'throw' | undefined;
 }
 
+/** @internal The part of a client's node directory that a schema serde uses. */
+export interface SerdeCluster {
+  readonly clusterId: string | undefined;
+  /** Grows when the cluster is restored or replaced, but not in a planned switch. */
+  readonly generation: number;
+  readonly bootstrap: readonly string[];
+  /** Undefined once the client is closed. */
+  readonly recheck: (() => void) | undefined;
+  candidates(): string[];
+}
+
 /** What a client contributes to its serdes. */
 export interface JsonContext {
   /** The client's option `json`. */
   readonly json?: JsonOptions | undefined;
   readonly warnings?: Logger | undefined;
   readonly edition?: number | undefined;
+  /** @internal */
+  readonly nodes?: SerdeCluster | undefined;
   /** Called for a serde that leaves `logicalTypes`, and so the form of its values, to the client's edition. */
   readonly onLogicalTypes?: () => void;
 }

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import type { Argv } from 'yargs';
 import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import type { EndGoal } from '../../client/consumer/end-watch.ts';
+import type { JsonContext } from '../../client/json-options.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import { withEdition } from '../../platform/editions.ts';
@@ -213,7 +214,7 @@ async function consume(given: ConsumeOptions): Promise<void> {
       const recordsMax = options.maxRecords ?? Number.POSITIVE_INFINITY;
       const consumer = connection.client.consumer({
         ...(group !== undefined && { group }),
-        ...(options.schemas && (await deserializers(options))),
+        ...(options.schemas && (await deserializers(options, connection.client.internalCluster().runtime))),
         autoOffsetReset: 'earliest',
         ...(options.isolationLevel && { isolationLevel: options.isolationLevel }),
         // A script needs an exit status, not a wait for the registry or the password.
@@ -238,9 +239,9 @@ function checkedFormat(given: unknown): string {
 
 const formatOf = ({ json, format }: ConsumeOptions): string => (json ? 'json' : format);
 
-async function deserializers(options: ConsumeOptions) {
+async function deserializers(options: ConsumeOptions, client: JsonContext) {
   const { bootstrap, schemaContext, schemasIn, times, grep } = options;
-  const schemas = await typedSchemas(bootstrap, schemaContext);
+  const schemas = await typedSchemas(bootstrap, schemaContext, client);
   const of = (part: RecordPart) => schemaDeserializer(schemas, part, times, noteOnce());
   const usesKeys = formatOf(options) !== 'value' || grep !== undefined;
   return {

@@ -1,5 +1,6 @@
 /** Decodes the keys and values of records into the typed value model. */
 
+import type { JsonContext } from '../../client/json-options.ts';
 import { text } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import { ValueError } from '../../values/errors.ts';
@@ -66,10 +67,18 @@ const FORWARDED_JSON: Reader = { ...READERS.json, read: (given) => new Forwarded
 export class Decoder {
   readonly #keys: Reader;
   readonly #values: Reader;
+  readonly #nodes: JsonContext['nodes'];
   readonly #unwraps: boolean;
   readonly #acceptsPartialRows: boolean;
 
-  constructor(keys: Reader, values: Reader, unwrap?: CommonSettings['unwrap'], acceptsPartialRows = false) {
+  constructor(
+    keys: Reader,
+    values: Reader,
+    unwrap?: CommonSettings['unwrap'],
+    acceptsPartialRows = false,
+    nodes?: JsonContext['nodes'],
+  ) {
+    this.#nodes = nodes;
     this.#keys = keys;
     this.#values = values;
     this.#unwraps = unwrap === 'debezium';
@@ -80,12 +89,16 @@ export class Decoder {
     { keys, values, unwrap, registry = '' }: CommonSettings,
     acceptsPartialRows?: boolean,
     forwardsJson = false,
+    nodes?: JsonContext['nodes'],
   ): Promise<Decoder> {
     return new Decoder(
-      await readerOf(keys, registry, true),
-      forwardsJson && values === 'json' && !unwrap ? FORWARDED_JSON : await readerOf(values, registry, false),
+      await readerOf(keys, registry, true, nodes),
+      forwardsJson && values === 'json' && !unwrap
+        ? FORWARDED_JSON
+        : await readerOf(values, registry, false, nodes),
       unwrap,
       acceptsPartialRows,
+      nodes,
     );
   }
 
@@ -114,7 +127,7 @@ export class Decoder {
       if (unavailable !== undefined && !this.#acceptsPartialRows)
         throw new ValueError(unavailable, UNAVAILABLE);
       const { topic, partition, offset, timestamp } = source;
-      return { topic, partition, offset, timestamp, typedKey, typedValue: row, source };
+      return { topic, partition, offset, timestamp, typedKey, typedValue: row, source, nodes: this.#nodes };
     } catch (error) {
       return { source, reason: asError(error).message };
     }
@@ -133,10 +146,15 @@ export class Decoder {
   }
 }
 
-async function readerOf(form: Form, registry: string, isKey: boolean): Promise<Reader> {
+async function readerOf(
+  form: Form,
+  registry: string,
+  isKey: boolean,
+  nodes?: JsonContext['nodes'],
+): Promise<Reader> {
   if (form !== 'schema') return READERS[form];
   const { TypedSchemas } = await import('../../schemas/serdes/typed.ts');
-  const schemas = new TypedSchemas(registry);
+  const schemas = new TypedSchemas(registry, undefined, { nodes });
   return {
     prepareFor: (bytes, { topic, headers }) => schemas.prepareFor(bytes, { topic, headers, isKey }),
     read: (bytes, { topic, headers }) => schemas.decode(bytes, { topic, headers, isKey }),

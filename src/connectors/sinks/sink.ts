@@ -134,6 +134,7 @@ export class Sink {
         this.#settings,
         this.#acceptsPartialRows,
         this.#ports.store.forwardsJson,
+        this.#ports.client.internalCluster().runtime.nodes,
       );
       this.#consumer.subscribe(this.#settings.topics, {
         onAssigned: (partitions) => this.#onAssigned(partitions),

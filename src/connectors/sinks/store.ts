@@ -1,5 +1,6 @@
 /** The interface between the sink loop (`sink.ts`) and a destination. */
 
+import type { JsonContext } from '../../client/json-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../../client/node.ts';
 import type { Decoded } from '../../schemas/serdes/typed.ts';
 import type { Typed } from '../../values/type.ts';
@@ -50,6 +51,8 @@ export interface SinkRecord {
    * @throws ValueError if the key does not match the `keys` setting
    */
   typedKey(): SinkValue | null;
+  /** @internal The cluster to which the record's schema ids belong. */
+  readonly nodes?: JsonContext['nodes'];
   /** The raw record. Its bytes are valid until `write` has settled. */
   readonly source: ConsumerRecord<Uint8Array, Uint8Array>;
 }

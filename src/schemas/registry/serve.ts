@@ -4,12 +4,13 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import type { HttpRequest, HttpResponse, Listener, Platform } from '../../platform/ports.ts';
+import type { Dialer, HttpRequest, HttpResponse, Listener, Platform } from '../../platform/ports.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
 import type { HttpRouter } from '../../transport/http/http-router.ts';
 import type { HttpListenOptions } from '../../transport/rpc/rpc-server.ts';
 import type { ClientAuthenticator } from '../../transport/rpc/sasl-client.ts';
+import { CLUSTER_HEADER, MISDIRECTED } from './cluster-header.ts';
 import type { Registry } from './registry.ts';
 import type { IsRegistered } from './topic-subjects.ts';
 
@@ -38,6 +39,7 @@ export interface RegistryHost {
   };
   /** The port on which the node serves clients. */
   readonly port: number;
+  readonly clusterId: string | undefined;
   readonly http: HttpRouter;
   /** Set while other nodes may require the placeholder of the cluster secret. */
   readonly placeholderSecret?: { loginFor(url: string): ClientAuthenticator } | undefined;
@@ -113,13 +115,13 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     });
     return loading;
   };
-  const handleRequest = async (sent: HttpRequest): Promise<HttpResponse> => {
+  const handleRequest = inCluster(node, async (sent) => {
     const request = { ...sent, url: withoutLastSlash(sent.url) };
     const execute = async () => (await registry()).handleRequest(request);
     if (!isRead(request)) return node.httpAccess.change(request, WRITE, execute, asRegistryError);
     const rejection = await node.httpAccess.rejection(request, 'read', 'topic', TOPIC);
     return rejection ? asRegistryError(rejection) : execute();
-  };
+  });
   node.http.mount('registry', handleRequest);
   node.schemaValidator.directory = {
     inMemory: (check) => (created ? created.inMemory(check) : withoutSchemas(check)),
@@ -133,14 +135,34 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   return listen(node, handleRequest);
 }
 
+type Handler = (request: HttpRequest) => Promise<HttpResponse>;
+
+/** Implements `CLUSTER_HEADER`. With a HEAD request, a client checks the cluster before it sends credentials. */
+function inCluster(node: RegistryHost, handle: Handler): Handler {
+  const respond: Handler = async (request) => {
+    const expected = request.headers[CLUSTER_HEADER];
+    if (expected === undefined) return handle(request);
+    if (expected !== node.clusterId)
+      return errorResponse(MISDIRECTED, "This registry is not in the client's cluster; check its URL");
+    return request.method === 'HEAD' ? { status: 200, body: '' } : handle(request);
+  };
+  return async (request) => {
+    const response = await respond(request);
+    if (node.clusterId === undefined) return response;
+    const named = { [CLUSTER_HEADER]: node.clusterId, 'access-control-expose-headers': CLUSTER_HEADER };
+    return { ...response, headers: { ...response.headers, ...named } };
+  };
+}
+
 async function create({ config, port, platform, placeholderSecret }: RegistryHost): Promise<Registry> {
   const [{ OdradekClient }, { Registry }] = await Promise.all([
     import('../../client/index.ts'),
     import('./registry.ts'),
   ]);
-  const { network: dialer, ...ports } = platform;
-  // Connect to the advertised host, because that is the name in the node's TLS certificate.
-  const address = addressText(config.advertisedHost ?? reachable(config.host), config.advertisedPort ?? port);
+  const { network, ...ports } = platform;
+  const certifiedHost = config.advertisedHost ?? reachable(config.host);
+  const address = addressText(certifiedHost, config.advertisedPort ?? port);
+  const dialer = selfDialer(network, address, addressText(reachable(config.host), port), certifiedHost);
   const url = `${config.security.tls.certFile === undefined ? 'ws' : 'wss'}://${address}`;
   // The registry authenticates with the cluster secret. The node has already authorized each HTTP caller.
   const { clusterSecret: password } = config.security;
@@ -160,6 +182,21 @@ async function create({ config, port, platform, placeholderSecret }: RegistryHos
     { workMax: config.registry.workMax, regexSizeMax },
     httpDecodedBytesMax,
   );
+}
+
+/**
+ * Returns a dialer that reaches this node at the address on which it listens. The advertised address may exist only
+ * outside a container, but its host is the name in the node's TLS certificate.
+ */
+function selfDialer(network: Dialer, advertised: string, bound: string, certifiedHost: string): Dialer {
+  const isOwn = (url: string) => url.split(/[/?]/)[2] === advertised;
+  return {
+    prefetch: (url) => (isOwn(url) ? undefined : network.prefetch?.(url)),
+    connect: (url, options, handlers) =>
+      isOwn(url)
+        ? network.connect(url.replace(advertised, bound), { ...options, certifiedHost }, handlers)
+        : network.connect(url, options, handlers),
+  };
 }
 
 /**

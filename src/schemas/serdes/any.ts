@@ -4,6 +4,7 @@ import { Cache, SchemaCache } from './cache.ts';
 import { editionSerde } from './edition.ts';
 import { jsonSchema } from './json-schema.ts';
 import { protobuf } from './protobuf.ts';
+import { RegistrySession } from './registry-session.ts';
 import { registryOf, type SchemaOptions } from './serde.ts';
 import { byTopic, subjectHints } from './subjects.ts';
 import { idIn, NO_TAG, tagIn } from './wire-format.ts';
@@ -24,16 +25,26 @@ function anySerde(options: SchemaOptions): Serde<unknown> {
     JSON: jsonSchema(shared),
     PROTOBUF: protobuf<object>(shared) as Serde<unknown>,
   };
-  const { subject = byTopic, isKey = false } = options;
-  const ofTopic = new Cache(async (topic: string) => {
-    const { schemaType = 'AVRO' } = await registry.version(subject({ topic, record: '', isKey }));
-    return serdes[schemaType];
-  });
+  const { subject = byTopic, isKey = false, session = new RegistrySession() } = options;
+  const ofTopic = new Cache(
+    async (topic: string) => {
+      const { schemaType = 'AVRO' } = await session.retrying(() =>
+        registry.version(subject({ topic, record: '', isKey }), 'latest', undefined, { session }),
+      );
+      return serdes[schemaType];
+    },
+    undefined,
+    session.generation,
+  );
   const hintFor = subjectHints(subject, '', isKey);
-  const ofId = new SchemaCache(async (id, hint) => {
-    const { schemaType = 'AVRO' } = await registry.schema(id, undefined, hint);
-    return serdes[schemaType];
-  });
+  const ofId = new SchemaCache(
+    async (id, hint) => {
+      const { schemaType = 'AVRO' } = await registry.schema(id, undefined, hint, { session });
+      return serdes[schemaType];
+    },
+    undefined,
+    session.generation,
+  );
   const prepare = (topic: string): Promise<void> | undefined => {
     const loading = ofTopic.load(topic);
     return loading ? loading.then(() => prepare(topic)) : ofTopic.get(topic).prepare?.(topic);
@@ -48,6 +59,7 @@ function anySerde(options: SchemaOptions): Serde<unknown> {
   return {
     prepare,
     prepareFor,
+    idGeneration: session.generation,
     serialize: (value, topic) => ofTopic.get(topic).serialize(value, topic),
     headersFor: (topic, headers) => ofTopic.get(topic).headersFor?.(topic, headers) ?? headers,
     deserialize(bytes, topic, headers = []) {

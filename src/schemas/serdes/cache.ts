@@ -12,22 +12,30 @@ const ENTRY_SIZE_MIN = 2_000;
 
 /**
  * A loading cache that evicts its oldest entries. Concurrent loads of a key are shared, and failures are not
- * cached.
+ * cached. It is emptied when `generation` changes.
  */
 export class Cache<K, V> {
   readonly #load: (key: K) => Promise<V>;
   readonly #sizeOf: (value: V) => number;
-  readonly #values = new LruMap<K, V>(CACHE_SIZE_MAX);
+  readonly #generation: () => number;
+  #valuesGeneration = 0;
+  #values = new LruMap<K, V>(CACHE_SIZE_MAX);
   readonly #loading = new Map<K, Promise<void>>();
   /** The last entry used. Consecutive records usually share a schema, so this saves a map lookup. */
   #latest: { readonly key: K; readonly value: V } | undefined;
 
-  constructor(load: (key: K) => Promise<V>, sizeOf: (value: V) => number = () => 0) {
+  constructor(
+    load: (key: K) => Promise<V>,
+    sizeOf: (value: V) => number = () => 0,
+    generation: () => number = () => 0,
+  ) {
+    this.#generation = generation;
     this.#load = load;
     this.#sizeOf = (value) => Math.max(ENTRY_SIZE_MIN, sizeOf(value));
   }
 
   has(key: K): boolean {
+    this.#dropOutdated();
     return this.#latest?.key === key || this.#values.has(key);
   }
 
@@ -39,9 +47,7 @@ export class Cache<K, V> {
     if (this.has(key)) return undefined;
     let loading = this.#loading.get(key);
     if (!loading) {
-      loading = this.#load(key)
-        .then((value) => this.#values.set(key, value, this.#sizeOf(value)))
-        .finally(() => this.#loading.delete(key));
+      loading = this.#store(key).finally(() => this.#loading.delete(key));
       this.#loading.set(key, loading);
     }
     return loading;
@@ -56,6 +62,28 @@ export class Cache<K, V> {
     this.#latest = { key, value };
     return value;
   }
+
+  /** Like `get`, but never returns a value of an earlier generation. A reader may still need one for an earlier record. */
+  current(key: K): V {
+    this.#dropOutdated();
+    return this.get(key);
+  }
+
+  async #store(key: K): Promise<void> {
+    const generation = this.#generation();
+    const value = await this.#load(key);
+    if (generation !== this.#generation()) return this.#store(key);
+    this.#dropOutdated();
+    this.#values.set(key, value, this.#sizeOf(value));
+  }
+
+  #dropOutdated(): void {
+    const generation = this.#generation();
+    if (generation === this.#valuesGeneration) return;
+    this.#valuesGeneration = generation;
+    this.#values = new LruMap(CACHE_SIZE_MAX);
+    this.#latest = undefined;
+  }
 }
 
 /**
@@ -68,8 +96,12 @@ export class SchemaCache<V> {
   #subject = '';
   #key = '';
 
-  constructor(load: (id: SchemaId, subject: string) => Promise<V>, sizeOf?: (value: V) => number) {
-    this.#cache = new Cache((key) => load(...(JSON.parse(key) as [SchemaId, string])), sizeOf);
+  constructor(
+    load: (id: SchemaId, subject: string) => Promise<V>,
+    sizeOf?: (value: V) => number,
+    generation?: () => number,
+  ) {
+    this.#cache = new Cache((key) => load(...(JSON.parse(key) as [SchemaId, string])), sizeOf, generation);
   }
 
   /**

@@ -1,11 +1,13 @@
-/** Gives a schema serde the edition of its client, and reports what a serde without an edition loses. */
+/** Gives a schema serde the edition and the cluster of its client, and reports what a serde without an edition loses. */
 
+import type { JsonContext } from '../../client/json-options.ts';
 import { check, editionRule, knownOptions } from '../../client/option-rules.ts';
 import { inheriting, type Serde } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
 import { warnOfDefault, withEdition } from '../../platform/editions.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { Output, type Writer } from './bytes.ts';
+import { RegistrySession } from './registry-session.ts';
 import type { SchemaOptions } from './serde.ts';
 
 /** Has the logger of the last client that has used a serde. */
@@ -20,15 +22,33 @@ export function editionSerde<T, Options extends SchemaOptions>(
 ): Serde<T> {
   check('schema', knownOptions({ edition: editionRule }), options);
   const user: SerdeUser = {};
-  const own = create(withEdition(options.edition, 'schemas', options), user);
-  let inherited: Serde<T> | undefined;
-  return inheriting(own, ({ edition, warnings, onLogicalTypes }) => {
+  const variantsOf = (edition: number | undefined) =>
+    perClient((session) => create({ session, ...withEdition(edition, 'schemas', options) }, user));
+  const own = variantsOf(options.edition);
+  let inherited: typeof own | undefined;
+  return inheriting(own({}), (client) => {
+    const { edition, warnings, onLogicalTypes } = client;
     user.warnings = warnings;
     if (!options.edition && options.logicalTypes === undefined) onLogicalTypes?.();
-    if (options.edition || !edition) return own;
-    inherited ??= create(withEdition(edition, 'schemas', options), user);
-    return inherited;
+    if (options.edition || !edition) return own(client);
+    inherited ??= variantsOf(edition);
+    return inherited(client);
   });
+}
+
+/** Returns the serde of each client. It is the same for all that may share schema ids. */
+function perClient<T>(create: (session: RegistrySession) => Serde<T>): (client: JsonContext) => Serde<T> {
+  const sharedSession = new RegistrySession();
+  const shared = create(sharedSession);
+  const serdes = new WeakMap<object, Serde<T>>();
+  return (client) => {
+    if (!client.nodes) return shared;
+    const serde =
+      serdes.get(client.nodes) ??
+      (sharedSession.admit(client) ? shared : create(new RegistrySession(client)));
+    serdes.set(client.nodes, serde);
+    return serde;
+  };
 }
 
 /** The strict writer would double the cost of a value, so it checks the first ones and then a sample. */

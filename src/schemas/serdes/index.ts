@@ -12,6 +12,7 @@ export { type AvroOptions, avro } from './avro.ts';
 export { type JsonSchemaOptions, jsonSchema } from './json-schema.ts';
 export { type ProtobufOptions, protobuf } from './protobuf.ts';
 export {
+  type RegistryCallOptions,
   type RegistryOptions,
   type SchemaReference,
   SchemaRegistry,

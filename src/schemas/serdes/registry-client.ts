@@ -1,8 +1,7 @@
 /** An HTTP client for the Confluent Schema Registry API. Works in Node.js and in browsers. */
 
-import { isError } from '../../platform/as-error.ts';
-import { bytesOf, toBase64 } from '../../protocol/scram.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
+import { limited, type RegistryCallOptions, RegistryHttp, type RegistryOptions } from './registry-http.ts';
 
 /** A reference from one schema to another schema in the registry. */
 export interface SchemaReference {
@@ -56,74 +55,19 @@ export interface SchemaVersion extends SchemaText {
   readonly id: number;
 }
 
-/** Thrown when the schema registry rejects a request or cannot be reached. */
-export class SchemaRegistryError extends Error {
-  /** The error name, which is always `SchemaRegistryError`. */
-  override readonly name = 'SchemaRegistryError';
-  /**
-   * The registry's error code, such as 40401 for an unknown subject. It is the HTTP status if the response
-   * has no error code, and 0 if no registry responded.
-   */
-  readonly errorCode: number;
-  /**
-   * Whether a retry may succeed. It is false only if the schema does not exist (error 40403), in which case a
-   * consumer may skip the record.
-   */
-  readonly retriable: boolean;
-
-  /** Creates an error with the given registry error code. */
-  constructor(errorCode: number, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.retriable = errorCode !== 40403;
-    this.errorCode = errorCode;
-  }
-}
-
-/** Connection options for a schema registry. */
-export interface RegistryOptions {
-  /**
-   * The registry's URL, such as `http://127.0.0.1:8081`, or a comma-separated list that is tried in order
-   * until one responds. The first URL may contain credentials for HTTP Basic authentication:
-   * `http://alice:secret@127.0.0.1:8081`.
-   */
-  readonly url: string;
-  /** HTTP headers to send with every request, such as `authorization`. */
-  readonly headers?: Readonly<Record<string, string>>;
-  /** Sends the HTTP requests. The default is the global `fetch`. */
-  readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
-}
-
-const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
-/** The registry returns GUIDs only to clients that send `confluent-accept-unknown-properties`. */
-const HEADERS = {
-  'content-type': CONTENT_TYPE,
-  accept: CONTENT_TYPE,
-  'confluent-accept-unknown-properties': 'true',
-};
-const TIMEOUT_MS = 15_000;
+export { type RegistryCallOptions, type RegistryOptions, SchemaRegistryError } from './registry-http.ts';
 
 /**
  * A client for Odradek's schema registry, or any other with the Confluent REST API. It does not cache
- * responses. Requests time out after 15 seconds per URL, and fail with a `SchemaRegistryError`.
+ * responses. Requests time out after 15 seconds per URL, and fail with a `SchemaRegistryError`. The last
+ * argument of every method accepts `timeoutMs` and `signal`.
  */
 export class SchemaRegistry {
-  readonly #fetch: RegistryOptions['fetch'];
-  readonly #urls: readonly string[];
-  readonly #headers: Readonly<Record<string, string>>;
+  readonly #http: RegistryHttp;
 
   /** Creates a client without connecting. Throws a `TypeError` if a URL is not a valid HTTP or HTTPS URL. */
-  constructor({ url, headers = {}, fetch: send }: RegistryOptions) {
-    this.#fetch = send;
-    const urls = url.split(',').map((each) => urlOf(each.trim()));
-    const { username, password } = urls[0] as URL;
-    this.#urls = urls.map(
-      ({ protocol, host, pathname }) => `${protocol}//${host}${pathname.replace(/\/$/, '')}`,
-    );
-    const credentials =
-      username === ''
-        ? {}
-        : { authorization: basic(decodeURIComponent(username), decodeURIComponent(password)) };
-    this.#headers = { ...HEADERS, ...credentials, ...headers };
+  constructor(options: RegistryOptions) {
+    this.#http = new RegistryHttp(options);
   }
 
   /**
@@ -131,20 +75,26 @@ export class SchemaRegistry {
    * @param form `serialized` returns a Protobuf schema as a base64 `FileDescriptorProto`
    * @param subject selects the context in which a numeric id is looked up
    */
-  schema(id: number | string, form?: 'serialized', subject?: string): Promise<SchemaText> {
-    if (typeof id !== 'number') return this.#request('GET', `/schemas/guids/${id}${formatQuery(form)}`);
+  schema(
+    id: number | string,
+    form?: 'serialized',
+    subject?: string,
+    options?: RegistryCallOptions,
+  ): Promise<SchemaText> {
+    if (typeof id !== 'number')
+      return this.#http.request(options, 'GET', `/schemas/guids/${id}${formatQuery(form)}`);
     const hint = subject ? `${form ? '&' : '?'}subject=${encodeURIComponent(subject)}` : '';
-    return this.#request('GET', `/schemas/ids/${id}${formatQuery(form)}${hint}`);
+    return this.#http.request(options, 'GET', `/schemas/ids/${id}${formatQuery(form)}${hint}`);
   }
 
   /** Lists all subjects, excluding deleted ones. */
-  subjects(): Promise<string[]> {
-    return this.#request('GET', '/subjects');
+  subjects(options?: RegistryCallOptions): Promise<string[]> {
+    return this.#http.request(options, 'GET', '/subjects');
   }
 
   /** Lists the version numbers of a subject, excluding deleted ones. */
-  versions(subject: string): Promise<number[]> {
-    return this.#request('GET', `${path(subject)}/versions`);
+  versions(subject: string, options?: RegistryCallOptions): Promise<number[]> {
+    return this.#http.request(options, 'GET', `${path(subject)}/versions`);
   }
 
   /**
@@ -155,8 +105,9 @@ export class SchemaRegistry {
     subject: string,
     version: number | 'latest' = 'latest',
     form?: 'serialized',
+    options?: RegistryCallOptions,
   ): Promise<SchemaVersion> {
-    return this.#request('GET', `${path(subject)}/versions/${version}${formatQuery(form)}`);
+    return this.#http.request(options, 'GET', `${path(subject)}/versions/${version}${formatQuery(form)}`);
   }
 
   /**
@@ -164,8 +115,13 @@ export class SchemaRegistry {
    * existing id.
    * @throws SchemaRegistryError with code 409 if the schema is incompatible
    */
-  async register(subject: string, schema: SchemaText): Promise<number> {
-    const { id } = await this.#request<{ id: number }>('POST', `${path(subject)}/versions`, schema);
+  async register(subject: string, schema: SchemaText, options?: RegistryCallOptions): Promise<number> {
+    const { id } = await this.#http.request<{ id: number }>(
+      options,
+      'POST',
+      `${path(subject)}/versions`,
+      schema,
+    );
     return id;
   }
 
@@ -174,13 +130,13 @@ export class SchemaRegistry {
    * @throws SchemaRegistryError with code 40401 if the subject does not exist, or 40403 if it lacks the
    * schema
    */
-  async idOf(subject: string, schema: SchemaText): Promise<number> {
-    return (await this.lookUp(subject, schema)).id;
+  async idOf(subject: string, schema: SchemaText, options?: RegistryCallOptions): Promise<number> {
+    return (await this.lookUp(subject, schema, options)).id;
   }
 
   /** Returns the version of a subject that has this schema. */
-  lookUp(subject: string, schema: SchemaText): Promise<SchemaVersion> {
-    return this.#request('POST', path(subject), schema);
+  lookUp(subject: string, schema: SchemaText, options?: RegistryCallOptions): Promise<SchemaVersion> {
+    return this.#http.request(options, 'POST', path(subject), schema);
   }
 
   /**
@@ -192,6 +148,7 @@ export class SchemaRegistry {
     { references = [] }: SchemaText,
     form?: 'serialized',
     referrer = '',
+    options?: RegistryCallOptions,
   ): Promise<
     {
       /** The name under which the schema is referenced. */
@@ -204,17 +161,21 @@ export class SchemaRegistry {
     // grow exponentially.
     const visited = new Set<string>();
     const found: { name: string; schema: string }[] = [];
-    const visit = async (each: readonly SchemaReference[], from: string): Promise<void> => {
+    const visit = async (
+      each: readonly SchemaReference[],
+      from: string,
+      call: RegistryCallOptions,
+    ): Promise<void> => {
       for (const { name, subject, version } of each) {
         if (visited.has(name)) continue;
         visited.add(name);
         const qualified = contextPrefix(subject) ? subject : contextPrefix(from) + subject;
-        const { schema, references: nested = [] } = await this.version(qualified, version, form);
-        await visit(nested, qualified);
+        const { schema, references: nested = [] } = await this.version(qualified, version, form, call);
+        await visit(nested, qualified, call);
         found.push({ name, schema });
       }
     };
-    await visit(references, referrer);
+    await limited(options, (signal) => visit(references, referrer, { signal, session: options?.session }));
     return found;
   }
 
@@ -222,49 +183,62 @@ export class SchemaRegistry {
    * Tests a schema against the subject's compatibility level without registering it. Returns the
    * incompatibilities, or an empty array.
    */
-  async check(subject: string, schema: SchemaText): Promise<string[]> {
+  async check(subject: string, schema: SchemaText, options?: RegistryCallOptions): Promise<string[]> {
     const route = `/compatibility${path(subject)}/versions?verbose=true`;
-    const { messages = [] } = await this.#request<{ messages?: string[] }>('POST', route, schema);
+    const { messages = [] } = await this.#http.request<{ messages?: string[] }>(
+      options,
+      'POST',
+      route,
+      schema,
+    );
     return messages;
   }
 
   /** Returns the effective compatibility level of a subject, or the global level if `subject` is omitted. */
-  async compatibility(subject?: string): Promise<string> {
-    return (await this.config(subject)).compatibilityLevel;
+  async compatibility(subject?: string, options?: RegistryCallOptions): Promise<string> {
+    return (await this.config(subject, options)).compatibilityLevel;
   }
 
   /**
    * Sets the compatibility level of a subject, or the global level if `subject` is omitted. The levels are
    * `NONE`, `BACKWARD`, `FORWARD` and `FULL`, and the last three with the suffix `_TRANSITIVE`.
    */
-  setCompatibility(level: string, subject?: string): Promise<void> {
-    return this.setConfig({ compatibility: level }, subject);
+  setCompatibility(level: string, subject?: string, options?: RegistryCallOptions): Promise<void> {
+    return this.setConfig({ compatibility: level }, subject, options);
   }
 
   /** Returns the effective config of a subject or context, or the global config if `subject` is omitted. */
-  config(subject?: string): Promise<{
+  config(
+    subject?: string,
+    options?: RegistryCallOptions,
+  ): Promise<{
     /** The effective compatibility level, such as `BACKWARD`. */
     readonly compatibilityLevel: string;
     /** Other config fields, such as `normalize` and `alias`. */
     readonly [field: string]: unknown;
   }> {
-    return this.#request('GET', `/config${scope(subject)}?defaultToGlobal=true`);
+    return this.#http.request(options, 'GET', `/config${scope(subject)}?defaultToGlobal=true`);
   }
 
   /**
    * Updates the given config fields of a subject or context, or of the registry if `subject` is omitted.
    * `null` removes a field.
    */
-  async setConfig(fields: Readonly<Record<string, unknown>>, subject?: string): Promise<void> {
-    await this.#request('PUT', `/config${scope(subject)}`, fields);
+  async setConfig(
+    fields: Readonly<Record<string, unknown>>,
+    subject?: string,
+    options?: RegistryCallOptions,
+  ): Promise<void> {
+    await this.#http.request(options, 'PUT', `/config${scope(subject)}`, fields);
   }
 
   /**
    * Returns the effective mode, such as `READWRITE`, of a subject, or the global mode if `subject` is
    * omitted.
    */
-  async mode(subject?: string): Promise<string> {
-    const { mode } = await this.#request<{ mode: string }>(
+  async mode(subject?: string, options?: RegistryCallOptions): Promise<string> {
+    const { mode } = await this.#http.request<{ mode: string }>(
+      options,
       'GET',
       `/mode${scope(subject)}?defaultToGlobal=true`,
     );
@@ -280,12 +254,13 @@ export class SchemaRegistry {
     subject?: string,
     {
       force = false,
-    }: {
+      ...options
+    }: RegistryCallOptions & {
       /** Allows switching to `IMPORT` mode even if schemas exist. Defaults to false. */
       force?: boolean;
     } = {},
   ): Promise<void> {
-    await this.#request('PUT', `/mode${scope(subject)}?force=${force}`, { mode });
+    await this.#http.request(options, 'PUT', `/mode${scope(subject)}?force=${force}`, { mode });
   }
 
   /**
@@ -297,7 +272,8 @@ export class SchemaRegistry {
     {
       version,
       permanent = false,
-    }: {
+      ...options
+    }: RegistryCallOptions & {
       /** The version to delete. Defaults to all versions. */
       version?: number;
       /** Deletes permanently, which requires an earlier soft delete. Defaults to false. */
@@ -305,58 +281,14 @@ export class SchemaRegistry {
     } = {},
   ): Promise<number[]> {
     const of = version === undefined ? '' : `/versions/${version}`;
-    const deleted = await this.#request<number | number[]>(
+    const deleted = await this.#http.request<number | number[]>(
+      options,
       'DELETE',
       `${path(subject)}${of}?permanent=${permanent}`,
     );
     return [deleted].flat();
   }
-
-  async #request<T>(method: string, route: string, body?: object): Promise<T> {
-    let failure: unknown;
-    for (const url of this.#urls) {
-      let response: Response;
-      try {
-        response = await (this.#fetch ?? fetch)(`${url}${route}`, {
-          method,
-          headers: this.#headers,
-          signal: AbortSignal.timeout(TIMEOUT_MS),
-          ...(body && { body: JSON.stringify(body) }),
-        });
-      } catch (error) {
-        failure = error;
-        continue;
-      }
-      const result = (await response.json().catch(() => ({}))) as T & {
-        error_code?: number;
-        message?: string;
-      };
-      if (response.ok) return result;
-      const { error_code: errorCode = response.status, message = noRegistry(url, response) } = result;
-      throw new SchemaRegistryError(errorCode, message);
-    }
-    const reason = isError(failure) ? ` (${failure.message})` : '';
-    throw new SchemaRegistryError(0, `no schema registry responds at ${this.#urls.join(', ')}${reason}`, {
-      cause: failure,
-    });
-  }
 }
-
-function urlOf(text: string): URL {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url && /^https?:$/.test(url.protocol)) return url;
-  throw new TypeError(`registry: "${text}" is not a schema registry URL, such as http://127.0.0.1:8081`);
-}
-
-/**
- * Describes an error response that has no `message` field. A schema registry always includes that field, so
- * the URL probably points to another service.
- */
-const noRegistry = (url: string, { status }: Response): string =>
-  `${url} returned HTTP ${status} and does not appear to be a schema registry. A node serves its registry at /registry, or on registry.port`;
-
-/** Builds an HTTP Basic authorization header (RFC 7617) in UTF-8. */
-const basic = (user: string, password: string): string => `Basic ${toBase64(bytesOf(`${user}:${password}`))}`;
 
 /** Returns the query string that requests the binary form of a Protobuf schema. */
 const formatQuery = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');

@@ -8,6 +8,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { Input, Output, type Writer } from './bytes.ts';
 import { Cache, SchemaCache } from './cache.ts';
 import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registry-client.ts';
+import { RegistrySession } from './registry-session.ts';
 import { byTopic, type SubjectStrategy, subjectHints } from './subjects.ts';
 import { headerName, idBytes, idIn, NO_TAG, tagIn, tagOf } from './wire-format.ts';
 
@@ -44,6 +45,8 @@ export interface SchemaOptions extends EditionOption {
    * `Decimal`. Default false, or true with an edition.
    */
   readonly logicalTypes?: boolean;
+  /** @internal Set by `editionSerde`. */
+  readonly session?: RegistrySession;
 }
 
 /** A schema with its transitive references, each listed after its dependencies. */
@@ -108,22 +111,28 @@ export function registryOf(given: SchemaOptions['registry']): SchemaRegistry {
 }
 
 export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): Serde<T> {
-  const { isKey = false, subject: subjectOf = byTopic, register = true } = options;
+  const {
+    isKey = false,
+    subject: subjectOf = byTopic,
+    register = true,
+    session = new RegistrySession(),
+  } = options;
+  const call = { session };
   const registry = registryOf(options.registry);
   const isInHeader = options.idIn === 'header';
   const { own, record, form } = format;
   const whole = async (schema: SchemaText, subject: string): Promise<ResolvedSchema> => ({
     text: schema.schema,
-    referenced: await registry.referenced(schema, form, schema.subject ?? subject),
+    referenced: await registry.referenced(schema, form, schema.subject ?? subject, call),
   });
   const idFor = async (subject: string): Promise<number> => {
-    if (!own) return (await registry.version(subject)).id;
-    return register ? registry.register(subject, own) : registry.idOf(subject, own);
+    if (!own) return (await registry.version(subject, 'latest', undefined, call)).id;
+    return register ? registry.register(subject, own, call) : registry.idOf(subject, own, call);
   };
-  const writers = new Cache<string, PreparedWriter<T>>(async (topic) => {
+  const loadWriter = async (topic: string): Promise<PreparedWriter<T>> => {
     const subject = subjectOf({ topic, record, isKey });
     const id = await idFor(subject);
-    const found = await registry.schema(id, form, subject);
+    const found = await registry.schema(id, form, subject, call);
     const schema = await whole(found, subject);
     const named = isInHeader ? found.guid : id;
     if (named === undefined)
@@ -131,10 +140,15 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): 
     const tag = tagOf(named, format.indexes?.(schema) ?? NOTHING);
     const headers = [isInHeader ? { key: headerName(isKey), value: tag } : [], format.marker?.(schema) ?? []];
     return { tag, write: format.writer(schema), headers: headers.flat() };
-  });
+  };
+  const writers = new Cache(
+    (topic: string) => session.retrying(() => loadWriter(topic)),
+    undefined,
+    session.generation,
+  );
   const readers = new SchemaCache(
     async (id, subject) => {
-      const written = await whole(await registry.schema(id, form, subject), subject);
+      const written = await whole(await registry.schema(id, form, subject, call), subject);
       const size = sizeOfSchema(written);
       const wanted = own && (await whole(own, subject));
       try {
@@ -146,13 +160,14 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): 
       }
     },
     ({ size }) => size,
+    session.generation,
   );
   const hintFor = subjectHints(subjectOf, record, isKey);
   const intoBuffer = () => {
     let output = new Output();
     let written: Uint8Array | undefined;
     return (value: T, topic: string) => {
-      const { tag, write } = writers.get(topic);
+      const { tag, write } = writers.current(topic);
       if (output.length > BUFFER_BYTES_KEPT_MAX) {
         output = new Output();
         written = undefined;
@@ -171,6 +186,7 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): 
   return {
     prepare: (topic) => writers.load(topic),
     serialize,
+    idGeneration: session.generation,
     headersFor(topic, headers) {
       const needed = isInHeader || writers.has(topic) ? writers.get(topic).headers : [];
       if (headers.length === 0) return needed;

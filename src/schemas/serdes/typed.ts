@@ -1,5 +1,6 @@
 /** Decodes and encodes records of any schema language as typed values, for the command line, the sinks and the console. */
 
+import type { JsonContext } from '../../client/json-options.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { ConformOptions } from '../../values/conform.ts';
 import type { Type, Typed } from '../../values/type.ts';
@@ -12,6 +13,7 @@ import type { Codec } from './codec.ts';
 import { jsonSchemaCodec } from './json-schema/codec.ts';
 import { protobufCodec } from './protobuf/codec.ts';
 import type { SchemaRegistry } from './registry-client.ts';
+import { RegistrySession } from './registry-session.ts';
 import { type ResolvedSchema, registryOf, type SchemaOptions, sizeOfSchema } from './serde.ts';
 import { idBytes, idIn, NO_TAG, type Origin, type SchemaId, tagIn, tagOf } from './wire-format.ts';
 
@@ -60,16 +62,22 @@ interface Loaded {
 
 export class TypedSchemas {
   readonly #registry: SchemaRegistry;
+  readonly #call: { readonly session: RegistrySession };
   readonly #prefix: string;
   readonly #schemas: SchemaCache<Loaded>;
 
-  /** @param context the schema context, such as `.team`, in which schema ids are looked up */
-  constructor(registry: SchemaOptions['registry'], context?: string) {
+  /**
+   * @param context the schema context, such as `.team`, in which schema ids are looked up
+   * @param client the runtime of the client that reads the records, if it may outlive its cluster
+   */
+  constructor(registry: SchemaOptions['registry'], context?: string, client?: JsonContext) {
+    this.#call = { session: new RegistrySession(client) };
     this.#registry = registryOf(registry);
     this.#prefix = context ? `:${context.startsWith('.') ? '' : '.'}${context}:` : '';
     this.#schemas = new SchemaCache(
       (id, subject) => this.#load(id, subject),
       ({ size }) => size,
+      this.#call.session.generation,
     );
   }
 
@@ -125,11 +133,11 @@ export class TypedSchemas {
   }
 
   async #load(id: SchemaId, subject: string): Promise<Loaded> {
-    let found = await this.#registry.schema(id, undefined, subject);
+    let found = await this.#registry.schema(id, undefined, subject, this.#call);
     const { schemaType = 'AVRO' } = found;
     const form = schemaType === 'PROTOBUF' ? 'serialized' : undefined;
-    if (form) found = await this.#registry.schema(id, form, subject);
-    const referenced = await this.#registry.referenced(found, form, found.subject ?? subject);
+    if (form) found = await this.#registry.schema(id, form, subject, this.#call);
+    const referenced = await this.#registry.referenced(found, form, found.subject ?? subject, this.#call);
     const schema = { text: found.schema, referenced };
     const size = sizeOfSchema(schema);
     try {

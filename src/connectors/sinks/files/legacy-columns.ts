@@ -1,5 +1,6 @@
 import { Cache } from '../../../schemas/serdes/cache.ts';
 import { SchemaRegistry } from '../../../schemas/serdes/registry-client.ts';
+import { RegistrySession } from '../../../schemas/serdes/registry-session.ts';
 import type { SchemaId } from '../../../schemas/serdes/wire-format.ts';
 import type { SinkRecord } from '../store.ts';
 import type { Hint } from './inferred-column.ts';
@@ -12,6 +13,7 @@ export type Hints = ReadonlyMap<string, Hint>;
  */
 export class LegacyColumns {
   readonly #ofSchema: Cache<SchemaId, Hints>;
+  readonly #session = new RegistrySession();
   readonly #doubles: Hints;
   /**
    * The column types of each record passed to `prepare`. They are kept per record, because loads for other
@@ -26,7 +28,9 @@ export class LegacyColumns {
     this.#ofSchema = new Cache(
       async (id) => {
         registry ??= new SchemaRegistry({ url });
-        const { schema, schemaType = 'AVRO' } = await registry.schema(id);
+        const { schema, schemaType = 'AVRO' } = await registry.schema(id, undefined, undefined, {
+          session: this.#session,
+        });
         if (schemaType === 'PROTOBUF') return this.#doubles;
         const declared =
           schemaType === 'AVRO' ? inAvro(JSON.parse(schema)) : inJsonSchema(JSON.parse(schema));
@@ -36,10 +40,13 @@ export class LegacyColumns {
         ]);
       },
       (columns) => JSON.stringify([...columns]).length,
+      this.#session.generation,
     );
   }
 
   async prepare(records: readonly SinkRecord[]): Promise<void> {
+    const nodes = records[0]?.nodes;
+    if (nodes) this.#session.admit({ nodes });
     for (const { typedValue, source } of records) {
       const id = typedValue?.schemaId;
       if (id === undefined) continue;

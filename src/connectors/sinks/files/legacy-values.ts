@@ -5,6 +5,7 @@
  */
 
 import type { Deserializer } from '../../../client/node.ts';
+import { forClient } from '../../../client/serde.ts';
 import { asError } from '../../../platform/as-error.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { ANY } from '../../../values/type.ts';
@@ -12,7 +13,7 @@ import { DEPTH_MAX, type Value } from '../../../values/value.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 
 export class LegacyValues {
-  readonly #deserializer: Deserializer<unknown>;
+  #deserializer: Deserializer<unknown>;
   readonly #part: 'key' | 'value';
   readonly #omitted: readonly string[];
 
@@ -34,6 +35,7 @@ export class LegacyValues {
 
   /** @throws SchemaRegistryError if the registry does not respond */
   async prepare(records: readonly SinkRecord[]): Promise<void> {
+    this.#deserializer = forClient(this.#deserializer, { nodes: records[0]?.nodes });
     for (const { source } of records) {
       const bytes = source[this.#part];
       const load = () => bytes && this.#deserializer.prepareFor?.(bytes, source.topic, source.headers);
