@@ -242,6 +242,7 @@ export class SchemasTopic {
       replicationFactor,
       configs,
       ifNotExists: true,
+      allowsOffline: true,
     });
   }
 
