@@ -31,6 +31,7 @@ export interface SerdeCluster {
   readonly bootstrap: readonly string[];
   /** Undefined once the client is closed. */
   readonly recheck: (() => void) | undefined;
+  readonly closeListeners: Set<() => void>;
   candidates(): string[];
 }
 

@@ -77,6 +77,8 @@ export class NodeDirectory {
   generation = 0;
   /** Makes the client check its cluster, which may have been replaced while it was idle. Undefined once it is closed. */
   recheck: (() => void) | undefined;
+  /** Called when the client closes, to end requests that use none of its connections. */
+  readonly closeListeners = new Set<() => void>();
   /** True after a planned switch, while the bootstrap addresses serve nothing but the redirect. */
   isRedirected = false;
   /** Called when `clusterId` changes. Everything that was cached under the former id is then invalid. */

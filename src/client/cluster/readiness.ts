@@ -59,6 +59,7 @@ export class Readiness {
 
   close(): void {
     this.#nodes.recheck = undefined;
+    for (const listener of this.#nodes.closeListeners) listener();
     this.#clearTimers();
     this.#enter('closed');
   }

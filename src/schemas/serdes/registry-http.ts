@@ -95,6 +95,22 @@ export class RegistryHttp {
     body?: object,
   ): Promise<T> {
     const session = options?.session;
+    if (!session) return this.#request(options, method, route, body);
+    // A serde sets no limits of its own.
+    return session.whileOpen((signal) =>
+      this.#request<T>({ session, signal }, method, route, body).catch((error: unknown) => {
+        throw signal.aborted ? outage('the client is closed', error) : error;
+      }),
+    );
+  }
+
+  #request<T>(
+    options: RegistryCallOptions | undefined,
+    method: string,
+    route: string,
+    body?: object,
+  ): Promise<T> {
+    const session = options?.session;
     return limited(options, async (signal) => {
       const credentials = await this.#credentials(signal);
       const { urls = this.#urls, clusterId } = session?.route(this.#urls) ?? {};

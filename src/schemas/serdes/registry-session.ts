@@ -2,6 +2,7 @@
 
 import { retryDelayMs } from '../../client/cluster/backoff.ts';
 import type { ClientRuntime, Time } from '../../client/cluster/rpc.ts';
+import { closedError } from '../../client/errors.ts';
 import type { JsonContext, SerdeCluster } from '../../client/json-options.ts';
 import { asError } from '../../platform/as-error.ts';
 import { browserClock, browserRandom } from '../../platform/browser.ts';
@@ -24,6 +25,7 @@ export class RegistrySession {
   #namedId: string | undefined;
   #isThirdParty = false;
   #isOwn = false;
+  #isShared = false;
   #lastUrl: string | undefined;
   #clusterId: string | undefined;
   #clusterGeneration = 0;
@@ -39,6 +41,7 @@ export class RegistrySession {
    */
   admit(client: JsonContext): boolean {
     if (this.#client && !this.#isThirdParty) return false;
+    this.#isShared ||= this.#nodes !== undefined && this.#nodes !== client.nodes;
     if (this.#nodes) return true;
     this.#client = client;
     this.#clusterGeneration = client.nodes?.generation ?? 0;
@@ -96,11 +99,23 @@ export class RegistrySession {
     if (this.#isOwn) this.#nodes?.recheck?.();
   }
 
+  /** Runs `work` with a signal that fires when the client closes, unless another client may need the result. */
+  async whileOpen<T>(work: (closed: AbortSignal) => Promise<T>): Promise<T> {
+    const [closing, listeners] = [new AbortController(), this.#nodes?.closeListeners];
+    const onClose = () => this.#isShared || closing.abort();
+    listeners?.add(onClose);
+    try {
+      return await work(closing.signal);
+    } finally {
+      listeners?.delete(onClose);
+    }
+  }
+
   /** Repeats a serializer's `load` during an outage, while its client is open. Consumers repeat their loads themselves. */
   retrying<T>(load: () => Promise<T>): Promise<T> {
     const { clock, timers } = this.time;
     const deadlineMs = clock.monotonicMs() + RETRY_MS;
-    return retry(timers, load, (error, failures) => {
+    const onFailure = (error: unknown, failures: number): number => {
       if (!Object(error).isOutage || !this.#nodes || clock.monotonicMs() >= deadlineMs) throw error;
       if (failures === 1)
         this.#client?.warnings?.warn(
@@ -108,7 +123,15 @@ export class RegistrySession {
           'A schema cannot be loaded; retrying',
         );
       return retryDelayMs(BACKOFF, failures, this.#client?.random ?? browserRandom);
-    });
+    };
+    return this.whileOpen((closed) =>
+      retry(
+        timers,
+        () => (closed.aborted ? Promise.reject(closedError('client')) : load()),
+        onFailure,
+        closed,
+      ),
+    );
   }
 
   get #nodes(): SerdeCluster | undefined {

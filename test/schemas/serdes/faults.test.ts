@@ -32,6 +32,7 @@ const fakeNodes = (clusterId = 'a', ...urls: string[]) => ({
   clusterId,
   generation: 0,
   bootstrap: [],
+  closeListeners: new Set<() => void>(),
   recheck: (() => {}) as (() => void) | undefined,
   candidates: () => urls,
 });
