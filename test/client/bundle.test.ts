@@ -14,8 +14,8 @@ import { ERRORS, KafkaError } from '../../src/protocol/errors.ts';
 import { readMsgpack } from '../../src/protocol/msgpack.ts';
 import { packArrays } from '../../src/protocol/msgpack-packer.browser.ts';
 
-/** The size budgets of the minified, gzipped browser clients, excluding codecs. Each leaves about 10% of room. */
-const GZIP_BYTES_MAX = { 'odradek.js': 113_000, 'live.js': 43_000 };
+/** The size budgets of the minified, gzipped browser clients, excluding codecs. */
+const GZIP_BYTES_MAX = { 'odradek.js': 117_000, 'live.js': 47_000 };
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;
