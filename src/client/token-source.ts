@@ -22,6 +22,8 @@ const WAIT_MS = 9_000;
 const UNUSED_MS_MAX = 15_000;
 const BACKOFF_MS = 200;
 const BACKOFF_MS_MAX = 4_000;
+/** A node that cannot check tokens is not helped by a new one, so the function is spared for this time. */
+const UNCHECKED_MS = 1_000;
 /** The syntax of a bearer token (RFC 6750, section 2.1). An error page or an empty body does not have it. */
 const BEARER_TOKEN = /^[\w.~+/-]+=*$/;
 /** The messages with which nodes reject an expired token. The protocol has no error code for that. */
@@ -87,7 +89,10 @@ export class TokenSource implements CredentialSource {
       } catch (cause) {
         if (!(cause instanceof KafkaError && this.#mayPass(cause))) throw cause;
         // The node's own code could suggest that the queued requests were executed.
-        throw new ClientError('TOKEN_UNAVAILABLE', cause.message, { cause, retriable: true });
+        const error = new ClientError('TOKEN_UNAVAILABLE', cause.message, { cause, retriable: true });
+        if (cause.retriable)
+          this.#backoff = { error, untilMs: this.#runtime.clock.monotonicMs() + UNCHECKED_MS };
+        throw error;
       }
     };
   }

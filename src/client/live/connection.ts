@@ -4,7 +4,6 @@
  */
 
 import type { ConnectionStep, Random } from '../../platform/ports.ts';
-import { Deadlines } from '../../platform/time/deadlines.ts';
 import type { Api, ResponseOf } from '../../protocol/api.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
@@ -42,8 +41,6 @@ export interface LiveRuntime
 
 export class LiveConnection {
   readonly runtime: LiveRuntime;
-  /** The time limits of calls. `close` cancels them. */
-  readonly deadlines: Deadlines;
   closed = false;
   /** Counts the lost connections. Whatever was learned before a loss may be outdated. */
   losses = 0;
@@ -69,7 +66,6 @@ export class LiveConnection {
   #mayIdle = true;
 
   constructor(runtime: LiveRuntime) {
-    this.deadlines = new Deadlines(runtime.clock, runtime.timers);
     this.#wakeUp = new ChangeSignal(runtime);
     this.#nodes = runtime.nodes ?? new NodeDirectory(runtime.bootstrap, runtime, runtime.clusterId);
     // Serdes find the directory here. Unlike a spread, `Object.assign` keeps one hidden class for all clients.
@@ -167,7 +163,6 @@ export class LiveConnection {
   close(): void {
     this.closed = true;
     this.#readiness?.close();
-    this.deadlines.clear();
     this.#stopListening?.();
     this.move();
     for (const link of this.#links.values()) link.close();

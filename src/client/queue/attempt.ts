@@ -100,11 +100,12 @@ class LazyContext<V, R> implements WorkerJobContext {
   }
 
   get progress(): JobContext['progress'] {
-    return (value, options) => this.#attempt.bounded(options, () => this.#attempt.progress(value));
+    return (value, options) => optional(this.#attempt.bounded(options, () => this.#attempt.progress(value)));
   }
 
   get log(): WorkerJobContext['log'] {
-    return (line, options) => this.#attempt.bounded(options, () => this.#attempt.reporter.log(line));
+    return (line, options) =>
+      optional(this.#attempt.bounded(options, () => this.#attempt.reporter.log(line)));
   }
 
   get postpone(): JobContext['postpone'] {
@@ -309,3 +310,9 @@ export const isUnrecoverable = (error: Error | undefined): boolean =>
 
 export const errorOf = (thrown: unknown): Error =>
   thrown instanceof Error ? thrown : new Error(errorText(thrown), { cause: thrown });
+
+/** Keeps a timeout or an abort from crashing a handler that does not await the call. */
+function optional(call: Promise<void>): Promise<void> {
+  call.catch(() => {});
+  return call;
+}

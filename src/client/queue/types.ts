@@ -143,12 +143,12 @@ export interface WorkerJobContext {
   readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>, options?: CallOptions) => Promise<T>;
   /**
    * Stores a JSON value of up to 16 KiB as the progress of a tracked job. It need not be awaited: only the newest
-   * value is sent, and the promise never rejects. For a job that is not tracked, it has no effect.
+   * value is sent, and the promise rejects only for `options`. For a job that is not tracked, it has no effect.
    */
   readonly progress: (value: unknown, options?: CallOptions) => Promise<void>;
   /**
    * Appends a line to the log of a tracked job, which `queue.getJobLogs` returns. It need not be awaited, and the
-   * promise never rejects. For a job that is not tracked, it has no effect. Requires feature level 21.
+   * promise rejects only for `options`. For a job that is not tracked, it has no effect. Requires feature level 21.
    */
   readonly log: (line: string, options?: CallOptions) => Promise<void>;
   /**

@@ -70,6 +70,7 @@ test('results, progress and dead letters are printed too', async () => {
     (await run(client.admin().findJob('jobs', 'parent')))?.status,
   );
   expect(printed(statuses)).toMatchObject(Array(4).fill({ result: PRINTED, progress: DIGITS }));
+  await expect(run(queue.waitForJob('dead'))).rejects.toThrow('hopeless');
   expect(printed(await run(queue.deadLetters.list())).letters).toMatchObject([{ value: PRINTED }]);
 });
 
