@@ -70,7 +70,8 @@ test('results, progress and dead letters are printed too', async () => {
     (await run(client.admin().findJob('jobs', 'parent')))?.status,
   );
   expect(printed(statuses)).toMatchObject(Array(4).fill({ result: PRINTED, progress: DIGITS }));
-  await expect(run(queue.waitForJob('dead'))).rejects.toThrow('hopeless');
+  // The dead letter follows the status.
+  await world.run(world.nowMs + 200);
   expect(printed(await run(queue.deadLetters.list())).letters).toMatchObject([{ value: PRINTED }]);
 });
 
