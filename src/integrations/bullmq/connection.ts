@@ -50,6 +50,7 @@ export class Connection {
   readonly #shared: SharedClient;
   readonly #claims: ClaimClient;
   readonly timeoutMs: number;
+  readonly #endsAttempt: boolean;
   readonly #sessions = new Map<string, ClaimSession>();
   readonly #unfinished = new Set<Promise<unknown>>();
   #waits = new AbortController();
@@ -67,9 +68,15 @@ export class Connection {
     role: Connection['role'],
     {
       timeoutMs = TIMEOUT_MS,
+      isTimeoutChosen = false,
       replicationFactor,
       deleteOnObliterate = false,
-    }: { timeoutMs?: number | undefined; replicationFactor?: number; deleteOnObliterate?: boolean },
+    }: {
+      timeoutMs?: number | undefined;
+      isTimeoutChosen?: boolean;
+      replicationFactor?: number;
+      deleteOnObliterate?: boolean;
+    },
   ) {
     this.client = shared.open();
     this.cluster = this.client.internalCluster();
@@ -80,6 +87,7 @@ export class Connection {
     this.#claims = ClaimClient.of(this.cluster);
     this.#claims.replicationFactor = replicationFactor;
     this.timeoutMs = timeoutMs;
+    this.#endsAttempt = isTimeoutChosen && role === 'caller' && this.client.edition !== undefined;
     this.#stopListening = this.cluster.events.on('retry', ({ topic = '', attempts, error }) => {
       const isOwn = this.#sessions.has(topic.slice(0, -statusTopicOf('').length));
       if (attempts < OUTAGE.attempts || !isOwn) return;
@@ -102,6 +110,7 @@ export class Connection {
     session = this.#claims.session(queue, {
       // A worker that gave up on reporting a result would fail the job.
       timeoutMs: this.role === 'caller' ? this.timeoutMs : Number.POSITIVE_INFINITY,
+      endsAttempt: this.#endsAttempt,
       send: this.role === 'caller' ? creatingOnWrite() : undefined,
       nowMs: applicationTimeMs,
       onError: (error) => this.emit('error', error),

@@ -17,6 +17,7 @@ export interface BullMqBackendOptions {
   /**
    * The time for which a call is retried while the cluster is unavailable, in milliseconds. Workers and `QueueEvents`
    * retry until they are closed. Default 30,000, or 1,000 if the object's `connection` has `enableOfflineQueue: false`.
+   * With an edition, a value that is set also ends the wait for a node that does not respond.
    */
   readonly timeoutMs?: number;
   /** The replication factor of the queues that have to be created. Defaults to that of the cluster. */
@@ -59,6 +60,7 @@ export function odradekBackend(
     const connection = new Connection(shared, role, {
       ...options,
       timeoutMs: options.timeoutMs ?? timeoutOf(opts),
+      isTimeoutChosen: options.timeoutMs !== undefined,
     });
     const server = serverOf(opts);
     if (queue && server && !servers.has(queue)) servers.set(queue, server);

@@ -30,6 +30,8 @@ export class JobConflictError extends ClientError {
 export interface LaneOptions {
   /** The time for which a batch is retried. It may be infinite. */
   readonly timeoutMs: number;
+  /** Whether `timeoutMs`, which must then be finite, also ends the wait for an attempt in flight. */
+  readonly endsAttempt?: boolean;
   /** The clock by which delays start and end. Default: the client's wall clock. */
   readonly nowMs?: (() => number) | undefined;
   /** If false, a call fails instead of creating a queue that is missing. Default true. */
@@ -101,6 +103,7 @@ export class CallLane {
         this.owner.send(isChange, [batch], attempt, waitMs).then(([outcome]) => outcome as Outcome),
       {
         timeoutMs: this.#options.timeoutMs,
+        endsAttempt: this.#options.endsAttempt,
         signal: stop,
         isWait: waitMs > 0,
         mayCreate: () => this.#options.mayCreate !== false,
@@ -140,6 +143,7 @@ export class CallLane {
     };
     const limits = {
       timeoutMs: this.#options.timeoutMs,
+      endsAttempt: this.#options.endsAttempt,
       signal: this.#closing.signal,
       mayCreate: () => this.#options.mayCreate !== false && pending.some(({ mayCreate }) => mayCreate),
     };

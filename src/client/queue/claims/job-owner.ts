@@ -14,6 +14,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { retryUntil } from '../../cluster/retry.ts';
 import { isRetriable } from '../../errors.ts';
 import { idleBackoffFactor } from '../../share/crowd.ts';
+import { bounded, throwIfAborted } from '../../waiting.ts';
 import { QueueContext, withRoleAdvice } from '../context.ts';
 import { toLeader } from '../status-topic.ts';
 import { unsupported } from '../unsupported.ts';
@@ -41,7 +42,8 @@ interface Submitted {
 
 interface RetryLimits {
   readonly timeoutMs: number;
-  readonly signal: AbortSignal;
+  readonly endsAttempt?: boolean | undefined;
+  readonly signal: AbortSignal | undefined;
   /** True for the long poll of an idle worker or listener. */
   readonly isWait?: boolean;
   mayCreate(): boolean;
@@ -113,7 +115,12 @@ export class JobOwner {
   }
 
   /** Repeats `attempt` while it fails retriably, and creates the queue if that is missing. */
-  async retry<T>(
+  retry<T>(attempt: (number: number) => Promise<T>, limits: RetryLimits): Promise<T> {
+    if (!limits.endsAttempt || limits.isWait) return this.#retry(attempt, limits);
+    return bounded(this.cluster, limits, ({ signal }) => this.#retry(attempt, { ...limits, signal }));
+  }
+
+  async #retry<T>(
     attempt: (number: number) => Promise<T>,
     { timeoutMs, signal, mayCreate, isWait }: RetryLimits,
   ): Promise<T> {
@@ -121,7 +128,13 @@ export class JobOwner {
     const deadlineMs = cluster.runtime.clock.monotonicMs() + timeoutMs;
     let isMissing = false;
     const prepared = (number: number) =>
-      isMissing ? this.#create().then(() => attempt(number)) : attempt(number);
+      isMissing
+        ? this.#create().then(() => {
+            // An abandoned attempt must not take the calls of the next one.
+            throwIfAborted(signal);
+            return attempt(number);
+          })
+        : attempt(number);
     try {
       return await retryUntil(cluster, deadlineMs, prepared, signal, {
         delayMs: (error, backoffMs) => {
