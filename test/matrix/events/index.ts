@@ -4,6 +4,7 @@ import { failoverWithBacklog, fullNode } from './backlogs.ts';
 import { pointInTime, restore } from './backups.ts';
 import { degraded } from './degraded.ts';
 import { dev } from './dev.ts';
+import { forwardedPort } from './forwarded.ts';
 import { forcedPromotion, plannedPromotion } from './promotions.ts';
 import { retention } from './retention.ts';
 import { rollingRestart, rollingUpgrade } from './rolling.ts';
@@ -15,6 +16,7 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   acls,
   tracing,
   dev,
+  forwarded: forwardedPort,
   restart: rollingRestart,
   upgrade: rollingUpgrade,
   degraded,
