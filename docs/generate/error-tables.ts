@@ -51,7 +51,7 @@ export function clientErrorTable(): string {
 const SRC = join(import.meta.dirname, '../../src');
 /** Files that mention error codes without returning them: client code, and the tables of all Kafka errors. */
 const NOT_SERVER_CODE =
-  /^(cli|client|mirror|streams|testing)\/|^protocol\/error-(table|advice)\.ts$|^transport\/kafka-client\.ts$/;
+  /^(cli|client|mirror|streams|testing)\/|^protocol\/error-(table|advice)\.ts$|^transport\/kafka\/kafka-client\.ts$/;
 
 /** Collects the error codes that appear in server code. A node cannot return any other code. */
 function returnedCodes(): ReadonlySet<string> {

@@ -64,7 +64,7 @@ export interface ClientOptions extends Partial<ClusterLimits>, EditionOption {
    * Opens all connections to the single bootstrap address, where the receiving node proxies them to the
    * target node. Use it when the nodes are not directly reachable, for example behind a reverse proxy or load
    * balancer. If the address belongs to a node, the client tries the other nodes directly while that node is
-   * down. By default, the client does this only for a node whose advertised address has failed, and warns.
+   * down. Without it, the client does this only for a node whose advertised address has failed. Default false.
    */
   readonly oneAddress?: boolean;
   /**

@@ -9,7 +9,6 @@ import type { SharedMessage, Timer } from '../../platform/ports.ts';
 import { encodeResponse } from '../../protocol/codec.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { ANNOUNCEMENT_CORRELATION_ID, Metadata } from '../../protocol/messages/metadata.ts';
-import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import { controllerFor, viewOf } from './cluster-view.ts';
 import type { BrokerContext } from './context.ts';
 import type { RequestContext } from './request-context.ts';
@@ -105,5 +104,8 @@ function announcementFor(
     topics: [],
   };
   const parts = encodeResponse(Metadata, ANNOUNCEMENT_CORRELATION_ID, response, PROTOCOL);
-  return { message: { parts, bytes: totalBytes(parts), framed: undefined }, controllerId };
+  return {
+    message: { parts, bytes: parts.reduce((sum, { length }) => sum + length, 0), framed: undefined },
+    controllerId,
+  };
 }
