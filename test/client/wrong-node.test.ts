@@ -19,7 +19,9 @@ test('a client that has reached the wrong node says so, and reconnects as soon a
   const client = new ClientMachine(world, 'app', cluster.bootstrap).client();
   const reasons: string[] = [];
   client.on('disconnected', ({ reason }) => reasons.push(reason));
-  const sent = client.producer().send({ topic: 't', value: '' });
+  const sent = client
+    .producer()
+    .sendMany([0, 1, 2].map((partition) => ({ topic: 't', partition, value: '' })));
   await world.run(world.nowMs + 300);
   expect(reasons[0]).toMatch(/^ws:\/\/n\d:7001 belongs to node \d, not node \d$/);
   refresh();

@@ -24,7 +24,8 @@ test('orphans count after a lost disk, and are deleted once the operator has con
   await world.settle(client.admin().createTopic({ name: 'gone', partitions: 1, configs: TIERED_TOPIC }));
   await world.settle(client.producer().send({ topic: 'gone', value: 'a' }));
   const segment = () => [...objects.keys()].find((name) => name.endsWith('.segment'));
-  expect(await world.runUntil(() => segment() !== undefined, 20_000)).toBe(true);
+  // The nodes claim and sweep a store only once its first upload is committed.
+  expect(await world.runUntil(() => image().remoteStoreId !== '', 20_000)).toBe(true);
 
   // Two processes of a lost disk have left claims, on a machine whose clock was ahead.
   const owners = `${segment()?.split('/', 2).join('/')}/owners`;
