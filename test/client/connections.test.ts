@@ -137,6 +137,21 @@ test('the return to an advertised address does not repeat a running job', async 
   expect(started).toBe(12);
 });
 
+test('a client stays with its cluster if another takes over the address of its bootstrap node', async () => {
+  const { connect, startOther, run, write, hosts, world, ends, wait } = await scene(3);
+  await startOther();
+  const client = connect();
+  await run(client.ping());
+  const { clusterId } = client.status();
+  hosts.n1 = 'other1';
+  world.network.resetConnections('app', 'n1');
+  await wait(2_000);
+  expect(await run(client.admin().describeCluster())).toMatchObject({ clusterId });
+  delete hosts.n1;
+  await write(client);
+  expect(await ends()).toEqual([1, 1, 1]);
+});
+
 test('bootstrap addresses of two clusters do not make a client alternate', async () => {
   const { connect, startOther, run, write } = await scene(3);
   await startOther();

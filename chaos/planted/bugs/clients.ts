@@ -55,4 +55,14 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     seedsMax: 1,
     test: { file: 'test/client/connections.test.ts', title: 'a client reads its own admin changes' },
   },
+  {
+    name: 'connections: a reused address changes the cluster',
+    row: 'the node directory',
+    file: 'src/client/cluster/node-directory.ts',
+    replace: 'isOfNode && direct',
+    by: 'false && direct',
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: { file: 'test/client/connections.test.ts', title: 'a client stays with its cluster' },
+  },
 ];

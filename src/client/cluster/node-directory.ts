@@ -355,10 +355,17 @@ export class NodeDirectory {
     return !this.#runtime.oneAddress || this.#isBootstrapANode;
   }
 
-  /** True if another bootstrap address still leads to the current cluster. The client would otherwise alternate. */
+  /**
+   * True if the current cluster may still be there, although a bootstrap address leads to another. An operator may point
+   * a load balancer at another cluster, but the address of a dead node can be reused by accident.
+   */
   #isContradicted(url: string): boolean {
-    return [...this.links].some(
-      (link) => link.isReady && this.isBootstrap(link.url) && baseOf(link.url) !== baseOf(url),
+    const base = baseOf(url);
+    const direct = [...this.#advertised.values()];
+    const isOfNode = !this.isRedirected && (this.#isBootstrapANode || direct.includes(base));
+    return (
+      (isOfNode && direct.some((each) => each !== base && this.#of(each).downSinceMs === undefined)) ||
+      [...this.links].some((link) => link.isReady && this.isBootstrap(link.url) && baseOf(link.url) !== base)
     );
   }
 
