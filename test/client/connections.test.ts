@@ -258,10 +258,11 @@ test('the connect timeout doubles for a busy node, and returns to normal with it
 
 test('a process that was frozen replaces a forgotten connection before it writes', async () => {
   const { world, program, run } = await scene(1);
-  const { client, block } = program('lambda');
+  const { client, machine } = program('lambda');
   const queue = client.queue('q');
   await run(queue.add(1));
-  await run(block(65_000));
+  // On a suspended machine, only the wall clock advances.
+  machine.wallOffsetMs += 65_000;
   world.network.strand('lambda', 'n1');
   expect(await run(queue.add(2, { timeoutMs: 2_000 }))).toMatchObject({ id: 'q-0-1' });
 });

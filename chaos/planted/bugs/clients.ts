@@ -53,7 +53,11 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     by: 'if (false) this',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/client/connections.test.ts', title: 'a client reads its own admin changes' },
+    test: {
+      file: 'test/client/connections.test.ts',
+      title: 'a client reads its own admin changes',
+      trips: 'does not host the topic',
+    },
   },
   {
     name: 'connections: a reused address changes the cluster',
