@@ -299,7 +299,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       warnUnconfirmed(
         this.#cluster,
         { bufferedBytes },
-        `${bufferedBytes} bytes of records or jobs; they may not have been written`,
+        `${bufferedBytes} bytes of records or jobs; their outcome is unknown`,
       );
   }
 

@@ -120,7 +120,7 @@ export class QueueEngine<V, R> {
       warnUnconfirmed(
         cluster,
         { queue },
-        `the last jobs or changes of ${queue}; they may not have been written`,
+        `the last jobs or changes of ${queue}; their outcome is unknown`,
       );
     await this.adder.close(left());
     await Promise.all(
