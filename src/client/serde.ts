@@ -109,8 +109,8 @@ const FOR_CLIENT = Symbol.for('odradek.forClient');
 
 /** Lets a serde take defaults from its client. The mark is on its functions, so a copy that overrides one is left alone. */
 export function inheriting<T>(serde: Serde<T>, variantFor: (client: JsonContext) => Serde<T>): Serde<T> {
-  for (const method of [serde.serialize, serde.deserialize])
-    Object.assign(method, { [FOR_CLIENT]: variantFor });
+  for (const method of Object.values(serde))
+    if (typeof method === 'function') Object.assign(method, { [FOR_CLIENT]: variantFor });
   return serde;
 }
 
@@ -147,7 +147,10 @@ export function forClient<S>(serde: S, client: JsonContext): S {
   const variantFor = serialize?.[FOR_CLIENT];
   if (!variantFor || variantFor !== deserialize?.[FOR_CLIENT]) return serde;
   const variant = variantFor(client);
-  return variant.serialize === serialize ? serde : { ...serde, ...variant };
+  const isOverridden = Object.entries(serde as object).some(
+    ([name, own]) => typeof own === 'function' && !own[FOR_CLIENT] && variant[name],
+  );
+  return isOverridden || variant.serialize === serialize ? serde : { ...serde, ...variant };
 }
 
 /** The keys and values of a producer without serializers: text is sent as UTF-8, bytes as they are. */

@@ -122,14 +122,21 @@ export class RegistryHttp {
       let rejection: SchemaRegistryError | undefined;
       let cause: unknown;
       for (const url of urls) {
+        const startMs = session?.time.clock.monotonicMs() ?? 0;
         try {
-          return await limited({ signal, timeoutMs, session }, async (signal) => {
-            if (clusterId && !this.#urls.includes(url)) await this.#checkCluster(url, clusterId, signal);
-            const response = await this.#fetch(`${url}${route}`, init, signal);
-            const result = await this.#resultOf<T>(url, method, response);
-            session?.onResponse(url, response.headers.get(CLUSTER_HEADER) ?? undefined);
-            return result;
-          });
+          return await limited(
+            { signal, timeoutMs: url === urls.at(-1) ? TIMEOUT_MS : timeoutMs, session },
+            async (signal) => {
+              if (clusterId && !this.#urls.includes(url)) await this.#checkCluster(url, clusterId, signal);
+              const response = await this.#fetch(`${url}${route}`, init, signal);
+              const result = await this.#resultOf<T>(url, method, response);
+              session?.onResponse(url, response.headers.get(CLUSTER_HEADER) ?? undefined);
+              // A load has several requests, and a slow registry needs the longer timeout for all of them.
+              if (session && session.time.clock.monotonicMs() - startMs < FAILOVER_MS / 2)
+                session.failures = 0;
+              return result;
+            },
+          );
         } catch (error) {
           if (!(error instanceof SchemaRegistryError)) cause = error;
           else if (clusterId && error.isOutage) rejection = error;

@@ -18,7 +18,7 @@ const CONTEXT_PATH = /(\/contexts\/[^/]+)?$/;
 export const PORTABLE_TIME: Time = { clock: browserClock, timers: workerdTimers };
 
 export class RegistrySession {
-  /** The requests that have failed at every URL since the last response. */
+  /** The requests that have failed at every URL since the last quick response. */
   failures = 0;
   #client: (JsonContext & Partial<Pick<ClientRuntime, 'realTime' | 'random'>>) | undefined;
   /** The cluster that the registry last named. */
@@ -45,6 +45,8 @@ export class RegistrySession {
     if (this.#nodes) return true;
     this.#client = client;
     this.#clusterGeneration = client.nodes?.generation ?? 0;
+    // Ids that were loaded without a client may belong to a former cluster at the client's address.
+    if (this.#lastUrl) this.route([this.#lastUrl]);
     return true;
   }
 
@@ -85,7 +87,6 @@ export class RegistrySession {
 
   /** Records a successful response, and the cluster that it named. */
   onResponse(url: string, clusterId: string | undefined): void {
-    this.failures = 0;
     this.#lastUrl = url;
     this.#namedId = clusterId ?? this.#namedId;
     this.#isOwn ||= clusterId !== undefined && clusterId === this.#nodes?.clusterId;

@@ -1,6 +1,7 @@
 /** Serdes whose registry fails, or whose cluster is replaced. */
 
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
 import { forClient } from '../../../src/client/serde.ts';
@@ -141,4 +142,23 @@ describe('another cluster', () => {
     nodes.clusterId = 'successor';
     expect(serde.prepare?.('bills')).toBeUndefined();
   });
+});
+
+test('a copy of a serde keeps its own methods for every client', () => {
+  const prepare = async () => {};
+  const serde = { ...avro({ registry: THIRD_PARTY, schema: BILL }), prepare };
+  for (const nodes of [fakeNodes(), fakeNodes()]) expect(forClient(serde, { nodes }).prepare).toBe(prepare);
+});
+
+test('a schema loads although every request takes longer than the failover', async () => {
+  const world = new SimWorld({ seed: 1 });
+  const { clock, timers } = world.node('app').platform;
+  const fetch = async () => {
+    await new Promise<void>((resolve) => timers.set(3_000, resolve));
+    return Response.json({ id: 1, schema: JSON.stringify(BILL) }, { headers: { 'odradek-cluster-id': 'a' } });
+  };
+  const client = { nodes: fakeNodes('a', 'ws://n1:1', 'ws://n2:1'), realTime: { clock, timers } };
+  const serde = forClient(avro({ registry: { url: 'http://n1:1/registry', fetch }, schema: BILL }), client);
+  await world.settle(Promise.resolve(serde.prepare?.('bills')), 30_000);
+  expect([...serde.serialize({ cents: 1 }, 'bills')]).toEqual([0, 0, 0, 0, 1, 2]);
 });

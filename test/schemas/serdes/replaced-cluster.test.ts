@@ -57,6 +57,15 @@ test('writes with an old id are rejected, and later ones register the schema aga
   expect([...(await stored('bills')), ...(await stored('jobs'))]).toEqual(Array(5).fill(value));
 });
 
+test('a serde that was prepared without a client does not use the id of the former cluster', async () => {
+  const { client, serde, replace, stored } = await setUp();
+  await serde.prepare?.('bills');
+  await replace();
+  await client.ping({ timeoutMs: 30_000 });
+  await client.producer({ value: serde }).send({ topic: 'bills', value });
+  expect(await stored('bills')).toEqual([value]);
+});
+
 test('an idle client and a later one use the ids of the new cluster', async () => {
   const { client, registry, serde, fresh, replace, stored } = await setUp();
   const read = { value: avro({ registry }) };
