@@ -117,11 +117,7 @@ export class QueueEngine<V, R> {
     const pending = Promise.all([this.#requester.close(), this.adder.drain(), ...this.#addingFlows]);
     await atMostUntil(runtime, deadlineMs, pending, signal);
     if (this.#addingFlows.size > 0 || this.adder.isPreparing || this.tracked.topicOf().hasCommands)
-      warnUnconfirmed(
-        cluster,
-        { queue },
-        `the last jobs or changes of ${queue}; their outcome is unknown`,
-      );
+      warnUnconfirmed(cluster, { queue }, `the last jobs or changes of ${queue}; their outcome is unknown`);
     await this.adder.close(left());
     await Promise.all(
       [this.#context, ...this.tracked.others.values()].map((context) => context.close(left())),

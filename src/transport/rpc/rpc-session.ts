@@ -41,7 +41,7 @@ import { RpcError } from './rpc-error.ts';
 import type { ClientAuthenticator, CredentialSource, Login, SendRequest } from './sasl-client.ts';
 
 /** What a client adds to the handshake. It rejects a server by closing its `RpcClient`. No method may throw. */
-export interface ClientHandshake {
+interface ClientHandshake {
   /** Replaces `connectTimeoutMs`. It applies to each round trip, so that a slow link gets the time that it needs. */
   timeoutMs(step: ConnectionStep): number;
   /** No credentials are sent until the result has resolved. */

@@ -5,7 +5,7 @@ import type { Parts } from './parts.ts';
 
 export type Limit = { readonly timeoutMs: number } | { readonly signal: AbortSignal };
 
-export const AT = { topic: 't', partition: 0, offset: 0 };
+const AT = { topic: 't', partition: 0, offset: 0 };
 export const RECORD = { topic: 't', key: 'k', value: '1' };
 const ACL = {
   permission: 'allow',

@@ -8,7 +8,7 @@ import { avro } from '../../../src/schemas/serdes/index.ts';
 import { count, streams } from '../../../src/streams/index.ts';
 import { type Deployment, TOPIC } from './deployment.ts';
 
-export interface Limit {
+interface Limit {
   readonly timeoutMs?: number;
 }
 
