@@ -21,11 +21,7 @@ function startSide(world: SimWorld, name: string, nodes: number, config?: Partia
     name,
   );
   cluster.startAll();
-  const machine = new ClientMachine(world, `${name}-client`, cluster.bootstrap, {
-    onTruncated: () => {},
-    recoveries: () => 0,
-    mayMove: true,
-  });
+  const machine = new ClientMachine(world, `${name}-client`, cluster.bootstrap);
   return {
     ...clientsOf(cluster, machine),
     /** Returns new clients that a planned switch does not redirect. */

@@ -121,6 +121,10 @@ describe('a planned switch', () => {
       const topicId = scene.target.image().topicIds.get('indexed');
       expect(await admin.describeTopics(['indexed'])).toMatchObject([{ topicId }]);
       expect(await reader.get('indexed', 'a')).toMatchObject({ value: 'a' });
+      // Both clients report the new cluster, which in other tests would be a false alarm.
+      expect(source.machine.machine.crashes.splice(0).map(String)).toEqual(
+        Array(2).fill('Error: a client reports the cluster as replaced'),
+      );
     }),
   );
 
