@@ -9,6 +9,7 @@ import {
 } from '../cluster/metadata/sections/backups.ts';
 import { neededByHeldCut } from '../cluster/metadata/sections/standby-cuts.ts';
 import { neededByStandbys } from '../cluster/metadata/sections/standbys.ts';
+import { isStateTopic } from '../cluster/metadata/state-topics.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -47,15 +48,15 @@ export function backupHolds(
 }
 
 /**
- * Delay topics and status topics are compacted within minutes, but a restore to a point in time needs the values that
- * they had between two backups. They keep those for as long as their queue keeps its finished jobs.
+ * Delay, status and state topics are compacted within minutes, but a restore to a point in time needs the values that
+ * they had between two backups. They keep those until the next backup, or as long as their queue keeps its finished jobs.
  */
 function uncompactedSinceMs(image: MetadataImage, topicId: string, nowWallMs: number): number | undefined {
   const topic = image.topics.get(topicId);
   // A topic with `max.compaction.lag.ms` has a deadline for erasing old values.
   if (!topic || Number.isSafeInteger(topic.config.maxCompactionLagMs)) return undefined;
   const queue = queueOf(image, topic);
-  if (queue === undefined && !topic.config.delay) return undefined;
+  if (queue === undefined && !topic.config.delay && !isStateTopic(image, topicId)) return undefined;
   const retentionMs = queue === undefined ? undefined : image.topicByName(queue)?.config.finishedRetentionMs;
   if (retentionMs !== undefined) return retentionMs > 0 ? nowWallMs - retentionMs : undefined;
   const backupMs = nextBackupStartMs(image, nowWallMs);

@@ -1,5 +1,6 @@
 import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
+import { isStateTopic } from '../cluster/metadata/state-topics.ts';
 import { boundedDisk } from '../platform/disk/bounded-disk.ts';
 import type { SyncLatency } from '../platform/disk/sync-latency.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
@@ -42,6 +43,7 @@ function policyOf({ image, link, tiering, jobs }: LogOwner, platform: Platform):
     mayJournal: () => image().featureLevel >= FEATURE_LEVEL.journal,
     maySalvage: () => image().featureLevel >= FEATURE_LEVEL.corruptRanges,
     remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
+    holdsState: (topicId) => isStateTopic(image(), topicId),
     ...holds,
     uncompactedFromOffset: (log, nowWallMs) =>
       Math.min(

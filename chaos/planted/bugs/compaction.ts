@@ -37,4 +37,14 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
       title: 'retained transactional records need no marker',
     },
   },
+  {
+    name: 'last commit marker before an abort compacted away',
+    row: 'a lagging replica learns the outcome of its open transaction',
+    file: 'src/storage/log/compaction/commit-runs.ts',
+    replace: 'if (!isCommit) this.#open.delete(producerId);',
+    by: 'if (!isCommit) return;',
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: { file: 'test/storage/log/dead-share.test.ts', title: 'learns its outcome after compaction' },
+  },
 ];

@@ -38,6 +38,8 @@ export interface LogContext {
   mayPad(): boolean;
   /** Returns whether a running backup needs a topic's records. */
   isHeld(topicId: string): boolean;
+  /** See `LogPolicy.holdsState`. */
+  holdsState(topicId: string): boolean;
   /** Returns the remote tier of a tiered partition. */
   remoteOf(topicId: string, partition: number): RemoteTier | undefined;
   /** Writes the offsets checkpoint for all logs. Calls made during a write share the next write. */

@@ -65,6 +65,8 @@ export interface LogPolicy {
     log: Pick<PartitionLog, 'topicId' | 'partition' | 'hasRoom'>,
     nowWallMs: number,
   ): number;
+  /** Returns whether a topic's readers want only its newest state, so that it is compacted early. */
+  holdsState?(topicId: string): boolean;
   /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
   mayPad(): boolean;
   /** Returns whether segment checkpoints may be written. */
@@ -217,6 +219,7 @@ export class LogDirectory {
       }),
       changedLogs: new Set(),
       mayPad: () => policy.mayPad(),
+      holdsState: (topicId) => policy.holdsState?.(topicId) ?? false,
       isHeld: (topicId) => policy.isHeld(topicId),
       remoteOf: (topicId, partition) => policy.remoteOf(topicId, partition),
       persistOffsets: () => this.#offsetsCheckpoint.run(),

@@ -120,6 +120,7 @@ export class PartitionLog {
       o.context,
       // Compaction would merge the empty batches of a gap with their neighbors.
       () => this.#isClosed || this.gaps.local.length > 0,
+      () => o.context.holdsState(o.topicId),
     );
     const trimmed = {
       name: this.name,
@@ -532,14 +533,19 @@ export class PartitionLog {
     await this.#deleteDropped();
   }
 
-  /** @internal Rolls the active segment of a compacted log after `segment.ms`. For use by the cleaner only. */
+  /** @internal Rolls a compacted log after `segment.ms`, or if much of it may be dead. For use by the cleaner only. */
   async rollIfIdle(nowWallMs: number): Promise<void> {
     const isUsable = () => this.#state.failed === undefined && !this.isTruncating && !this.#isClosed;
     if (isUsable()) await this.#reader.loadCreationTime();
     const isWaiting = this.cleaner.mayFreeJobs(this.logEndOffset, nowWallMs);
-    if (!isUsable() || !this.#state.rollIfIdle(nowWallMs, isWaiting)) return;
+    if (!isUsable()) return;
+    const isWanted = this.hasRoom && this.cleaner.wantsActiveSegment();
+    if (isWanted) this.#state.roll(nowWallMs);
+    else if (!this.#state.rollIfIdle(nowWallMs, isWaiting)) return;
     this.flusher.request();
     this.keys.onChange();
+    // Only a finished segment is compacted, so any other waits for the cleaner's next run.
+    if (isWanted) await this.writer.finishRolled();
   }
 
   /** Applies time-based and size-based retention once. `isStopping` cancels the copy of a segment's tail. */

@@ -162,7 +162,6 @@ export class Cleaner implements CleanerHost {
     for (const log of logs) {
       if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
       const keptSinceMs = this.#options.uncompactedSinceMs(log.topicId, nowWallMs);
-      // The next run compacts a segment that is rolled here, because the writer must finish it first.
       const part = await log
         .rollIfIdle(nowWallMs)
         .then(() =>

@@ -16,10 +16,13 @@ import type { ProducerEntry } from '../producer-states.ts';
 import { indexedBatch } from '../segment-index.ts';
 import type { AbortedTransaction } from '../transactions.ts';
 import type { BatchPacker } from './batch-packer.ts';
+import type { CommitRuns } from './commit-runs.ts';
 import type { OffsetMap } from './offset-map.ts';
 
 export interface CompactionRules {
   readonly newest: OffsetMap;
+  /** Set if superseded commit markers are removed at once. */
+  readonly commits?: CommitRuns | undefined;
   /**
    * The end of the offset range whose keys are in the offset map. The last record before it is always
    * retained, so a consumer that fetches from a removed offset always finds a later record. Later batches are
@@ -162,7 +165,10 @@ export class Compactor {
     const { producerId, producerEpoch, baseOffset, attributes } = header;
     const producer = this.#rules.producer(producerId);
     const holdsProducerEpoch = producer?.epoch === producerEpoch && producer.batches.length === 0;
-    if (!holdsProducerEpoch && this.#isPastDeleteHorizon(header)) {
+    if (
+      this.#rules.commits?.isSuperseded(header) ||
+      (!holdsProducerEpoch && this.#isPastDeleteHorizon(header))
+    ) {
       this.removedMarkers.add(baseOffset);
       return;
     }
@@ -210,7 +216,7 @@ export class AbortedBatches {
   }
 }
 
-function isControl({ attributes }: RecordBatchHeader): boolean {
+export function isControl({ attributes }: RecordBatchHeader): boolean {
   return (attributes & ATTRIBUTE.control) !== 0;
 }
 

@@ -39,15 +39,24 @@ export function dirtyPartOf(
       segment.endOffset > settledOffset || (segment.endOffset > cleanedOffset && isTooYoung(segment)),
   );
   const segments = end < 0 ? closed : closed.slice(0, end);
-  const dirtyBytes = bytesOf(segments.filter(({ endOffset }) => endOffset > cleanedOffset));
-  const endOffset = segments.at(-1)?.endOffset ?? 0;
-  const dirtyRecords = Math.max(0, endOffset - Math.max(cleanedOffset, segments[0]?.baseOffset ?? 0));
+  const { endOffset, dirtyBytes, dirtyRecords } = dirtySizeOf(segments, cleanedOffset);
   const dirtyRatio = dirtyBytes / Math.max(bytesOf(segments), 1);
   return { segments, endOffset, dirtyBytes, dirtyRecords, dirtyRatio };
 }
 
+/** Measures the uncompacted part of the first `segments` of a log. */
+export function dirtySizeOf(
+  segments: readonly Segment[],
+  cleanedOffset: number,
+): Pick<DirtyPart, 'endOffset' | 'dirtyBytes' | 'dirtyRecords'> {
+  const dirtyBytes = bytesOf(segments.filter(({ endOffset }) => endOffset > cleanedOffset));
+  const endOffset = segments.at(-1)?.endOffset ?? 0;
+  const dirtyRecords = Math.max(0, endOffset - Math.max(cleanedOffset, segments[0]?.baseOffset ?? 0));
+  return { endOffset, dirtyBytes, dirtyRecords };
+}
+
 /** A smaller log is not worth the syncs of an early compaction, which a node may have a thousand times. */
-const JOB_LOG_BYTES_MIN = 256 * 2 ** 10;
+export const EARLY_BYTES_MIN = 256 * 2 ** 10;
 /** The rate at which a log of jobs is rewritten if only few of its records change. */
 const JOB_LOG_BYTES_PER_MS = 64;
 
@@ -68,7 +77,7 @@ export function mayHoldFinishedJobs(
   { atWallMs, recordsKept }: LastCompaction,
   nowWallMs: number,
 ): boolean {
-  if (logBytes < JOB_LOG_BYTES_MIN || dirtyRecords <= 0) return false;
+  if (logBytes < EARLY_BYTES_MIN || dirtyRecords <= 0) return false;
   return 2 * dirtyRecords >= recordsKept || nowWallMs - atWallMs >= logBytes / JOB_LOG_BYTES_PER_MS;
 }
 

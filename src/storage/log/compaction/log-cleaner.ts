@@ -18,10 +18,12 @@ import type { LogWriter } from '../log-writer.ts';
 import { segmentBytesOf } from '../retention.ts';
 import { Segment } from '../segment.ts';
 import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segment-walk.ts';
+import { DeadShare } from './dead-share.ts';
 import {
   bytesOf,
   type DirtyPart,
   dirtyPartOf,
+  dirtySizeOf,
   groupsOf,
   type LastCompaction,
   mayHoldFinishedJobs,
@@ -71,6 +73,8 @@ export class LogCleaner {
   readonly #keys: KeyIndex;
   readonly #context: LogContext;
   readonly #isClosed: () => boolean;
+  readonly #holdsState: () => boolean;
+  readonly #deadShare = new DeadShare();
   #running: Promise<unknown> = Promise.resolve();
   /** The log's generation at the last survey, whose result a truncation invalidates. */
   #surveyedGeneration = 0;
@@ -89,6 +93,7 @@ export class LogCleaner {
     keys: KeyIndex,
     context: LogContext,
     isClosed: () => boolean,
+    holdsState: () => boolean,
   ) {
     this.#state = state;
     this.#files = files;
@@ -97,6 +102,7 @@ export class LogCleaner {
     this.#keys = keys;
     this.#context = context;
     this.#isClosed = isClosed;
+    this.#holdsState = holdsState;
   }
 
   /**
@@ -126,7 +132,9 @@ export class LogCleaner {
       return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs);
     };
     const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
-    const awaitsBackup = backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < POSTPONED_BYTES_MAX;
+    // For a backup, a log of state keeps the history that an ordinary log has in its active segment.
+    const postponedBytesMax = this.#holdsState() ? config.segmentBytes : POSTPONED_BYTES_MAX;
+    const awaitsBackup = backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < postponedBytesMax;
     // While a closed segment has to wait, rolling further ones early would only leave many small files.
     state.isCompactionPostponed = awaitsBackup || keptFromOffset < (closed.at(-1)?.endOffset ?? 0);
     const part = awaitsBackup ? backedUp : olderThan(0);
@@ -134,6 +142,7 @@ export class LogCleaner {
       part.dirtyBytes > 0
         ? part.dirtyRatio > config.minCleanableDirtyRatio ||
           this.mayFreeJobs(part.endOffset, nowWallMs) ||
+          this.#mayBeHalfDead(part.segments) ||
           (await this.#isOverdue(part, nowWallMs))
         : this.#hasExpiredTombstones(part, nowWallMs);
     return { ...part, isDue };
@@ -145,6 +154,23 @@ export class LogCleaner {
     if (!config.holdsJobCopies || isCompactionPostponed) return false;
     const dirtyRecords = endOffset - Math.max(cleanedOffset, logStartOffset);
     return mayHoldFinishedJobs(bytesOf(segments), dirtyRecords, this.#last, nowWallMs);
+  }
+
+  /**
+   * Returns whether the active segment of a log of state should be rolled and compacted now. While closed segments have
+   * to wait, each further one is as large as all of them, so that they stay few.
+   */
+  wantsActiveSegment(): boolean {
+    const { segments, active, cleanedOffset } = this.#state;
+    const { dirtyBytes } = dirtySizeOf(segments, cleanedOffset);
+    return active.sizeBytes > 0 && 2 * active.sizeBytes >= dirtyBytes && this.#mayBeHalfDead(segments);
+  }
+
+  #mayBeHalfDead(segments: readonly Segment[]): boolean {
+    const { cleanedOffset, config } = this.#state;
+    const { dirtyBytes, dirtyRecords } = dirtySizeOf(segments, cleanedOffset);
+    const sizes = { cleanBytes: bytesOf(segments) - dirtyBytes, dirtyBytes, dirtyRecords };
+    return this.#deadShare.mayBeHigh(sizes, config.minCleanableDirtyRatio) && this.#holdsState();
   }
 
   /** Compacts `part` until the offset map is full. Returns `undefined` if compaction was interrupted. */
@@ -211,7 +237,13 @@ export class LogCleaner {
     // The map also holds the keys of the last compacted batch: see `#mapKeys`.
     const mapped = part.segments.filter(({ endOffset }) => endOffset >= this.#state.cleanedOffset);
     const mapBytesMax = Math.min(bytesOf(mapped) * MAP_BYTES_PER_BYTE, MAP_BYTES_MAX);
-    const work = await host.begin({ directory, aborted, mapBytesMax, secret: host.secret() });
+    const work = await host.begin({
+      directory,
+      aborted,
+      mapBytesMax,
+      secret: host.secret(),
+      mergesCommits: this.#holdsState(),
+    });
     try {
       return await this.#cleanBy(work, part, nowWallMs, host);
     } finally {
@@ -260,6 +292,7 @@ export class LogCleaner {
     }
     this.#deleteHorizonMs = deleteHorizonMs;
     this.#last = { atWallMs: nowWallMs, recordsKept: sum.recordsKept };
+    this.#deadShare.onCompacted(part.dirtyBytes, sum);
     state.cleanedOffset = endOffset;
     return { fromOffset, endOffset, ...sum };
   }

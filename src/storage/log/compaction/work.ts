@@ -6,12 +6,14 @@
 import type { Disk } from '../../../platform/ports.ts';
 import { loadCodec, loadCompressor } from '../../../protocol/compression.ts';
 import { compressionOf, lastOffsetOf } from '../../../protocol/record-batch.ts';
+import { readMarker } from '../../../protocol/transaction-marker.ts';
 import { FilePool } from '../file-pool.ts';
 import { LogFiles } from '../log-files.ts';
 import type { ProducerEntry } from '../producer-states.ts';
 import { type ReadBatch, type ScanStart, type SegmentScan, scanSegment } from '../segment-scan.ts';
 import type { AbortedTransaction } from '../transactions.ts';
-import { AbortedBatches, type CompactionRules, mapKeys } from './compactor.ts';
+import { CommitRuns } from './commit-runs.ts';
+import { AbortedBatches, type CompactionRules, isControl, mapKeys } from './compactor.ts';
 import { OffsetMap } from './offset-map.ts';
 import { type NewSegment, SegmentRewrite, type WrittenSegment } from './segment-rewrite.ts';
 
@@ -22,9 +24,11 @@ export interface CompactionRun {
   /** The memory limit of the `OffsetMap`. */
   readonly mapBytesMax: number;
   readonly secret: Uint8Array;
+  /** Whether to remove the markers that `CommitRuns` finds. */
+  readonly mergesCommits?: boolean;
 }
 
-export interface RunRules extends Omit<CompactionRules, 'newest' | 'aborted' | 'producer'> {
+export interface RunRules extends Omit<CompactionRules, 'newest' | 'commits' | 'aborted' | 'producer'> {
   readonly producers: readonly ProducerEntry[];
 }
 
@@ -56,6 +60,7 @@ export class LocalWork implements CompactionWork {
   readonly #files: LogFiles;
   readonly #newest: OffsetMap;
   readonly #aborted: AbortedBatches;
+  readonly #commits: CommitRuns | undefined;
   #batches: readonly ReadBatch[] = [];
   #rules: CompactionRules | undefined;
   #rewrite: SegmentRewrite | undefined;
@@ -68,6 +73,7 @@ export class LocalWork implements CompactionWork {
     this.#files = new LogFiles(disk, this.#pool, run.directory);
     this.#newest = new OffsetMap(run.mapBytesMax, run.secret);
     this.#aborted = new AbortedBatches(run.aborted);
+    this.#commits = run.mergesCommits ? new CommitRuns() : undefined;
   }
 
   async read(baseOffset: number, from: ScanStart): Promise<SegmentScan> {
@@ -85,6 +91,7 @@ export class LocalWork implements CompactionWork {
   async mapKeys(fromOffset: number): Promise<number | undefined> {
     for (const { header, batch } of this.#batches) {
       if (lastOffsetOf(header) < fromOffset) continue;
+      if (isControl(header)) this.#commits?.add(header, readMarker(batch)?.isCommit === true);
       if (!mapKeys(this.#newest, header, batch, this.#aborted)) return header.baseOffset;
     }
     return undefined;
@@ -93,7 +100,13 @@ export class LocalWork implements CompactionWork {
   async decide({ producers, ...rules }: RunRules): Promise<void> {
     const byId = new Map(producers.map((producer) => [producer.producerId, producer]));
     const { aborted } = this.#run;
-    this.#rules = { ...rules, aborted, newest: this.#newest, producer: (id) => byId.get(id) };
+    this.#rules = {
+      ...rules,
+      aborted,
+      newest: this.#newest,
+      commits: this.#commits,
+      producer: (id) => byId.get(id),
+    };
   }
 
   async open(segment: NewSegment): Promise<void> {
