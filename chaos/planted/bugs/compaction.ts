@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Bugs in log compaction. */
+/** Bugs in the rewriting of segments, by compaction or retention. */
 export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'newest record compacted away',
@@ -46,5 +46,18 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     scenario: 'scripted',
     seedsMax: 1,
     test: { file: 'test/storage/log/dead-share.test.ts', title: 'learns its outcome after compaction' },
+  },
+  {
+    name: 'segment shifted before its progress is durable',
+    row: 'retention on a full disk survives a power loss',
+    file: 'src/storage/log/segment-shift.ts',
+    replace: 'await this.#disk.syncDir(this.#directory);\n    const file =',
+    by: 'const file =',
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: {
+      file: 'test/storage/log/retention-by-size.test.ts',
+      title: 'survives a power failure at every step',
+    },
   },
 ];

@@ -1,6 +1,6 @@
 /** The objects and settings that all logs of one directory share. */
 
-import type { Clock, Disk, Logger } from '../../platform/ports.ts';
+import type { Clock, Disk, Logger, Timers } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import type { FilePool } from './file-pool.ts';
 import type { FreeSpace } from './free-space.ts';
@@ -17,6 +17,7 @@ import type { TailBudget } from './tail-cache.ts';
 export interface LogContext {
   readonly disk: Disk;
   readonly clock: Clock;
+  readonly timers: Timers;
   readonly logger: Logger;
   readonly events: LogEvents;
   readonly limits: LogLimits;
@@ -36,6 +37,8 @@ export interface LogContext {
    * format slightly, because they pad the segment to a whole disk block.
    */
   mayPad(): boolean;
+  /** See `LogPolicy.mayShift`. */
+  mayShift(): boolean;
   /** Returns whether a running backup needs a topic's records. */
   isHeld(topicId: string): boolean;
   /** See `LogPolicy.holdsState`. */

@@ -69,6 +69,8 @@ export interface LogPolicy {
   holdsState?(topicId: string): boolean;
   /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
   mayPad(): boolean;
+  /** Returns whether retention may move records within a segment's file. Defaults to false. */
+  mayShift?(): boolean;
   /** Returns whether segment checkpoints may be written. */
   mayCheckpoint(): boolean;
   /** Returns whether small writes may go to the journal. */
@@ -198,6 +200,7 @@ export class LogDirectory {
     this.#context = {
       ...shared,
       clock,
+      timers,
       journal,
       slabs: this.slabs,
       budget: new TailBudget(limits.tailCacheBytesMax),
@@ -218,6 +221,7 @@ export class LogDirectory {
         tables: (kind) => Array.from(this.#logs.values(), (log) => log.producerTable(kind)),
       }),
       changedLogs: new Set(),
+      mayShift: () => policy.mayShift?.() ?? false,
       mayPad: () => policy.mayPad(),
       holdsState: (topicId) => policy.holdsState?.(topicId) ?? false,
       isHeld: (topicId) => policy.isHeld(topicId),

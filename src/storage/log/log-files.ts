@@ -30,7 +30,7 @@ export interface DirectoryListing {
   readonly hasCheckpoint: boolean;
   readonly hasKeyFiles: boolean;
   readonly gaps: GapFiles;
-  /** True if a crash left temporary files or an unfinished segment swap. */
+  /** True if a crash left temporary files or an unfinished segment swap or shift. */
   readonly isUnfinished: boolean;
 }
 
@@ -66,7 +66,7 @@ export class LogFiles {
       hasCheckpoint: names.includes(CHECKPOINT_FILE),
       hasKeyFiles: names.some((name) => name.endsWith('.keys')),
       gaps: gapsIn(names),
-      isUnfinished: names.some((name) => name.endsWith('.tmp') || name.endsWith('.swap')),
+      isUnfinished: names.some((name) => /\.(tmp|swap|shift)$/.test(name)),
     };
   }
 

@@ -20,6 +20,7 @@ import { Segment } from './segment.ts';
 import type { SegmentCheckpoint } from './segment-checkpoint.ts';
 import { indexedBatch } from './segment-index.ts';
 import { inspectCorruption, scanSegment } from './segment-scan.ts';
+import { SegmentShift } from './segment-shift.ts';
 import { Tail } from './tail-cache.ts';
 import { noTransactions } from './transactions.ts';
 
@@ -125,6 +126,7 @@ class Recovery {
       const { disk, pool } = this.#options.context;
       await SegmentSwap.finishAll(disk, pool, this.#files.directory);
       await this.#files.removeTemporaryFiles();
+      await SegmentShift.finishAll(disk, this.#files.directory);
       listing = await this.#files.list();
     }
     this.#bases = listing.segments;

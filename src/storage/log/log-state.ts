@@ -130,7 +130,7 @@ export class LogState {
   isOnlyCopy = false;
   /** True if the latest append was made as a follower. Only followers write with direct I/O. */
   isFollowing = false;
-  /** A promise that is pending while compaction swaps segment files. Reads from disk wait for it. */
+  /** A promise that is pending while compaction or a trim replaces segment files. Reads from disk wait for it. */
   replacing: Promise<void> | undefined;
   /**
    * The number of times that compaction or a trim has replaced segments of this log. A read that fails while

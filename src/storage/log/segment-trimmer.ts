@@ -3,10 +3,13 @@
  *
  * The log start offset and a producer snapshot at the tail's base offset are durable before the tail gets its name.
  * If a crash leaves both files, recovery therefore deletes the old one like any other segment below the log start.
+ *
+ * If the copy does not fit, the tail moves within its file instead (`segment-shift.ts`). Reads from disk wait for that.
  */
 
 import { assert } from '../../platform/assert.ts';
 import { DiskError } from '../../platform/ports.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { lastOffsetOf } from '../../protocol/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
 import { isDiskFull, unlessFull } from './file-helpers.ts';
@@ -20,6 +23,7 @@ import { excessBytesOf, isWorthTrimming } from './retention.ts';
 import { Segment } from './segment.ts';
 import { type IndexEntry, indexedBatch, SegmentIndex } from './segment-index.ts';
 import { type ReadBatch, scanSegment } from './segment-scan.ts';
+import { SegmentShift } from './segment-shift.ts';
 import { Interrupted, Walk } from './segment-walk.ts';
 
 /** Recovery deletes `.tmp` files. */
@@ -36,8 +40,8 @@ interface TrimmedLog {
   requestFlush(): void;
 }
 
-/** A complete copy of the batches that a trim keeps. */
-interface CopiedTail {
+/** Describes the batches that a trim keeps. */
+interface KeptTail {
   readonly index: SegmentIndex;
   /** The producer snapshot at the tail's base offset. */
   readonly producers: Uint8Array;
@@ -103,7 +107,11 @@ export class SegmentTrimmer {
       state.failed !== undefined ||
       state.truncation !== undefined ||
       state.generation !== generation;
-    const trimming = this.#trim(nowWallMs, new Walk(this.#reader, { after: async () => {} }, isCancelled));
+    const trimming = this.#trim(
+      nowWallMs,
+      new Walk(this.#reader, { after: async () => {} }, isCancelled),
+      isStopping,
+    );
     this.#running = trimming.catch(() => {});
     try {
       return await trimming;
@@ -127,7 +135,7 @@ export class SegmentTrimmer {
     return `${this.#files.directory}/${TAIL_FILE}`;
   }
 
-  async #trim(nowWallMs: number, walk: Walk): Promise<boolean> {
+  async #trim(nowWallMs: number, walk: Walk, isStopping: () => boolean): Promise<boolean> {
     const state = this.#state;
     const [segment] = state.segments;
     if (segment === undefined || walk.isCancelled()) return false;
@@ -143,15 +151,23 @@ export class SegmentTrimmer {
     // The segment still has unwritten batches, so the next check trims it.
     if (state.rolled.some((rolled) => rolled.segment === segment)) return false;
     walk.check([segment]);
-    await this.#checkRoom(segment.sizeBytes - first.position);
+    const shortage = await this.#shortageOf(segment.sizeBytes - first.position);
+    if (shortage && !this.#context.mayShift()) throw shortage;
     try {
-      const tail = await this.#copy(segment, first.offset, nowWallMs, walk);
+      // A shift reads only the file, and no journal entry may refer to its old positions.
+      if (shortage) await this.#writer.releaseJournal();
+      const tail = await (shortage
+        ? this.#scan(segment, first.offset, nowWallMs, walk)
+        : this.#copy(segment, first.offset, nowWallMs, walk));
       await this.#writer.exclusively(async () => {
         // During the copy, the limit may have been raised or a backup may have begun.
         const now = this.#log.retention();
         if (now.config.retentionBytes !== config.retentionBytes || now.endOffset < first.offset)
           throw new Interrupted();
-        await this.#replace(segment, tail, walk);
+        await this.#advanceStart(segment, tail, walk);
+        if (shortage) await this.#shift(segment, tail.index, isStopping);
+        else await this.#replace(segment, tail.index, walk);
+        await this.#files.writeIndex(tail.index.baseOffset, tail.index.encode()).catch(unlessFull);
       });
       return true;
     } catch (error) {
@@ -160,8 +176,30 @@ export class SegmentTrimmer {
     }
   }
 
-  /** Copies the batches from `offset` on. The earlier batches are read too, for the state of their producers. */
-  async #copy(segment: Segment, offset: number, nowWallMs: number, walk: Walk): Promise<CopiedTail> {
+  async #copy(segment: Segment, offset: number, nowWallMs: number, walk: Walk): Promise<KeptTail> {
+    const file = await this.#context.disk.open(this.#tailPath, { create: true });
+    try {
+      await file.truncate(0);
+      return await this.#scan(segment, offset, nowWallMs, walk, async (position, batches, leftBytes) => {
+        // Appends to other logs use up space during the copy.
+        const shortage = await this.#shortageOf(leftBytes);
+        if (shortage) throw shortage;
+        // An fsync of many megabytes at the end would occupy the disk and delay produce requests.
+        await file.writeDurably(position, batches);
+      });
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** Verifies and indexes the batches from `offset` on. The earlier batches are read too, for the state of their producers. */
+  async #scan(
+    segment: Segment,
+    offset: number,
+    nowWallMs: number,
+    walk: Walk,
+    onKept?: (position: number, batches: readonly Uint8Array[], leftBytes: number) => Promise<void>,
+  ): Promise<KeptTail> {
     const { baseOffset } = segment;
     const snapshot = await this.#files.readSnapshot(baseOffset);
     const producers = this.#state.producers.replacedBy(snapshot?.producers ?? []);
@@ -174,44 +212,39 @@ export class SegmentTrimmer {
         return 'stop';
       }),
     );
-    const file = await this.#context.disk.open(this.#tailPath, { create: true });
-    try {
-      await file.truncate(0);
-      for await (const _ of steps) {
-        const position = index?.sizeBytes ?? 0;
-        const kept: Uint8Array[] = [];
-        for (const { header, batch } of read.splice(0)) {
-          leftBytes -= batch.length;
-          if (lastOffsetOf(header) < offset) {
-            producers.update(header, batch, nowWallMs);
-            continue;
-          }
-          index ??= new SegmentIndex(header.baseOffset, this.#state.config.indexIntervalBytes);
-          index.add(indexedBatch(header, batch, nowWallMs));
-          kept.push(batch);
+    for await (const _ of steps) {
+      const position = index?.sizeBytes ?? 0;
+      const kept: Uint8Array[] = [];
+      for (const { header, batch } of read.splice(0)) {
+        leftBytes -= batch.length;
+        if (lastOffsetOf(header) < offset) {
+          producers.update(header, batch, nowWallMs);
+          continue;
         }
-        if (index === undefined) continue;
-        const bytes = index.sizeBytes - position;
-        // Appends to other logs use up space during the copy.
-        await this.#checkRoom(bytes + leftBytes);
-        // An fsync of many megabytes at the end would occupy the disk and delay produce requests.
-        await file.writeDurably(position, kept);
+        index ??= new SegmentIndex(header.baseOffset, this.#state.config.indexIntervalBytes);
+        index.add(indexedBatch(header, batch, nowWallMs));
+        kept.push(batch);
       }
-    } finally {
-      await file.close();
+      if (index) await onKept?.(position, kept, index.sizeBytes - position + leftBytes);
     }
     assert(index?.endOffset === segment.endOffset, 'a tail ends where its segment ends');
     return { index, producers: encodeProducers({ producers: producers.entries(), aborted: [] }) };
   }
 
-  async #replace(segment: Segment, { index, producers }: CopiedTail, walk: Walk): Promise<void> {
-    const state = this.#state;
-    const { baseOffset, endOffset, sizeBytes } = index;
+  async #advanceStart(
+    segment: Segment,
+    { index: { baseOffset }, producers }: KeptTail,
+    walk: Walk,
+  ): Promise<void> {
     walk.check([segment]);
-    state.advanceStart(baseOffset);
+    this.#state.advanceStart(baseOffset);
     await this.#context.persistOffsets();
     await this.#files.writeSnapshot(baseOffset, producers);
     walk.check([segment]);
+  }
+
+  async #replace(segment: Segment, index: SegmentIndex, walk: Walk): Promise<void> {
+    const { baseOffset } = index;
     try {
       await this.#context.disk.rename(this.#tailPath, pathOf(this.#files.directory, baseOffset, '.log'));
       await this.#files.syncDirectory();
@@ -220,9 +253,49 @@ export class SegmentTrimmer {
       await this.#removeUnused(baseOffset);
       throw error;
     }
+    this.#adopt(segment, index);
+    // Only the checkpointed log start resolves the overlap of the two files, and a reset withdraws that entry.
+    // The old file therefore goes before any queued reset can run.
+    await this.#files.removeSegment(segment.baseOffset);
+    await this.#files.syncDirectory();
+  }
+
+  /** A shift cannot be undone, so the log adopts the tail first. A truncation or reset waits for the writer's lock. */
+  async #shift(segment: Segment, index: SegmentIndex, isStopping: () => boolean): Promise<void> {
+    const { disk, pool, timers, limits } = this.#context;
+    const { directory } = this.#files;
+    const { baseOffset, sizeBytes } = index;
+    const path = pathOf(directory, segment.baseOffset, '.log');
+    const shift = new SegmentShift(disk, directory, {
+      baseOffset,
+      sizeBytes,
+      distanceBytes: segment.sizeBytes - sizeBytes,
+    });
+    let done = (): void => {};
+    this.#state.replacing = new Promise((resolve) => (done = resolve));
+    this.#adopt(segment, index);
+    for (;;) {
+      try {
+        await this.#files.removeIndex(segment.baseOffset);
+        await shift.begin(path);
+        pool.forget(path);
+        await shift.finish();
+        break;
+      } catch (cause) {
+        // The log is unreadable until recovery has completed the shift, so this error stops the node.
+        if (!isDiskFull(cause) || isStopping())
+          throw new Error(`cannot move the retained records of ${this.#log.name}`, { cause });
+        await sleep(timers, limits.diskFullRetryMs);
+      }
+    }
+    this.#state.replacing = undefined;
+    done();
+  }
+
+  #adopt(segment: Segment, { baseOffset, endOffset, sizeBytes, maxTimestamp }: SegmentIndex): void {
     const tail = Segment.ofFile(baseOffset, endOffset, sizeBytes, segment.appendedWallMs);
-    tail.maxTimestamp = index.maxTimestamp;
-    state.trimFirst(tail);
+    tail.maxTimestamp = maxTimestamp;
+    this.#state.trimFirst(tail);
     const freedBytes = segment.sizeBytes - sizeBytes;
     this.#context.logger.info(
       { name: this.#log.name, offset: baseOffset, freedBytes, keptBytes: sizeBytes },
@@ -230,11 +303,6 @@ export class SegmentTrimmer {
     );
     this.#context.events.trimmedBytes.add(freedBytes);
     this.#warnedBytes = undefined;
-    // Only the checkpointed log start resolves the overlap of the two files, and a reset withdraws that entry.
-    // The old file therefore goes before any queued reset can run.
-    await this.#files.removeSegment(segment.baseOffset);
-    await this.#files.syncDirectory();
-    await this.#files.writeIndex(baseOffset, index.encode()).catch(unlessFull);
   }
 
   /**
@@ -247,12 +315,13 @@ export class SegmentTrimmer {
     });
   }
 
-  async #checkRoom(bytes: number): Promise<void> {
+  async #shortageOf(bytes: number): Promise<TailTooLarge | undefined> {
     const space = await this.#context.disk.space(this.#files.directory).catch(() => undefined);
     // If the free space cannot be measured, a failed write reports the full disk.
-    if (space === undefined) return;
+    if (space === undefined) return undefined;
     const roomBytes = Math.floor(space.usableBytes * FREE_SPACE_SHARE_MAX);
-    if (bytes > roomBytes) throw new TailTooLarge(`${bytes} bytes must be copied, but only ${roomBytes} fit`);
+    if (bytes <= roomBytes) return undefined;
+    return new TailTooLarge(`${bytes} bytes must be copied, but only ${roomBytes} fit`);
   }
 
   #warn({ message: reason }: Error): void {

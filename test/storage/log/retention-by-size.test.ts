@@ -72,8 +72,9 @@ describe('an oversized segment', () => {
     },
   );
 
-  test('stays complete if its tail does not fit, with one warning', async () => {
+  test('stays complete if its tail does not fit and the feature level forbids a shift, with one warning', async () => {
     const { node, log, retain, fillDisk, files, lines } = await filled();
+    node.policy.mayShift = () => false;
     await fillDisk();
     await retain(20);
     await retain(20);
@@ -169,8 +170,9 @@ describe('an oversized segment', () => {
     await expectRecordsFrom(node, await node.reopenLog('power'), 80, 95);
   });
 
-  test('serves reads and searches by time at every step of a trim', async () => {
-    const { node, directory, log, limitTo } = await filled();
+  test.each(['copy', 'shift'])('serves reads and searches by time at every step of a %s', async (kind) => {
+    const { node, directory, log, limitTo, fillDisk } = await filled();
+    if (kind === 'shift') await fillDisk();
     limitTo(10);
     let isDone = false;
     const trimming = directory.applyRetention(0).finally(() => {
@@ -227,6 +229,65 @@ describe('an oversized segment', () => {
     const { node, log, retain } = await filled();
     await retain(80);
     expect([log.logStartOffset, await node.settle(log.expiringOffset(0, 0.5))]).toEqual([0, 60]);
+  });
+});
+
+describe('a tail that does not fit into the free space', () => {
+  /** Runs a trim until its shift has begun. */
+  async function shifting(batches: number, options: Parameters<typeof filled>[0] = {}) {
+    const scene = await filled(options);
+    await scene.fillDisk();
+    scene.limitTo(batches);
+    const trimming = scene.directory.applyRetention(0);
+    expect(await scene.node.world.runUntil(() => scene.files('.shift').length > 0, 1000)).toBe(true);
+    return { ...scene, trimming };
+  }
+
+  test.each([20, 75])('of %i batches moves without a free byte, and appends resume', async (batches) => {
+    const { node, log, trimming, lines } = await shifting(batches);
+    node.node.disk.capacityBytes = node.node.disk.usedBytes;
+    await node.settle(trimming);
+    expect([log.sizeBytes, lines(NO_ROOM)]).toEqual([batches * BATCH_BYTES, []]);
+    expect(await node.world.runUntil(() => log.hasRoom, 2000)).toBe(true);
+    log.appendAsLeader(record(RECORDS), 1, 0);
+    await node.sync(log);
+    await expectRecordsFrom(node, log, RECORDS - batches, RECORDS + 1);
+    await expectRecordsFrom(node, await node.reopenLog('power'), RECORDS - batches, RECORDS + 1);
+  });
+
+  test.each(['process', 'power'] as const)(
+    'survives a %s failure at every step, and another in recovery',
+    async (kind) => {
+      const optionsAt = (offset: number) => ({ producerId: offset, producerEpoch: 0, baseSequence: 0 });
+      for (let steps = 0, isDone = false; !isDone; steps++) {
+        const { node, files } = await shifting(70, { seed: steps + 1, optionsAt });
+        for (let i = 0; i < steps; i++) await node.world.step();
+        isDone = files('30.index').length > 0;
+        node.crash(kind);
+        const [found] = files('.shift');
+        void node.openDirectory();
+        await node.world.runUntil(() => files('.shift')[0] !== found, 100);
+        const log = await node.reopenLog('power');
+        await expectRecordsFrom(node, log, 30);
+        expect([log.failed, log.producers().length, files('.shift')]).toEqual([undefined, RECORDS, []]);
+      }
+    },
+  );
+
+  test.each(['write', 'rename'] as const)(
+    'continues after a %s has found the disk full',
+    async (operation) => {
+      const { node, log, trimming } = await shifting(70);
+      node.node.disk.inject({ operation, code: 'ENOSPC', path: '.shift' });
+      await node.settle(trimming);
+      await expectRecordsFrom(node, log, 30);
+    },
+  );
+
+  test.each(['truncateTo', 'resetTo'] as const)('moves before %s takes effect', async (method) => {
+    const { node, log, trimming } = await shifting(70, { highWatermark: 90 });
+    await node.settle(Promise.all([trimming, log[method](95)]));
+    await expectRecordsFrom(node, await node.reopenLog('power'), method === 'resetTo' ? 95 : 30, 95);
   });
 });
 

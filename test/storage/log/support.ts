@@ -54,6 +54,7 @@ function config(changes: Partial<LogConfig> = {}): LogConfig {
 export const PERMIT_ALL: LogPolicy = {
   mayCompact: () => true,
   confirmCompaction: async () => true,
+  mayShift: () => true,
   mayPad: () => true,
   mayCheckpoint: () => true,
   mayJournal: () => true,
