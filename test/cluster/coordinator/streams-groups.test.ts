@@ -239,9 +239,12 @@ describe('the partition count', () => {
     ]);
   });
 
-  it('of an existing internal topic must match the topology', () => {
+  it('of an existing repartition topic stays, but must match its changelogs', () => {
     create('lines', 2);
     create('words', 7);
+    const { missing } = resolved(WORD_COUNT);
+    expect(missing).toMatchObject([{ partitions: 7 }]);
+    create(missing[0].name, 2);
     expect(resolved(WORD_COUNT).status).toMatchObject([
       { statusCode: STREAMS_STATUS.incorrectlyPartitionedTopics, statusDetail: 'words needs 2 partitions' },
     ]);

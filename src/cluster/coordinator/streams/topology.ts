@@ -74,8 +74,33 @@ export function topologyProblem(topology: StreamsTopology): string | undefined {
   return ids.size < topology.subtopologies.length ? 'two subtopologies have the same id' : undefined;
 }
 
-/** Resolves a topology against the existing topics. */
+/**
+ * Resolves a topology against the existing topics. A repartition topic keeps its partition count when an input grows,
+ * because keys still reach their state through it.
+ */
 export function resolveTopology(topology: StreamsTopology, topics: Topics): ResolvedTopology {
+  const fits = ({ status }: ResolvedTopology) =>
+    status[0]?.statusCode !== STREAMS_STATUS.incorrectlyPartitionedTopics;
+  const derived = resolveAsDeclared(topology, topics);
+  if (fits(derived) || topology.subtopologies.some(usesInputAsChangelog)) return derived;
+  const subtopologies = topology.subtopologies.map((subtopology) => ({
+    ...subtopology,
+    repartitionSourceTopics: subtopology.repartitionSourceTopics.map((topic) => ({
+      ...topic,
+      partitions: topic.partitions || (topics.topicByName(topic.name)?.partitions.length ?? 0),
+    })),
+  }));
+  const kept = resolveAsDeclared({ ...topology, subtopologies }, topics);
+  return fits(kept) ? kept : derived;
+}
+
+/** No changelog of such a table of Kafka Streams shows that its keys have moved. */
+function usesInputAsChangelog(subtopology: Subtopology): boolean {
+  const sources = new Set(sourcesOf(subtopology));
+  return subtopology.stateChangelogTopics.some(({ name }) => sources.has(name));
+}
+
+function resolveAsDeclared(topology: StreamsTopology, topics: Topics): ResolvedTopology {
   const partitions = new Partitions(topology, topics);
   const sources = topology.subtopologies.map((subtopology) => ({
     subtopologyId: subtopology.subtopologyId,
