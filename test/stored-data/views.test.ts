@@ -52,7 +52,7 @@ test('what an application with views stores keeps its form', async () => {
   const mark = headers.find(({ key }) => key === 'odradek.view')?.value ?? new Uint8Array();
   expect(new TextDecoder().decode(mark)).toMatch(/^app out \w+\.0 \uFDD0\{"id":7\}$/);
   const commits = await t.run(t.admin.fetchOffsets('app'));
-  const words = commits.map(({ metadata }) => metadata?.replace(/:\d+ /g, ':N ').replace(/ @.*/, ''));
+  const words = commits.map(({ metadata }) => metadata?.replace(/:\d+ /g, ':N ').replace(/ #.*/, ''));
   expect(words.sort()).toMatchInlineSnapshot(`
     [
       "streams/1  15vttj0:j5grt8:N 1hoikit:rlt0ie:N >15vttj0=15vttj0,1hoikit=ur7zps,zulx11=1aqz46b,ph78o0=kxx3vw +refreshed",

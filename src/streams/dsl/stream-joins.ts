@@ -4,8 +4,10 @@ import { checkedLater, oneOf } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { toIds } from '../operators/key-conversion.ts';
 import { currentRowJoin, sortedTableJoin, tableLookupJoin } from '../operators/lookup-join.ts';
+import { repartition } from '../operators/repartition.ts';
 import { type JoinInterval, type JoinKind, streamJoin } from '../operators/stream-join.ts';
 import type { Lookup } from '../operators/tables.ts';
+import type { Operator } from '../topology/node.ts';
 import type { JoinWindow, TableJoinOptions } from './api.ts';
 import {
   CLOSING_RULES,
@@ -48,8 +50,8 @@ export function joinTable(flow: Flow, kind: JoinKind, args: JoinArguments): Flow
     });
     const { table: mode, grace, idle } = options as TableJoinOptions;
     const join = { name, kind, table: other.lookup, joiner };
-    const inputs = [byKey(flow, name, types), other.versions];
     if (other.order === 'sorted' && mode !== 'loaded') {
+      const inputs = [byKey(flow, name, types), other.versions];
       const store = graph.store(name, 'join with an ordered table');
       const operator = sortedTableJoin(join, timingOf(options as ClosingOptions));
       return resultOf(flow, graph.add({ label, inputs, store, keyed: true, operator }), types, {
@@ -66,6 +68,7 @@ export function joinTable(flow: Flow, kind: JoinKind, args: JoinArguments): Flow
       mode,
       grace === undefined ? undefined : msOf('grace', grace),
     );
+    const inputs = [byKey(ableToWait(flow, other, name, operator), name, types), other.versions];
     return resultOf(flow, graph.add({ label, inputs, keyed: true, operator }), types);
   }
   const table = graph.globalTables.find((spec) => spec === other);
@@ -81,6 +84,24 @@ export function joinTable(flow: Flow, kind: JoinKind, args: JoinArguments): Flow
   const inputs = [step(graph, flow.port, toIds(types))];
   const port = graph.add({ label, inputs, globalTopic: table.topic, operator });
   return resultOf(flow, port, types, { partitioned: flow.traits.partitioned });
+}
+
+/**
+ * A topic that feeds a table cannot pause for it, so the records of the stream wait in a topic of their own. That requires
+ * the edition, because a further topic prevents a rolling upgrade, and may lack an ACL.
+ */
+function ableToWait(flow: Flow, table: TableChain, name: string, operator: Operator): Flow {
+  const { graph, port, traits } = flow;
+  const join = { label: name, inputs: [port, table.versions], operator };
+  if (!traits.partitioned || !graph.wouldRace(join, table.order === 'timestamps')) return flow;
+  if (graph.client.edition === undefined) {
+    graph.racingJoins.push(name);
+    return flow;
+  }
+  return {
+    ...flow,
+    port: repartition(graph, port, graph.unusedRepartitionName(`${name}-waiting`), { onlyDelays: true }),
+  };
 }
 
 function intervalOf(window: JoinWindow): JoinInterval {

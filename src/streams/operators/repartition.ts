@@ -21,6 +21,8 @@ const MICROS_HEADER = '__us';
 
 interface RepartitionOptions {
   readonly partitions?: number | undefined;
+  /** See `Source.onlyDelays`. */
+  readonly onlyDelays?: boolean;
   /** Returns the partition of a value, or undefined for that of its key. */
   readonly partitionOf?: (value: unknown) => number | undefined;
 }
@@ -36,7 +38,13 @@ export function repartition(graph: Graph, input: Port, name: string, options: Re
     sink: { topic, internal: true },
     operator: writer(topic, options),
   });
-  const source: Source = { topic, internal, prepare: () => undefined, decode };
+  const source: Source = {
+    topic,
+    internal,
+    onlyDelays: options.onlyDelays ?? false,
+    prepare: () => undefined,
+    decode,
+  };
   return graph.add({ label: 'source', inputs: [], source, operator: (_, emit) => [emit] });
 }
 

@@ -3,6 +3,7 @@
 import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
+import { extendEnds } from '../../protocol/progress.ts';
 import type { ProcessingError } from '../errors.ts';
 import { isWatermark, lowestTime, NEVER, type Progress } from '../topology/clocks.ts';
 import type { ProgressTable } from '../topology/progress-table.ts';
@@ -10,7 +11,15 @@ import type { Route } from '../topology/route.ts';
 import type { InputTime } from '../topology/time.ts';
 import type { RawRecord, Task, TaskHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';
-import { decodeMetadata, encodeMetadata } from './commit-metadata.ts';
+import {
+  decodeMetadata,
+  encodeMetadata,
+  encodeWrittenTopics,
+  hashOf,
+  type Sent,
+  tagOf,
+  type WrittenTopics,
+} from './commit-metadata.ts';
 import { awaitSchema, type Context, reportOrStop } from './context.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
 import { type Input, savedTimeOf } from './input.ts';
@@ -61,6 +70,8 @@ export class ActiveTask {
   /** The position of each changelog, including the open transaction. */
   readonly #changelogOffsets: number[];
   readonly #changelogs = new Map<string, Delivery>();
+  readonly #repartitions = new Map<string, Delivery>();
+  readonly #written: WrittenTopics;
   readonly #tracer: ConsumerTracer | undefined;
   /** The traced record that is passing through the operators. */
   #traced: { readonly record: RawRecord; readonly span: ProcessSpan } | undefined;
@@ -96,6 +107,13 @@ export class ActiveTask {
       });
       this.#changelogs.set(topic, delivery);
     }
+    this.#written = {
+      // After a failback, a checkpoint has a suffix.
+      changelogTags: parts.replicas.map(({ checkpoint }) => tagOf(checkpoint.topicId.split('@')[0])),
+      sent: new Map(
+        parts.subtopology.repartitionSinkTopics.map((topic) => [hashOf(topic), this.#trackSent(topic)]),
+      ),
+    };
     this.#upkeep = new ViewUpkeep(context, parts, inputs, group, signals);
     this.task = parts.subtopology.createTask(this.#host());
     for (const input of inputs) input.time = this.task.times.get(input.topic);
@@ -207,7 +225,15 @@ export class ActiveTask {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
       // A clock may move while the commit is in flight. A commit that fails ends the task.
       input.committedTime = input.encodeTime(this.#isMigrated);
-      return { topic, topicId, partition, offset, leaderEpoch, metadata: metadata + input.committedTime };
+      const written = encodeWrittenTopics(this.#written, metadata.length + input.committedTime.length);
+      return {
+        topic,
+        topicId,
+        partition,
+        offset,
+        leaderEpoch,
+        metadata: metadata + written + input.committedTime,
+      };
     });
   }
 
@@ -221,6 +247,21 @@ export class ActiveTask {
     this.#hasWritten = false;
     this.records = 0;
     this.#stepCatchUps();
+  }
+
+  /** Continues the previous owner's note of where the task's records end in a repartition topic. */
+  #trackSent(topic: string): Sent {
+    const tag = tagOf(this.#group.topicId(topic));
+    const sent = this.inputs
+      .map(({ startMetadata }) => decodeMetadata(startMetadata)?.sent.get(hashOf(topic)))
+      .find((previous) => previous?.tag === tag) ?? { tag, ends: [] };
+    const { ends } = sent;
+    if (ends)
+      this.#repartitions.set(
+        topic,
+        this.#writer.delivery((offset, partition) => extendEnds(ends, partition, offset)),
+      );
+    return sent;
   }
 
   #startTurn(): void {
@@ -418,7 +459,9 @@ export class ActiveTask {
         this.#writer.write(
           record,
           Math.floor(timestamp),
-          delivery ?? (partition === undefined ? undefined : this.#changelogs.get(topic)),
+          delivery ??
+            this.#repartitions.get(topic) ??
+            (partition === undefined ? undefined : this.#changelogs.get(topic)),
         );
       },
       fail: (error, record) => this.#fail(error, record),

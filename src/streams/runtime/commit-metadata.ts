@@ -20,7 +20,41 @@ const REFRESHED = '+refreshed';
 /** Precedes the edition of the client that has written the state. */
 const EDITION = '+edition';
 
-export interface CommitMetadata {
+/** Precedes the tags of the task's changelogs. */
+const CHANGELOGS = '#';
+/** Starts a word `topic=tag=ends` for each repartition topic that the task writes. */
+const SENT = '^';
+const FIRST_PARTITIONS = '+partitions';
+const TABLE_READ_AT = '+table';
+
+const TAG_LENGTH = 4;
+/** Brokers accept 4,096 characters. The words about internal topics are shortened or omitted to fit. */
+const METADATA_LENGTH_MAX = 4_096;
+const SENT_LENGTH_MAX = 1_000;
+
+/** What a task has written to a repartition topic. */
+export interface Sent {
+  readonly tag: string;
+  /** The offset after its last record in each partition, or undefined if these have not fit into a commit. */
+  readonly ends: number[] | undefined;
+}
+
+/** What a commit says about its own input. */
+interface InputFacts {
+  /** See `firstPartitionCountOf`. */
+  readonly firstPartitions: number | undefined;
+  /** For a table, the wall-clock time before which it reflects all deletions. */
+  readonly tableReadAtMs: number | undefined;
+}
+
+/** The internal topics to which a commit belongs. Earlier releases did not record them. */
+export interface WrittenTopics {
+  readonly changelogTags: readonly string[];
+  /** By the hashed name of the topic. */
+  readonly sent: ReadonlyMap<string, Sent>;
+}
+
+export interface CommitMetadata extends InputFacts, WrittenTopics {
   /** The member id of the task's owner, or an empty string if the owner released the task. */
   readonly owner: string;
   /** Names and signatures are hashed, because brokers limit the size of the metadata. */
@@ -32,6 +66,27 @@ export interface CommitMetadata {
 }
 
 export const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
+
+/** Distinguishes a topic from its predecessors of the same name. */
+export const tagOf = (topicId: string): string =>
+  hashOf(topicId).padStart(TAG_LENGTH, '0').slice(-TAG_LENGTH);
+
+export const encodeInputFacts = ({ firstPartitions, tableReadAtMs }: InputFacts): string =>
+  (firstPartitions === undefined ? '' : ` ${FIRST_PARTITIONS}${firstPartitions}`) +
+  (tableReadAtMs === undefined ? '' : ` ${TABLE_READ_AT}${tableReadAtMs}`);
+
+/** @param usedLength The length of the rest of the metadata */
+export function encodeWrittenTopics({ changelogTags, sent }: WrittenTopics, usedLength: number): string {
+  const tags = changelogTags.length > 0 ? ` ${CHANGELOGS}${changelogTags.join()}` : '';
+  const room = Math.min(METADATA_LENGTH_MAX - usedLength - tags.length, SENT_LENGTH_MAX);
+  for (const hasEnds of [true, false]) {
+    let words = '';
+    for (const [topic, { tag, ends }] of sent)
+      words += ` ${SENT}${topic}=${tag}${hasEnds && ends ? `=${ends.join()}` : ''}`;
+    if (words.length <= room) return tags + words;
+  }
+  return '';
+}
 
 /** `offsets` has the changelog position of each store. */
 export function encodeMetadata(
@@ -71,11 +126,23 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
     .find((word) => word.startsWith(FEEDS))
     ?.slice(1)
     .split(',');
+  const after = (prefix: string) => words.find((word) => word.startsWith(prefix))?.slice(prefix.length);
+  const numberAfter = (prefix: string) => (after(prefix) ? Number(after(prefix)) : undefined);
+  const sent = words
+    .filter((word) => word.startsWith(SENT))
+    .map((word): [string, Sent] => {
+      const [topic, tag, ends] = word.slice(SENT.length).split('=');
+      return [topic, { tag, ends: ends?.split(',').map(Number) }];
+    });
   return {
     owner,
+    changelogTags: after(CHANGELOGS)?.split(',') ?? [],
+    sent: new Map(sent),
+    firstPartitions: numberAfter(FIRST_PARTITIONS),
+    tableReadAtMs: numberAfter(TABLE_READ_AT),
     stores,
     isRefreshed: words.includes(REFRESHED),
-    edition: Number(words.find((word) => word.startsWith(EDITION))?.slice(EDITION.length)) || undefined,
+    edition: numberAfter(EDITION),
     feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])),
   };
 }
@@ -88,7 +155,7 @@ export const withoutStores = (text: string, stores: CommitMetadata['stores']): s
 
 type Commits = readonly (CommitMetadata | undefined)[];
 
-function entriesOf(store: StoreSpec, commits: Commits): CommitMetadata['stores'] {
+export function entriesOf(store: StoreSpec, commits: Commits): CommitMetadata['stores'] {
   const hash = hashOf(store.id ?? store.name);
   return commits.flatMap((commit) => commit?.stores.filter(({ name }) => name === hash) ?? []);
 }

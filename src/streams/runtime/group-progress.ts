@@ -33,6 +33,8 @@ export class GroupProgress {
   maySendWatermarks = false;
   /** True while an instance of a release without watermarks runs tasks. */
   hasOlderRelease = false;
+  /** The partition count of each source topic when the session first used it. */
+  readonly sourceCounts = new Map<string, number>();
   readonly #context: Context;
   readonly #signals: Signals;
   readonly #localInput: (topic: string, partition: number) => Input | undefined;
@@ -64,8 +66,15 @@ export class GroupProgress {
     const load = async (name: string) => {
       const { topicId, partitions } = await cluster.topic(name, lookupDeadline(cluster));
       this.#topics.set(name, { topicId, partitions: partitions.length });
+      const isSource = topology.subtopologies.some(({ sourceTopics }) => sourceTopics.includes(name));
+      if (isSource && !this.sourceCounts.has(name)) this.sourceCounts.set(name, partitions.length);
     };
     await Promise.all([...topology.subtopologies.flatMap(inputTopicsOf), ...sinkTopics].map(load));
+  }
+
+  /** Returns the id of an input or repartition topic. */
+  topicId(topic: string): string {
+    return this.#context.cluster.metadata.topic(topic)?.topicId ?? this.#topics.get(topic)?.topicId ?? '';
   }
 
   partitionCount(topic: string): number {

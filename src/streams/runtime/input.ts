@@ -5,6 +5,8 @@ import type { PolledRecord } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { assert } from '../../platform/assert.ts';
 import { type InputTime, savedClocksOf } from '../topology/time.ts';
+import { encodeInputFacts } from './commit-metadata.ts';
+import type { TombstoneWatch } from './tombstone-watch.ts';
 
 /** A partition is paused while its queue exceeds this size. */
 const QUEUE_BYTES_MAX = 262_144;
@@ -43,6 +45,14 @@ export class Input implements TopicPartition {
   headTimestamp: number | undefined;
   /** When `head` began to wait for slower peers. */
   aheadSinceMs: number | undefined;
+  /** See `firstPartitionCountOf`. */
+  firstPartitions: number | undefined;
+  /** Set if the partition feeds a table. */
+  watch: TombstoneWatch | undefined;
+  /** In a repartition topic, the offset below which this task has deleted the records. */
+  purgedOffset = 0;
+  /** The number of records at the front of the queue that are not in the log. */
+  #repairs = 0;
   #queue: PolledRecord[] = [];
   #next = 0;
 
@@ -83,9 +93,19 @@ export class Input implements TopicPartition {
     return bytes >= QUEUE_BYTES_MAX;
   }
 
-  /** Returns the field that `savedTimeOf` reads. */
+  /** Returns the words of a commit that belong to this input. `savedTimeOf` reads the last. */
   encodeTime(isMigrated: boolean): string {
-    return ` @${isMigrated ? 'm' : 'n'}${this.time ? savedClocksOf(this.time) : ''}`;
+    // After an interrupted repair, the next owner must compare the table again.
+    const tableReadAtMs = this.#repairs > 0 ? 0 : this.watch?.readAtMs(this.offset);
+    const facts = encodeInputFacts({ firstPartitions: this.firstPartitions, tableReadAtMs });
+    return `${facts} @${isMigrated ? 'm' : 'n'}${this.time ? savedClocksOf(this.time) : ''}`;
+  }
+
+  /** Queues the tombstones that compaction has removed from the log. */
+  repair(tombstones: PolledRecord[]): void {
+    assert(this.head === undefined, 'repairs precede the records of the log');
+    this.#repairs = tombstones.length;
+    this.append(tombstones);
   }
 
   append(records: PolledRecord[]): void {
@@ -97,8 +117,11 @@ export class Input implements TopicPartition {
   take(): PolledRecord {
     const record = this.#queue[this.#next++];
     assert(record.offset >= this.offset, 'an input record is processed only once');
-    this.offset = record.offset + 1;
-    this.leaderEpoch = record.leaderEpoch;
+    if (this.#repairs > 0) this.#repairs--;
+    else {
+      this.offset = record.offset + 1;
+      this.leaderEpoch = record.leaderEpoch;
+    }
     this.headTimestamp = undefined;
     this.aheadSinceMs = undefined;
     // The records are views of a fetch response, which an idle partition should not retain.

@@ -5,13 +5,15 @@
 
 import { Consumer } from '../../client/consumer/consumer.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
-import { abortable, ChangeSignal } from '../../client/waiting.ts';
+import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
 import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { ActiveTask, type TopicTimes } from './active-task.ts';
+import { confirmPartitionCounts } from './added-partitions.ts';
 import { type Context, lookupDeadline, READER_OPTIONS } from './context.ts';
+import { checkCopiedState } from './copied-state.ts';
 import { EarlyCommits } from './early-commits.ts';
-import { RestartError, reasonOf, StreamsError } from './failures.ts';
+import { isRecoverable, RestartError, reasonOf, StreamsError } from './failures.ts';
 import { GroupProgress } from './group-progress.ts';
 import { IdleInputs } from './idle-inputs.ts';
 import type { Input } from './input.ts';
@@ -28,6 +30,8 @@ const TICK_MS = 100;
 const POLL_MS = { runnable: 0, lagging: 10, idle: TICK_MS };
 const YIELD_MS = 50;
 const MAINTENANCE_INTERVAL_MS = 30_000;
+/** An application that runs only briefly purges at its shutdown, which delays the handover of its tasks. */
+const LAST_PURGE = { offsetsMin: 1_000, waitMs: 200 };
 /** A transaction commits early at this many changed keys, which bounds the size and duration of a flush. */
 const DIRTY_KEYS_MAX = 50_000;
 /** The default of the brokers' `transactionMaxTimeoutMs`. */
@@ -65,6 +69,8 @@ export class Session {
   readonly #readers: Promise<void>[] = [];
   #active: ActiveTask[] = [];
   #applied: Assignment | undefined;
+  /** No task starts before it has passed. It follows the join, because a reset requires the group's topology. */
+  #copyCheck: Promise<void> | undefined;
   #pollMs = 0;
   /** True if `wake` was called since a commit last waited for it. */
   #isWoken = false;
@@ -118,6 +124,8 @@ export class Session {
         stop,
       );
       await this.#commit(this.#active);
+      const { realTime } = this.#context.cluster.runtime;
+      await atMostUntil(realTime, this.#nowMs() + LAST_PURGE.waitMs, this.#purge(LAST_PURGE.offsetsMin));
     } catch (error) {
       this.fail(error);
       throw signal.reason;
@@ -242,9 +250,11 @@ export class Session {
   async #restore(slot: Slot): Promise<void> {
     const { signal } = slot.released;
     if (slot.role === 'active') {
+      this.#copyCheck ??= checkCopiedState(this.#context, this.#ended.signal);
       const [inputs] = await Promise.all([
         takeOver(this.#context, slot, this.#writer, this.#restorer, signal),
         this.#group.loadTopics(slot.subtopology),
+        this.#copyCheck,
       ]);
       if (this.#progress) {
         const outputs = new OutputProgress(this.#context, slot, this.#writer, this.#group);
@@ -295,6 +305,10 @@ export class Session {
     const inputs = this.#loop.partitions;
     const recreated = inputs.find((input) => this.#consumer.topicId(input) !== input.topicId);
     if (recreated) throw new RestartError(`the topic ${recreated.topic} was deleted and created again`);
+    const wallMs = this.#context.cluster.runtime.clock.wallMs();
+    const overdue = inputs.find(({ watch, offset }) => watch?.isOverdue(offset, wallMs));
+    if (overdue)
+      throw new RestartError(`the table ${overdue.topic} is further behind than its delete.retention.ms`);
     for (const [input, records] of polled) input.append(records);
     for (const input of inputs) input.unpolled = this.#consumer.lag(input);
     if (inputs.length > 0) this.#group.refresh();
@@ -365,7 +379,7 @@ export class Session {
     const changed = this.#active.filter((active) => active.hasChanges || released.includes(active));
     const records = changed.reduce((sum, active) => sum + active.records, 0);
     if (changed.length > 0) {
-      await this.#writer.flush(signal);
+      await Promise.all([this.#writer.flush(signal), this.#confirmPartitionCounts(changed)]);
       // A promise names the offsets of the records that it covers.
       if (changed.filter((active) => active.publishProgress()).length > 0) await this.#writer.flush(signal);
       signal.throwIfAborted();
@@ -381,6 +395,20 @@ export class Session {
     telemetry.events.emit('commit', { records, durationMs: this.#nowMs() - startMs });
     state.checkBudget();
     await this.#writer.begin();
+  }
+
+  /** Only the time of a source can run ahead of a new partition, and only other tasks can be misled by it. */
+  async #confirmPartitionCounts(changed: readonly ActiveTask[]): Promise<void> {
+    const { hasWatermarks, views } = this.#context.topology;
+    const { sourceCounts } = this.#group;
+    const { signal } = this.#ended;
+    // A source task that has a store stops when its input grows.
+    const mayGrow = ({ subtopology, active }: Slot) =>
+      subtopology.sourceTopics.length > 0 &&
+      subtopology.stores.length === 0 &&
+      changed.includes(active as ActiveTask);
+    if ((hasWatermarks || views) && [...this.#slots.values()].some(mayGrow))
+      await abortable(confirmPartitionCounts(this.#context, sourceCounts, signal), signal);
   }
 
   /** Waits for the records inside `mapAsync`, whose offsets are about to be committed, and writes the changelogs. */
@@ -432,7 +460,7 @@ export class Session {
 
   /** Purges repartition topics, deletes unused state and looks for new partitions. */
   #maintain(): void {
-    const { cluster, admin, state, telemetry } = this.#context;
+    const { cluster, state } = this.#context;
     this.#maintainAtMs = this.#nowMs() + MAINTENANCE_INTERVAL_MS;
     if (this.#applied) state.sweep(this.#slots, this.#nowMs());
     const countOf = (topic: string): number => cluster.metadata.topic(topic)?.partitions.length ?? 0;
@@ -445,16 +473,36 @@ export class Session {
         inputTopicsOf(subtopology).filter((topic) => countOf(topic) > partition).length > active.inputs.length
       )
         throw new RestartError(`the task ${id} has a new input partition`);
-      const processed = active.inputs
-        .filter(({ topic }) => subtopology.repartitionSourceTopics.some(({ name }) => name === topic))
-        .map(({ topic, committedOffset }) => ({ topic, partition, offset: committedOffset }));
-      if (processed.length === 0) continue;
-      admin.deleteRecords(processed).catch((error: unknown) => {
+    }
+    for (const input of this.#loop.partitions)
+      input.watch?.renewIfDue(this.#context, input).catch((error: unknown) => {
+        if (!isRecoverable(error)) this.fail(error);
+      });
+    void this.#purge(1);
+    cluster.requestUpdate();
+  }
+
+  /** Deletes the processed records of each repartition partition that has at least `offsetsMin` of them. */
+  async #purge(offsetsMin: number): Promise<void> {
+    const { admin, telemetry } = this.#context;
+    const purge = async (id: string, input: Input): Promise<void> => {
+      const { topic, partition, committedOffset: offset } = input;
+      if (offset - input.purgedOffset < offsetsMin) return;
+      try {
+        await admin.deleteRecords([{ topic, partition, offset }]);
+        input.purgedOffset = offset;
+      } catch (error) {
         if (!this.#ended.signal.aborted)
           telemetry.warn({ task: id, reason: reasonOf(error) }, 'A repartition topic could not be purged');
-      });
-    }
-    cluster.requestUpdate();
+      }
+    };
+    await Promise.all(
+      [...this.#slots].flatMap(([id, { subtopology, active }]) =>
+        (active?.inputs ?? [])
+          .filter(({ topic }) => subtopology.repartitionSourceTopics.some(({ name }) => name === topic))
+          .map((input) => purge(id, input)),
+      ),
+    );
   }
 
   #nowMs(): number {

@@ -2,6 +2,7 @@
 
 import { topicName } from '../../client/admin/topics.ts';
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
+import { EDITION } from '../../platform/editions.ts';
 import { DEAD_LETTER_BYTES_MAX } from '../../protocol/dead-letter-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Topology as WireTopology } from '../../protocol/messages/streams-group-heartbeat.ts';
@@ -79,6 +80,12 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
   reportViewsDefault(context, offsets);
   await adoptSemantics(context, decision);
   await retireRivals(context, offsets);
+  if (topology.racingJoins.length > 0 && context.semantics === 2)
+    context.telemetry.warn(
+      { joins: topology.racingJoins },
+      'The stream of these joins cannot wait for a table that depends on it, so a replay can give other results. ' +
+        `Adopt edition ${EDITION} (docs/reference/editions.md), or call repartition() on the stream before the join`,
+    );
   if (topology.unordered.length > 0)
     context.telemetry.warn(
       { operators: topology.unordered },

@@ -4,11 +4,14 @@ import { fetchCommitted, fetchEpochEnd } from '../../client/consumer/offset-reso
 import type { OffsetAndEpoch } from '../../client/consumer/partition-state.ts';
 import { keyOf, partitionName, type TopicPartition } from '../../client/topic-partition.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import type { Subtopology } from '../topology/types.ts';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
+import type { Subtopology, TableInput } from '../topology/types.ts';
+import { firstPartitionCountOf } from './added-partitions.ts';
 import { checkChangelog, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError, resetAdvice, StreamsError } from './failures.ts';
 import { Input } from './input.ts';
+import { reportLoss, watchTables } from './missed-deletions.ts';
 import type { Restorer } from './restorer.ts';
 import type { Replica } from './storage.ts';
 import type { Writer } from './writer.ts';
@@ -79,13 +82,14 @@ export async function takeOver(
     await restorer.reach(replica, endOffset);
   });
   const positioning = sources.map(async (source) => {
-    const start = await startOf(
-      context,
-      subtopology,
-      source,
-      committed.get(keyOf(source.topicId, source.partition)),
-    );
-    return new Input({ ...source, ...start });
+    const tables = subtopology.tables.filter(({ topic }) => topic === source.topic);
+    const firstPartitions = await retry(() => firstPartitionCountOf(context, subtopology, source.topic));
+    const skipsHistory = tables.length === 0 && source.partition < (firstPartitions ?? 0);
+    const commit = committed.get(keyOf(source.topicId, source.partition));
+    const input = new Input({ ...source, ...(await startOf(context, source, commit, tables, skipsHistory)) });
+    input.firstPartitions = firstPartitions;
+    if (tables.length > 0) await watchTables(context, tables, input, signal);
+    return input;
   });
   const [inputs] = await Promise.all([Promise.all(positioning), Promise.all(restoring)]);
   return inputs;
@@ -108,9 +112,10 @@ async function sourcesOf({ cluster }: Context, { subtopology, partition }: TaskP
 
 async function startOf(
   context: Context,
-  { sourceTopics, tableTopics }: Subtopology,
   source: Source,
-  committed: OffsetAndEpoch | undefined,
+  committed: (OffsetAndEpoch & { readonly metadata: string | null }) | undefined,
+  tables: readonly TableInput[],
+  skipsHistory: boolean,
 ): Promise<OffsetAndEpoch> {
   const { admin, settings, telemetry } = context;
   const { topic, partition } = source;
@@ -118,11 +123,7 @@ async function startOf(
     admin.listOffsets([source], 'earliest'),
     admin.listOffsets([source], 'latest'),
   ]);
-  if (!committed) {
-    const skipsHistory =
-      settings.from === 'latest' && sourceTopics.includes(topic) && !tableTopics.includes(topic);
-    return { offset: (skipsHistory ? end : start).offset, leaderEpoch: -1 };
-  }
+  if (!committed) return { offset: (skipsHistory ? end : start).offset, leaderEpoch: -1 };
   if (committed.offset > end.offset && committed.offset > (await confirmedEndOf(context, source)))
     throw new StreamsError(
       'STATE_LOST',
@@ -130,6 +131,11 @@ async function startOf(
         `Reset the group's offset, or ${resetAdvice(settings.applicationId)}`,
     );
   if (committed.offset >= start.offset) return committed;
+  const hasRows = decodeMetadata(committed.metadata) && countOffsets(start.gaps, 0, committed.offset) > 0;
+  if (settings.views && hasRows && countOffsets(start.gaps, committed.offset, start.offset) > 0) {
+    const problem = `has missed the offsets ${committed.offset} to ${start.offset - 1} of ${partitionName(source)}, which were deleted before it read them`;
+    for (const table of tables) reportLoss(context, table, problem, true);
+  }
   telemetry.warn(
     { topic, partition, fromOffset: committed.offset, toOffset: start.offset },
     'Input records were deleted before they were processed; check the retention of the topic',

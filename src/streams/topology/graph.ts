@@ -5,6 +5,7 @@ import { TopologyError } from '../errors.ts';
 import { checkAcyclic, checkConsistent, consistentSubtopology, reaches } from './consistent-plan.ts';
 import { lineagesOf } from './lineage.ts';
 import type { Node, Port } from './node.ts';
+import { tableInputOf } from './table-inputs.ts';
 import { OperatorTask } from './task.ts';
 import { TimePlan } from './time-plan.ts';
 import type {
@@ -58,7 +59,8 @@ export class Graph {
   client: JsonContext = {};
   /** See `Topology.unordered`. */
   readonly unordered: string[] = [];
-  /** See `Topology` for these three. */
+  /** See `Topology` for these four. */
+  readonly racingJoins: string[] = [];
   readonly tableOutputs = new Set<string>();
   queriesTables = false;
   inheritsLogicalTypes = false;
@@ -135,10 +137,24 @@ export class Graph {
     return reaches(components, from.node, to.node) ? 'upstream' : undefined;
   }
 
+  /** See `TimePlan.races`. The join is not added. */
+  wouldRace(join: Node, isShuffled: boolean): boolean {
+    for (const { node } of join.inputs) this.#topicsOf(node);
+    return new TimePlan([...this.#upstream.keys(), join]).races(join, isShuffled);
+  }
+
   /** Returns the name, with a number if a store has it. */
   unusedStoreName(name: string): string {
+    return this.#unusedName('store', name);
+  }
+
+  unusedRepartitionName(name: string): string {
+    return this.#unusedName('repartition topic', name);
+  }
+
+  #unusedName(kind: string, name: string): string {
     let unused = name;
-    for (let n = 2; this.#names.has(`store "${unused}"`); n++) unused = `${name}-${n}`;
+    for (let n = 2; this.#names.has(`${kind} "${unused}"`); n++) unused = `${name}-${n}`;
     return unused;
   }
 
@@ -168,6 +184,7 @@ export class Graph {
       hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
       unordered: this.unordered,
+      racingJoins: this.racingJoins,
       tableOutputs: [...this.tableOutputs],
       queriesTables: this.queriesTables,
       inheritsLogicalTypes: this.inheritsLogicalTypes,
@@ -209,6 +226,9 @@ export class Graph {
       sinkTopics: topics(sinks.filter((sink) => !sink.internal)),
       promisedTopics: topics(sinks.filter((sink) => plan.isPromised(sink.topic))),
       tableTopics: topics(sources.filter((source) => source.isTable)),
+      tables: nodes
+        .filter(({ source }) => source?.isTable)
+        .map((node) => tableInputOf([...this.#upstream.keys()], node)),
       copartitionGroups: disjoint(keyed.map((node) => this.#topicsOf(node))).filter(
         (group) => group.length > 1,
       ),

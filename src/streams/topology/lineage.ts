@@ -24,7 +24,7 @@ export function lineagesOf(nodes: readonly Node[]): Lineage[] {
     if (source) {
       const { topic } = source;
       const before = source.internal && written.get(topic);
-      const text = before ? `${topic}(${before.text})` : topic;
+      const text = !before ? topic : source.onlyDelays ? before.text : `${topic}(${before.text})`;
       traces.set(node, { text, topics: [topic, ...(before?.topics ?? [])], stores: before?.stores ?? [] });
       continue;
     }

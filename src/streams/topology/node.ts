@@ -18,6 +18,8 @@ export interface DecodedRecord {
 export interface Source {
   readonly topic: string;
   readonly internal?: InternalTopic;
+  /** True for a repartition topic that only delays records, so that adding it leaves all state valid. */
+  readonly onlyDelays?: boolean;
   readonly isTable?: boolean;
   /** True if event time comes from the value. The timestamp of a tombstone is then on another time scale. */
   readonly extractsTime?: boolean;

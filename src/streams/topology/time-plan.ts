@@ -14,6 +14,13 @@ function clockInputsOf({ operator: { time }, inputs }: Node): (readonly Port[])[
   return time?.kind === 'lookup' && time.isAsOf ? inputs.map((port) => [port]) : [];
 }
 
+/** Returns the operators of a task that delay records on their way to the output of a node. */
+function buffersBefore(node: Node): Node[] {
+  const upstream = new Set([node]);
+  for (const each of upstream) for (const port of timeInputsOf(each)) upstream.add(port.node);
+  return [...upstream].filter(({ operator }) => operator.time?.kind === 'buffer');
+}
+
 export class TimePlan {
   /** True if any task sends watermarks to another. */
   readonly hasWatermarks: boolean;
@@ -89,6 +96,23 @@ export class TimePlan {
   /** Returns the input topics whose records wait until the table of a join is ready for them. */
   topicsWaitingFor(join: Node): readonly string[] {
     return this.#waiting.get(join) ?? [];
+  }
+
+  /**
+   * True if timing decides which rows a join finds, because its stream cannot wait for its table. That is harmless only
+   * if each record of one topic reaches both sides at once, in the order that the table goes by.
+   * @param isShuffled True if the table goes by timestamps, because its versions arrive in any order
+   */
+  races(join: Node, isShuffled: boolean): boolean {
+    const [stream, table] = join.inputs.map((port) => this.#localOf([port]));
+    const waiting = this.topicsWaitingFor(join);
+    const [left, right] = join.inputs.map(({ node }) => buffersBefore(node));
+    const isInStep = left.length === right.length && left.every((buffer) => right.includes(buffer));
+    const isInOrder = (node: Node) =>
+      isInStep &&
+      table.every((other) => topicOf(other) === topicOf(node)) &&
+      !(isShuffled && node.source?.internal);
+    return stream.some((node) => !waiting.includes(topicOf(node)) && !isInOrder(node));
   }
 
   #localOf(ports: readonly Port[]): Node[] {

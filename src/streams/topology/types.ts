@@ -69,6 +69,25 @@ export interface GlobalTableSpec {
   query(backend: StoreBackend, query: StoreQuery): StoreRow[];
 }
 
+/** A partitioned table that is read from a topic. Its methods return keys in one form, so that they can be compared. */
+export interface TableInput {
+  /** The name of its store. */
+  readonly name: string;
+  readonly topic: string;
+  readonly changelog: string;
+  /** Set if the records pass through this topic on their way to the store. */
+  readonly repartitionTopic: string | undefined;
+  /** True if a key is the text of a record key, so that a tombstone can be made from it. */
+  readonly hasTextKeys: boolean;
+  /** Returns a promise if a deserializer must load a schema before `keyOf`. */
+  prepare(record: RawRecord): Promise<unknown> | undefined;
+  keyOf(record: RawRecord): string | undefined;
+  /** Decodes a record of the repartition topic. A deletion has no timestamp. */
+  changeOf(record: RawRecord): [key: string, timestamp: number | null] | undefined;
+  /** Returns the keys whose records a row of the changelog holds. */
+  keysOfRow(id: string, value: Uint8Array): [key: string, timestamp: number][];
+}
+
 /** Where the records of a store come from. */
 export interface Lineage {
   readonly store: string;
@@ -96,6 +115,7 @@ export interface Subtopology {
   readonly promisedTopics: readonly string[];
   /** The inputs that feed tables. They go first among records with equal timestamps. */
   readonly tableTopics: readonly string[];
+  readonly tables: readonly TableInput[];
   /** Disjoint sets of input topics that must have equal partition counts. */
   readonly copartitionGroups: readonly (readonly string[])[];
   readonly stores: readonly StoreSpec[];
@@ -119,6 +139,8 @@ export interface Topology extends ViewMode {
   readonly hasWatermarks: boolean;
   /** The names of the operators whose results depend on an order of arrival that differs between runs. */
   readonly unordered: readonly string[];
+  /** The names of the joins whose stream cannot wait for their table. */
+  readonly racingJoins: readonly string[];
   /** The output topics of tables. */
   readonly tableOutputs: readonly string[];
   /** True if a function computes a table from another, so that an edit changes the results of stored rows. */

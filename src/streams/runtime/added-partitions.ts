@@ -1,0 +1,69 @@
+/** What an application does about partitions that are added to its inputs. */
+
+import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
+import { keyOf } from '../../client/topic-partition.ts';
+import { ERROR_CODE } from '../../protocol/errors.ts';
+import { Metadata } from '../../protocol/messages/metadata.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
+import type { Subtopology } from '../topology/types.ts';
+import { decodeMetadata } from './commit-metadata.ts';
+import { type Context, lookupDeadline } from './context.ts';
+import { RestartError, resetAdvice, StreamsError } from './failures.ts';
+
+/**
+ * Returns the partition count with which the application began to read a topic, where that matters: `from: 'latest'`
+ * must not skip the records of a later partition, and a table cannot order the records of a key that has moved.
+ * @throws StreamsError if a table has new partitions. The coordinator notices that only for a task with a store.
+ */
+export async function firstPartitionCountOf(
+  { cluster, settings }: Context,
+  { sourceTopics, tableTopics, stores }: Subtopology,
+  topic: string,
+): Promise<number | undefined> {
+  const isTable = tableTopics.includes(topic);
+  const matters = isTable ? stores.length === 0 : settings.from === 'latest' && sourceTopics.includes(topic);
+  if (!matters) return undefined;
+  const { topicId, partitions } = await cluster.topic(topic, lookupDeadline(cluster));
+  const all = partitions.map((_, partition) => ({ topic, topicId, partition }));
+  const committed = await fetchCommitted(cluster, settings.applicationId, all, undefined, false);
+  const commits = all.map(({ partition }) =>
+    decodeMetadata(committed.get(keyOf(topicId, partition))?.metadata ?? null),
+  );
+  const counts = commits.flatMap((commit) =>
+    commit && (commit.tableReadAtMs !== undefined) === isTable ? (commit.firstPartitions ?? []) : [],
+  );
+  // An earlier release recorded no count, but committed each partition as soon as it had a task.
+  if (counts.length === 0 && !isTable) return commits.findLastIndex(Boolean) + 1 || all.length;
+  const first = Math.min(all.length, ...counts);
+  if (!isTable || first === all.length) return first;
+  throw new StreamsError(
+    'INCORRECT_PARTITIONS',
+    `the table ${topic} has grown from ${first} to ${all.length} partitions, so the changes of a row are no longer in order; ${resetAdvice(settings.applicationId)}`,
+  );
+}
+
+/**
+ * A watermark that ignored a new partition would make its first records late. The coordinator is asked, because it
+ * learns of new partitions before any producer, and because the commit depends on that node anyway.
+ * @throws RestartError if a topic has more partitions than `counts` says
+ */
+export async function confirmPartitionCounts(
+  { cluster, settings }: Context,
+  counts: ReadonlyMap<string, number>,
+  signal: AbortSignal,
+): Promise<void> {
+  const request = {
+    topics: [...counts.keys()].map((name) => ({ topicId: ZERO_UUID, name })),
+    allowAutoTopicCreation: false,
+  };
+  const { topics } = await cluster.retry(
+    lookupDeadline(cluster),
+    () => cluster.coordinators.send(settings.applicationId, Metadata, request, () => ERROR_CODE.NONE),
+    signal,
+  );
+  for (const { name, partitions } of topics) {
+    if (name === null || partitions.length <= (counts.get(name) ?? 0)) continue;
+    await cluster.topicWithPartition(name, partitions.length - 1, lookupDeadline(cluster));
+    throw new RestartError(`the topic ${name} has new partitions`);
+  }
+}

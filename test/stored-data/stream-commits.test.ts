@@ -1,0 +1,33 @@
+/** The first commit of a streams task that describes its internal topics and its table. A later release must read it. */
+import { expect, test } from 'vitest';
+import { semanticsOfCommit } from '../../src/client/admin/streams-semantics.ts';
+import { decodeMetadata, encodeWrittenTopics, tagOf } from '../../src/streams/runtime/commit-metadata.ts';
+
+const COMMIT =
+  'streams/1 owner k2:9x:4 >k2=7a #ab12 ^r1=cd34=7,0,9 ^r2=ef56 +partitions3 +table1800000000000 @n';
+const WRITTEN = {
+  changelogTags: ['ab12'],
+  sent: new Map([
+    ['r1', { tag: 'cd34', ends: [7, 0, 9] }],
+    ['r2', { tag: 'ef56', ends: undefined }],
+  ]),
+};
+
+test('a commit keeps its tags, its ends and the facts of its input', () => {
+  expect(decodeMetadata(COMMIT)).toMatchObject({
+    ...WRITTEN,
+    stores: [{ name: 'k2', offset: 4 }],
+    firstPartitions: 3,
+    tableReadAtMs: 1_800_000_000_000,
+  });
+  expect(semanticsOfCommit(COMMIT)).toBe(2);
+  expect(tagOf('AAAAAAAAAAAAAAAAAAAAAQ')).toMatchInlineSnapshot(`"x7ll"`);
+});
+
+test('the words about internal topics never make a commit too long', () => {
+  expect([0, 4_070, 4_090].map((used) => encodeWrittenTopics(WRITTEN, used))).toEqual([
+    ' #ab12 ^r1=cd34=7,0,9 ^r2=ef56',
+    ' #ab12 ^r1=cd34 ^r2=ef56',
+    '',
+  ]);
+});

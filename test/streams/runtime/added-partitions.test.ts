@@ -1,0 +1,70 @@
+/** An application whose state lies behind a repartition topic continues when its input gets more partitions. */
+
+import { expect, test } from 'vitest';
+import { count, json, type StreamsApp, tumbling } from '../../../src/streams/index.ts';
+import { setUp } from './support.ts';
+
+const grouped = (app: StreamsApp) => app.stream('in').groupBy(() => 'all');
+const total = (app: StreamsApp) => grouped(app).aggregate('total', count()).to('out');
+const inEach = (partitions: number[], timestamp?: number) =>
+  partitions.map((partition) => ({ topic: 'in', partition, value: '1', ...(timestamp && { timestamp }) }));
+
+test.each([
+  ['the defaults', {}, undefined],
+  ['views', { views: true }, undefined],
+  ['the edition', {}, 2027],
+  ['from: latest', { from: 'latest' }, undefined],
+] as const)('with %s, a count stays exact, running and stopped', async (_, options, edition) => {
+  const t = await setUp({ in: 1, out: 1 });
+  const first = t.launch(total, options, edition);
+  await first.runs(2);
+  await t.send();
+  await first.processed(16);
+  await t.run(t.admin.deleteRecords([{ topic: 'in', partition: 0, offset: 8 }]));
+  await t.run(t.admin.createPartitions('in', 3));
+  await t.run(t.producer.sendMany(inEach([0, 1, 2])));
+  await first.processed(22);
+  await first.stop();
+  expect(await t.table()).toEqual({ all: 11 });
+
+  await t.run(t.admin.createPartitions('in', 4));
+  await t.run(t.producer.sendMany(inEach([0, 1, 2, 3])));
+  const second = t.launch(total, options, edition);
+  await second.processed(8);
+  expect(await t.table()).toEqual({ all: 15 });
+  expect(await t.run(second.app.store('total').get('all'))).toBe(15);
+});
+
+test.each([false, true])('a window waits for a partition that has no task yet (views: %s)', async (views) => {
+  const t = await setUp({ in: 1, out: 1 });
+  const instance = t.launch(
+    (app) =>
+      grouped(app)
+        .window(tumbling({ ms: 100 }))
+        .aggregate('windows', count())
+        .final()
+        .map(({ value }) => value)
+        .to('out'),
+    { views, commitIntervalMs: 10 },
+  );
+  await t.run(t.producer.sendMany(inEach([0], 10)));
+  await instance.processed(2);
+  await t.run(t.admin.createPartitions('in', 3));
+  await t.run(t.producer.sendMany(inEach([1], 20)));
+  await t.run(t.producer.sendMany(inEach([0], 150)));
+  await instance.processed(6);
+  await t.wait(30_000);
+  expect(await t.table()).toEqual({ 'all@0/100': 2 });
+  expect(instance.app.metrics().recordsLate).toBe(0);
+});
+
+test.each([{}, { key: json() }])('a table stops, because its rows lose their order (%#)', async (options) => {
+  const t = await setUp({ in: 1, out: 1 });
+  const build = (app: StreamsApp) => app.table<number>('in', options).to('out');
+  const first = t.launch(build);
+  await t.send(['1']);
+  await first.processed(1);
+  await t.run(t.admin.createPartitions('in', 2));
+  expect(await first.failure()).toMatchObject({ code: 'INCORRECT_PARTITIONS' });
+  expect(await t.launch(build).failure()).toMatchObject({ code: 'INCORRECT_PARTITIONS' });
+});

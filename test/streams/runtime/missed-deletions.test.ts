@@ -1,0 +1,116 @@
+/** A table whose tombstones expired before it read them repairs itself, or stops. */
+
+import { expect, test } from 'vitest';
+import { count, json, type StreamsApp, type StreamsOptions, type Table } from '../../../src/streams/index.ts';
+import { setUp } from './support.ts';
+
+const IDS = Array.from({ length: 100 }, (_, id) => id);
+const COMPACTED = {
+  'cleanup.policy': 'compact',
+  'delete.retention.ms': 1_000,
+  'segment.ms': 1_000,
+  'max.compaction.lag.ms': 1_000,
+};
+
+type Read = (app: StreamsApp) => Table<unknown, unknown>;
+const plain: Read = (app) => app.table('in');
+const captured: Read = (app) => app.captured<{ id: number }>('in', { primaryKey: 'id' });
+const encoded: Read = (app) => app.table('in', { key: json() });
+
+/** Counts 100 rows, and stops the application. */
+async function counted(read: Read, views = true, keyOf = (id: number) => `${id}`, configs = {}) {
+  const t = await setUp({ out: 1 });
+  await t.run(t.admin.createTopic({ name: 'in', partitions: 2, configs: { ...COMPACTED, ...configs } }));
+  const write = (ids: number[], isDeleted = false) =>
+    t.run(
+      t.producer.sendMany(
+        ids.map((id) => ({ topic: 'in', key: keyOf(id), value: isDeleted ? null : `{"id":${id}}` })),
+      ),
+    );
+  const build = (app: StreamsApp) =>
+    read(app)
+      .groupBy(() => 'all')
+      .aggregate('rows', count())
+      .to('out');
+  const start = (options: Partial<StreamsOptions> = {}) => t.launch(build, { views, ...options });
+  const runOnce = async (options?: Partial<StreamsOptions>) => {
+    const instance = start(options);
+    await t.wait(4_000);
+    await instance.stop();
+    return instance;
+  };
+  const compact = async () => {
+    await t.wait(60_000);
+    // Compaction keeps the last record of each partition.
+    expect((await t.read('in')).filter(({ value }) => value === null).length).toBeLessThanOrEqual(2);
+  };
+  await write(IDS);
+  await runOnce();
+  expect(await t.table()).toEqual({ all: 100 });
+  return { ...t, write, start, runOnce, compact };
+}
+
+test.each([
+  ['a table', plain, false, undefined],
+  ['a view', plain, true, undefined],
+  ['a captured table', captured, true, undefined],
+  ['a captured table with a key template', captured, true, (id: number) => `owner/${id}`],
+  ['a captured table with JSON keys', captured, false, (id: number) => `{"id":${id}}`],
+])('%s deletes the rows whose tombstones have expired', async (_, read, views, keyOf) => {
+  const t = await counted(read, views, keyOf);
+  await t.write(IDS.slice(0, 41), true);
+  await t.write([0]);
+  await t.compact();
+  await t.runOnce();
+  expect(await t.table()).toEqual({ all: 60 });
+});
+
+test('an instance that was frozen repairs the state that it still holds', async () => {
+  const t = await counted(plain);
+  const instance = t.start();
+  await instance.runs(4);
+  instance.machine.pause();
+  await t.write(IDS.slice(0, 40), true);
+  await t.compact();
+  instance.machine.resume();
+  await t.wait(10_000);
+  expect(await t.table()).toEqual({ all: 60 });
+});
+
+test.each([plain, captured, encoded])('compaction without deletions causes no alarm (%#)', async (read) => {
+  const t = await counted(read);
+  for (const _ of [1, 2]) await t.write(IDS);
+  await t.compact();
+  const instance = t.start();
+  await t.wait(read === plain ? 200_000 : 4_000);
+  await instance.stop();
+  expect(instance.warnings).toEqual([]);
+  expect(await t.table()).toEqual({ all: 100 });
+});
+
+test('a table with a key serde stops, until the loss is accepted', async () => {
+  const t = await counted(encoded);
+  await t.write(IDS.slice(0, 40), true);
+  await t.compact();
+  expect(await t.start().failure()).toMatchObject({
+    code: 'STATE_LOST',
+    message: expect.stringMatching(/38 rows.*acceptChanges: \["in"\]/),
+  });
+  await t.runOnce({ acceptChanges: ['in'] });
+});
+
+test('retention of processed rows deletes nothing, and that of unprocessed changes stops a view', async () => {
+  const t = await counted(plain, true, undefined, { 'cleanup.policy': 'delete' });
+  const expire = async () => {
+    const partitions = [0, 1].map((partition) => ({ topic: 'in', partition }));
+    await t.run(t.admin.deleteRecords(await t.run(t.admin.listOffsets(partitions, 'latest'))));
+  };
+  await expire();
+  await t.write([100]);
+  await t.wait(5_000);
+  await t.runOnce();
+  expect(await t.table()).toEqual({ all: 101 });
+  await t.write([0], true);
+  await expire();
+  expect(await t.start().failure()).toMatchObject({ code: 'STATE_LOST' });
+});
