@@ -1,9 +1,9 @@
 /** Logs of state with default segments: how large they get, and how much compaction rewrites for that. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import type { LogConfig } from '../../../src/storage/log/log-config.ts';
-import { TestNode, TOPIC } from './support.ts';
+import { batch, TestNode, TOPIC } from './support.ts';
 
 const CHECK_MS = 15_000;
 const SLACK_BYTES = 300_000;
@@ -118,6 +118,22 @@ test('other logs are compacted only by their segments', async () => {
   for (let i = 0; i < 4; i++) write(['key'], 300_000);
   await check();
   expect(log.segmentCount).toBe(1);
+});
+
+test('the cleaner surveys each log a few times, however many are due', async () => {
+  const { node, directory, check, passes } = await changelog({ segmentMs: 1 });
+  const surveys = vi.fn(() => undefined);
+  for (let partition = 1; partition <= 20; partition++) {
+    const log = await node.settle(directory.create(TOPIC, partition, node.config));
+    for (const nowMs of [0, 10]) log.appendAsLeader(batch(['value'], { key: 'key' }), 1, nowMs);
+    await node.sync(log);
+    await node.settle(log.writer.finishRolled());
+    log.setHighWatermark(2);
+  }
+  node.policy.uncompactedSinceMs = surveys;
+  await check();
+  expect(passes()).toHaveLength(20);
+  expect(surveys.mock.calls.length).toBeLessThan(3 * 20);
 });
 
 test.each([0, 1, 2, 3, 4, 5])(

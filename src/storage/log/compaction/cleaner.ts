@@ -41,7 +41,7 @@ export interface CleanerOptions extends CleanerThrottleOptions {
 
 interface DirtyLog {
   readonly log: PartitionLog;
-  readonly part: DirtyPart;
+  readonly part: DirtyPart & { readonly isDue: boolean };
 }
 
 /**
@@ -94,24 +94,26 @@ export class Cleaner implements CleanerHost {
   async #run(nowWallMs: number): Promise<void> {
     const cleaned = new Set<PartitionLog>();
     const skippedTopics = new Set<string>();
-    for (;;) {
-      const next = await this.#firstConfirmed(await this.#due(nowWallMs, cleaned), skippedTopics);
-      if (this.isStopping()) return;
-      this.#pause(next && !this.#options.hasRoom(copyBytesOf(next)) ? next.log.name : undefined);
-      if (next === undefined || this.#isPaused) return;
-      if (await this.#clean(next.log, next.part, nowWallMs)) cleaned.add(next.log);
+    for (let isStale = true; isStale; ) {
+      isStale = false;
+      for (const { log, part: surveyed } of await this.#due(nowWallMs, cleaned)) {
+        if (this.isStopping()) return;
+        if (skippedTopics.has(log.topicId)) continue;
+        // Surveying all logs again after each compaction would take quadratic time.
+        const part = isStale ? await this.#survey(log, nowWallMs) : surveyed;
+        if (!part?.isDue) continue;
+        if (!(await this.#options.confirm(log.topicId))) {
+          skippedTopics.add(log.topicId);
+          continue;
+        }
+        if (this.isStopping()) return;
+        this.#pause(this.#options.hasRoom(copyBytesOf({ log, part })) ? undefined : log.name);
+        if (this.#isPaused) return;
+        if (await this.#clean(log, part, nowWallMs)) cleaned.add(log);
+        isStale = true;
+      }
     }
-  }
-
-  /** Skips logs without a new survey, because one survey for each skipped log would block the event loop. */
-  async #firstConfirmed(due: readonly DirtyLog[], skippedTopics: Set<string>): Promise<DirtyLog | undefined> {
-    for (const dirty of due) {
-      const { topicId } = dirty.log;
-      if (this.isStopping()) break;
-      if (!skippedTopics.has(topicId) && (await this.#options.confirm(topicId))) return dirty;
-      skippedTopics.add(topicId);
-    }
-    return undefined;
+    this.#pause(undefined);
   }
 
   after(bytes: number): Promise<void> {
@@ -161,25 +163,30 @@ export class Cleaner implements CleanerHost {
     for (const log of this.#failed.keys()) if (!logs.has(log)) this.#failed.delete(log);
     for (const log of logs) {
       if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
-      const keptSinceMs = this.#options.uncompactedSinceMs(log.topicId, nowWallMs);
-      const part = await log
-        .rollIfIdle(nowWallMs)
-        .then(() =>
-          log.cleaner.survey(
-            nowWallMs,
-            log.hasRoom ? keptSinceMs : undefined,
-            this.#options.uncompactedFromOffset(log, nowWallMs),
-          ),
-        )
-        .catch((error) => {
-          // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
-          if (!(error instanceof KafkaError)) throw error;
-        });
+      const part = await this.#survey(log, nowWallMs);
       if (part === undefined) continue;
       this.#dirtyRatioMax = Math.max(this.#dirtyRatioMax, part.dirtyRatio);
       if (part.isDue) due.push({ log, part });
     }
     return due.sort((a, b) => b.part.dirtyRatio - a.part.dirtyRatio);
+  }
+
+  #survey(log: PartitionLog, nowWallMs: number): Promise<DirtyLog['part'] | undefined> {
+    const keptSinceMs = this.#options.uncompactedSinceMs(log.topicId, nowWallMs);
+    return log
+      .rollIfIdle(nowWallMs)
+      .then(() =>
+        log.cleaner.survey(
+          nowWallMs,
+          log.hasRoom ? keptSinceMs : undefined,
+          this.#options.uncompactedFromOffset(log, nowWallMs),
+        ),
+      )
+      .catch((error) => {
+        // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
+        if (!(error instanceof KafkaError)) throw error;
+        return undefined;
+      });
   }
 
   /**
