@@ -22,11 +22,11 @@ const RECORD_FRAMING_BYTES = 16;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
 /** The jobs of a range of due times, as far as they were known when the slice was read. */
-interface Slice {
+export interface Slice {
   readonly after: DuePosition;
   readonly last: DuePosition;
   /** Copies of the records. One batch needs a fraction of the memory of decoded records. */
-  readonly batch: Promise<Uint8Array | undefined>;
+  readonly batch: Promise<Uint8Array | undefined> | undefined;
 }
 
 export class ReadAhead {
@@ -50,8 +50,11 @@ export class ReadAhead {
     const after = this.#slices.at(-1)?.last ?? { dueMs: next.dueMs, offset: next.offset - 1 };
     const untilMs = Math.max(after.dueMs, nowMs) + SLICE_MS;
     const { offsets, more } = jobs.page(after, { count: SLICE_JOBS_MAX, bytes: SLICE_BYTES_MAX, untilMs });
+    const sorted = Float64Array.from(offsets).sort();
     // After a failure, the move reads the records itself and reports the error.
-    const batch = this.#collect(Float64Array.from(offsets).sort()).catch(() => undefined);
+    const batch = areClose(sorted)
+      ? undefined
+      : collect(this.#log, sorted, SLICE_BYTES_MAX).catch(() => undefined);
     this.#slices.push({ after, last: more ?? { dueMs: untilMs, offset: Infinity }, batch });
   }
 
@@ -71,20 +74,26 @@ export class ReadAhead {
     for (const [offset, record] of await this.#log.read(missing)) records.set(offset, record);
     return records;
   }
+}
 
-  async #collect(offsets: Float64Array): Promise<Uint8Array | undefined> {
-    const baseOffset = offsets[0] ?? 0;
-    const span = (offsets.at(-1) ?? 0) - baseOffset;
-    // Records that lie close together are cheap to read when they are due.
-    if (span <= 2 * offsets.length || span > OFFSET_DELTA_MAX) return undefined;
-    const sizeBytesMax = SLICE_BYTES_MAX + RECORD_FRAMING_BYTES * offsets.length;
-    const builder = new RecordBatchBuilder({ sizeBytesMax, sizeBytesHint: 256 * offsets.length });
-    await this.#log.scan(offsets, (cursor) =>
-      builder.tryAppend(new DelayRecord(cursor), cursor.offset - baseOffset),
-    );
-    if (builder.count === 0) return undefined;
-    const batch = builder.build();
-    stampBatch(batch, 0, baseOffset, 0);
-    return batch;
-  }
+/** Records at ascending offsets that lie close together are cheap to read when they are needed. */
+export const areClose = (offsets: Float64Array): boolean =>
+  (offsets.at(-1) ?? 0) - (offsets[0] ?? 0) <= 2 * offsets.length;
+
+/** Copies the records at ascending offsets into one batch. */
+export async function collect(
+  log: DelayLog,
+  offsets: Float64Array,
+  bytesMax: number,
+): Promise<Uint8Array | undefined> {
+  const baseOffset = offsets[0] ?? 0;
+  const span = (offsets.at(-1) ?? 0) - baseOffset;
+  if (span > OFFSET_DELTA_MAX) return undefined;
+  const sizeBytesMax = bytesMax + RECORD_FRAMING_BYTES * offsets.length;
+  const builder = new RecordBatchBuilder({ sizeBytesMax, sizeBytesHint: 256 * offsets.length });
+  await log.scan(offsets, (cursor) => builder.tryAppend(new DelayRecord(cursor), cursor.offset - baseOffset));
+  if (builder.count === 0) return undefined;
+  const batch = builder.build();
+  stampBatch(batch, 0, baseOffset, 0);
+  return batch;
 }

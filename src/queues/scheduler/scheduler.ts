@@ -27,6 +27,7 @@ import { type DelayRecord, IMMEDIATE } from './delay-record.ts';
 import type { DuePosition, DueTable } from './due-table.ts';
 import { type DelayedBatch, Intake } from './intake.ts';
 import { LedTopics } from './led-topics.ts';
+import { ListAhead } from './list-ahead.ts';
 import { SCHEDULER_METRICS } from './metrics.ts';
 import { Mover, TICK_MS } from './mover.ts';
 import { TransactionalWriter } from './transactional-writer.ts';
@@ -81,6 +82,7 @@ interface LedTopic {
 
 export class Scheduler {
   readonly #host: SchedulerOptions & DelayHost;
+  readonly #listAhead: ListAhead;
   readonly #topics: LedTopics<LedTopic>;
   /** The ids of the topics that the next tick checks. */
   readonly #active = new Set<string>();
@@ -102,6 +104,7 @@ export class Scheduler {
       jobClock: new SteadyJobClock(clock),
       isolationOf: (topicId) => this.#topics.isolationOf(topicId, 'scheduler'),
     };
+    this.#listAhead = new ListAhead(options.timers);
     this.#topics = new LedTopics(this.#host, {
       tickMs: TICK_MS,
       includes: ({ config }) => Boolean(config.delay),
@@ -174,7 +177,9 @@ export class Scheduler {
       const tags = wanted === 'schedules' ? [] : [true, false].map((isRetry) => jobTagOf(id, isRetry));
       return [...new Set([log.index.digest(id), ...tags.flatMap((tag) => table.idsWith(tag))])];
     };
-    return await pageOf(log, () => table.page(after, { ...PAGE_LIMITS, count, only: only() }));
+    const select = () => table.page(after, { ...PAGE_LIMITS, count, only: only() });
+    if (wanted !== 'jobs' || id !== undefined) return await pageOf(log, select);
+    return await pageOf(log, select, (page) => this.#listAhead.read(log, after, page));
   }
 
   /**
@@ -209,6 +214,7 @@ export class Scheduler {
 
   close(): void {
     this.#topics.close();
+    this.#listAhead.clear();
   }
 
   #led(topicId: string): DelayLog {
@@ -310,10 +316,14 @@ export class Scheduler {
   }
 }
 
-async function pageOf(log: DelayLog, select: () => ReturnType<DueTable['page']>): Promise<DelayPage> {
-  const { offsets, more } = await log.atEnd(select);
-  const found = await log.read(offsets);
-  return { records: offsets.flatMap((offset) => found.get(offset) ?? []), next: more };
+async function pageOf(
+  log: DelayLog,
+  select: () => ReturnType<DueTable['page']>,
+  read = ({ offsets }: ReturnType<DueTable['page']>) => log.read(offsets),
+): Promise<DelayPage> {
+  const page = await log.atEnd(select);
+  const found = await read(page);
+  return { records: page.offsets.flatMap((offset) => found.get(offset) ?? []), next: page.more };
 }
 
 async function retriesWithIds(log: DelayLog, ids: readonly string[], after: DuePosition): Promise<DelayPage> {
