@@ -142,7 +142,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fairness fanout figures first-add floor groups idempotency idle keys \
+BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fairness fanout figures first-add floor groups growth idempotency idle keys \
 	limits logins many-queues members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
@@ -164,6 +164,7 @@ fairness.args = --parts '$(PARTS)' --scale '$(SCALE)'
 fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)' --nodes '$(NODES)' --readers '$(READERS)' --before '$(BEFORE)'
 floor.args = --parts '$(PARTS)' --before '$(BEFORE)' --scale '$(SCALE)' --quota '$(QUOTA)'
 groups.args = $(GROUPS)
+growth.args = --parts '$(PARTS)' --scale '$(SCALE)'
 idempotency.args = $(or $(NODES),3) $(or $(SECONDS),30)
 keys.args = --parts '$(PARTS)' --scale '$(SCALE)'
 partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
