@@ -20,6 +20,19 @@ test('alter warns when it adds partitions to a compacted topic', async () => {
   });
 });
 
+test('with the edition, a harmful alter requires --yes, and a dry run changes nothing', async () => {
+  await using cluster = await startCluster({
+    topics: [{ name: 't', partitions: 1, configs: { 'cleanup.policy': 'compact' } }],
+  });
+  const command = `topics alter t --partitions 2 --edition 2027 --bootstrap ${cluster.bootstrap}`.split(' ');
+  const alter = (...flags: string[]) => runBin('odradek', [...command, ...flags]);
+  expect(await alter()).toMatchObject({ status: 2, stderr: expect.stringMatching(/table t: .*--yes/s) });
+  expect(JSON.parse((await alter('--dry-run', '--json')).stdout)).toMatchObject({
+    harms: [{ kind: 'table', name: 't' }],
+  });
+  expect(await alter('--yes')).toMatchObject({ status: 0, stdout: 'Altered topic t.\n' });
+});
+
 test('create succeeds through a node that learns of the topic late', async () => {
   await using cluster = await startCluster({ nodes: 3, config: { limits: STEADY_LIMITS } });
   const { url } = cluster.node((cluster.controller.id % 3) + 1);

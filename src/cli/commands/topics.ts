@@ -1,3 +1,4 @@
+import { createInterface } from 'node:readline';
 import type { Argv } from 'yargs';
 import { fetchBrokerLogs, fetchReassignments } from '../../client/admin/health/cluster-health.ts';
 import {
@@ -11,8 +12,9 @@ import {
 import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
+import { surveyChange } from '../alter/survey.ts';
 import { type Connection, describeNewTopic, explainingTopic, withConnection } from '../connection.ts';
-import { type CommonOptions, example, integer, keyValues, NUMERIC } from '../options.ts';
+import { type CommonOptions, commandEdition, example, integer, keyValues, NUMERIC } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { healthLine, partitionTable, sizeCells, sizeTitles } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
@@ -88,6 +90,16 @@ export function topicsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         'Add partitions or set configs (an empty value resets a config)',
         (command: Argv<CommonOptions>) =>
           withConfig(withPartitions(named(command), 'New total number of partitions'))
+            .option('dry-run', {
+              type: 'boolean',
+              default: false,
+              describe: 'Only list the applications, tables and sinks that the change would harm',
+            })
+            .option('yes', {
+              type: 'boolean',
+              default: false,
+              describe: 'Accept that harm; required in a script that has an edition',
+            })
             .example(
               example('$0 topics alter flights --partitions 12', 'Increase the number of partitions to 12'),
             )
@@ -309,42 +321,66 @@ function asText(
   ].join('\n');
 }
 
-function alter({ bootstrap, json, name, partitions, config }: TopicOptions): Promise<void> {
+interface AlterOptions extends TopicOptions {
+  readonly dryRun: boolean;
+  readonly yes: boolean;
+}
+
+function alter({ bootstrap, json, name, partitions, config, dryRun, yes }: AlterOptions): Promise<void> {
   const pairs = Object.entries(keyValues(config, '--config'));
   if (partitions === undefined && pairs.length === 0) {
     throw new UsageError('specify what to alter: --partitions N, --config key=value');
   }
   const configs = Object.fromEntries(pairs.map(([key, value]) => [key, value === '' ? null : value]));
-  return withConnection(bootstrap, ({ admin }) =>
+  return withConnection(bootstrap, ({ client, admin }) =>
     explainingTopic(name, async () => {
       // Describe the topic first, so that an unknown topic fails immediately. The requests below would keep
       // retrying that error, because they assume that a new topic's metadata has not propagated yet.
       await admin.describeTopics([name]);
-      if (pairs.length > 0) {
-        await checkResets(admin, name, configs);
-        await admin.alterConfigs(name, configs);
+      await checkResets(admin, name, configs);
+      const { harms, gaps } = await surveyChange(client, { topic: name, partitions, configs }, Date.now);
+      for (const harm of harms) note(`warning: ${harm.kind} ${harm.name}: ${harm.effect}.`);
+      for (const gap of gaps) note(gap);
+      if (!dryRun) {
+        if (harms.length > 0 && !yes) await confirmHarm(name);
+        if (pairs.length > 0) await admin.alterConfigs(name, configs);
+        if (partitions !== undefined) await addPartitions(admin, name, partitions);
       }
-      if (partitions !== undefined) await addPartitions(admin, name, partitions);
-      if (json) sayJson({ name, ...(partitions !== undefined && { partitions }), configs });
-      else say(`Altered topic ${name}.`);
+      if (json)
+        sayJson({
+          name,
+          ...(partitions !== undefined && { partitions }),
+          configs,
+          ...(dryRun && { dryRun, harms, unchecked: gaps }),
+        });
+      else say(`${dryRun ? 'Would alter' : 'Altered'} topic ${name}.`);
     }),
   );
 }
 
-/** Adds partitions, and explains what that means for the deleted keys of a compacted topic. */
+/** Asks in a terminal. A script stops only if it has an edition. */
+async function confirmHarm(topic: string): Promise<void> {
+  if (process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY) {
+    process.stderr.write(`Alter ${topic} regardless? [y/N] `);
+    const lines = createInterface({ input: process.stdin });
+    const { value = '' } = await lines[Symbol.asyncIterator]().next();
+    lines.close();
+    if (/^y(es)?$/i.test(value.trim())) return;
+  } else if (!commandEdition()) return;
+  throw new UsageError(`the topic ${topic} was not altered`, 'To accept these effects, pass --yes.');
+}
+
+/** Adds partitions, and reports the config that the cluster sets with them. */
 async function addPartitions(admin: Admin, topic: string, total: number): Promise<void> {
   // Adding partitions does not require the permission to describe configs.
   const configs = await admin.describeConfigs({ topic }).catch(() => []);
   const has = (key: string, text: string) =>
     configs.some(({ name, value }) => name === key && value?.includes(text));
   await admin.createPartitions(topic, total);
-  if (!has('cleanup.policy', 'compact') || has('keep.tombstones', 'true')) return;
-  const moved = 'keys move to other partitions, and their older values stay behind';
-  note(
-    has('key.index.enable', 'true')
-      ? `${moved}. The topic now has keep.tombstones=true, so that deleted keys stay deleted.`
-      : `warning: ${moved}. A deleted key reappears when its tombstone expires, unless you set keep.tombstones=true.`,
-  );
+  if (has('cleanup.policy', 'compact') && has('key.index.enable', 'true') && !has('keep.tombstones', 'true'))
+    note(
+      'keys move to other partitions, and their older values stay behind. The topic now has keep.tombstones=true, so that deleted keys stay deleted.',
+    );
 }
 
 /**
