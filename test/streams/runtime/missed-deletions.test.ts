@@ -1,7 +1,17 @@
 /** A table whose tombstones expired before it read them repairs itself, or stops. */
 
-import { expect, test } from 'vitest';
-import { count, json, type StreamsApp, type StreamsOptions, type Table } from '../../../src/streams/index.ts';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import {
+  count,
+  json,
+  lmdb,
+  type StreamsApp,
+  type StreamsOptions,
+  type Table,
+} from '../../../src/streams/index.ts';
 import { setUp } from './support.ts';
 
 const IDS = Array.from({ length: 100 }, (_, id) => id);
@@ -75,6 +85,44 @@ test('an instance that was frozen repairs the state that it still holds', async 
   instance.machine.resume();
   await t.wait(10_000);
   expect(await t.table()).toEqual({ all: 60 });
+});
+
+test('state that is reused from disk is repaired without a restore', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-deletions-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  // Virtual time does not wait for real files, so they are opened outside the simulation.
+  const opened = await lmdb({ directory }).open('app', 0);
+  onTestFinished(() => opened.close());
+  const storage = { open: async () => ({ ...opened, close: async () => {} }) };
+  const t = await counted(captured);
+  await t.runOnce({ storage });
+  await t.write(IDS.slice(0, 40), true);
+  await t.compact();
+  expect((await t.runOnce({ storage })).app.metrics().recordsRestored).toBe(0);
+  expect(await t.table()).toEqual({ all: 60 });
+});
+
+test('a task that falls behind while it runs compares its table too', async () => {
+  const t = await counted(plain);
+  const instance = t.start();
+  await instance.runs(4);
+  const { clock } = instance.machine.platform;
+  const wallMs = clock.wallMs.bind(clock);
+  clock.wallMs = () => wallMs() + 120_000;
+  await t.write([0], true);
+  await t.wait(4_000);
+  expect(instance.warnings).toMatchObject([
+    { fields: { reason: expect.stringContaining('further behind') } },
+  ]);
+  expect(await t.table()).toEqual({ all: 99 });
+});
+
+test('rows that either retention or a deletion has removed stop a view', async () => {
+  const t = await counted(plain, true, undefined, { 'cleanup.policy': 'compact,delete' });
+  await t.run(t.admin.deleteRecords([0, 1].map((partition) => ({ topic: 'in', partition, offset: 5 }))));
+  await t.write(IDS.slice(60), true);
+  await t.compact();
+  expect(await t.start().failure()).toMatchObject({ code: 'STATE_LOST' });
 });
 
 test.each([plain, captured, encoded])('compaction without deletions causes no alarm (%#)', async (read) => {
