@@ -57,7 +57,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     seedsMax: 1,
     test: {
       file: 'test/storage/log/retention-by-size.test.ts',
-      title: 'survives a power failure at every step',
+      title: 'failure at every step, and another in recovery',
     },
   },
 ];
