@@ -105,7 +105,7 @@ export const bytes: Serde<Uint8Array> = {
 export { tagOf } from './exact-json.ts';
 
 /** It is registered, because in a browser a serde and its client can come from different bundles. */
-const FOR_CLIENT = Symbol.for('odradek.forClient');
+export const FOR_CLIENT = Symbol.for('odradek.forClient');
 
 /** Lets a serde take defaults from its client. The mark is on its functions, so a copy that overrides one is left alone. */
 export function inheriting<T>(serde: Serde<T>, variantFor: (client: JsonContext) => Serde<T>): Serde<T> {
@@ -128,7 +128,7 @@ export function json<T = unknown>(options: JsonOptions = {}): Serde<T> {
   return jsonSerde(options, {});
 }
 
-function jsonSerde<T>(own: JsonOptions, client: JsonContext): Serde<T> {
+export function jsonSerde<T>(own: JsonOptions, client: JsonContext): Serde<T> {
   const { numbers = client.json?.numbers, onLoss = client.json?.onLoss } = own;
   const context = { ...client, json: { onLoss } };
   const serde: Serde<T> = {

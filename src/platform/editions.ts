@@ -15,6 +15,7 @@ const DEFAULTS = {
   readers: { autoRecover: true },
   schemas: { strict: true, logicalTypes: true, rawBytes: true },
   streams: { views: true },
+  state: { prefersDisk: true, inspectsCode: true },
   queues: { allJobs: true },
   // Releasing jobs and closing connections fit into the rest of 8 s.
   close: { outageMsMax: 7_500 },

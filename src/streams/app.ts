@@ -6,15 +6,18 @@ import type { Cluster } from '../client/cluster/cluster.ts';
 import { ClientError, closedError } from '../client/errors.ts';
 import type { OdradekClient } from '../client/index.ts';
 import { atMostUntil } from '../client/waiting.ts';
-import { StreamsBuilder, topologyOf, useClient } from './dsl/builder.ts';
+import { StreamsBuilder, tableCodeOf, topologyOf, useClient } from './dsl/builder.ts';
 import { QueryRouter } from './queries/router.ts';
 import { StoreView } from './queries/store-view.ts';
+import { codeIdentifier } from './runtime/code-id.ts';
 import type { Context } from './runtime/context.ts';
 import { DeadLetters } from './runtime/dead-letters.ts';
 import { StreamsError } from './runtime/failures.ts';
 import { Instance } from './runtime/instance.ts';
 import { checkOption, type Settings, type StreamsOptions, settingsOf } from './runtime/options.ts';
+import { stateLimitWarner } from './runtime/state-limits.ts';
 import { LocalState } from './runtime/storage.ts';
+import { openStorage } from './runtime/storages.ts';
 import { type StreamsEvents, type StreamsMetrics, Telemetry } from './runtime/telemetry.ts';
 
 /**
@@ -128,16 +131,18 @@ export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
   /** Returns a snapshot of this instance's counters, tasks and lag. */
   metrics(): StreamsMetrics {
     const { state, counts } = this.#telemetry;
+    const disk = this.#state.diskUsage();
     return {
       state,
       ...counts,
       stateBytes: this.#state.budget.usedBytes,
+      ...(disk && { stateDiskBytes: disk.bytes }),
       tasks: this.#instance?.session?.tasks() ?? [],
     };
   }
 
   async #run(): Promise<void> {
-    const { applicationId, storage, queries, onError } = this.#settings;
+    const { queries, onError } = this.#settings;
     const admin = new Admin(this.#cluster);
     const context: Context = {
       cluster: this.#cluster,
@@ -148,12 +153,14 @@ export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
       telemetry: this.#telemetry,
       deadLetters: typeof onError === 'object' ? new DeadLetters(admin, onError.deadLetterTopic) : undefined,
       semantics: 2,
+      codeId: codeIdentifier(tableCodeOf(this), this.#settings, this.#telemetry),
     };
     this.#instance = new Instance(context, this.#stop);
     this.#router = new QueryRouter(context, this.#instance);
+    this.on('commit', stateLimitWarner(context));
     this.#telemetry.setState('starting');
     try {
-      const opened = await storage?.open(applicationId, this.#cluster.runtime.clock.wallMs());
+      const opened = await openStorage(context);
       if (opened) this.#state.useStorage(opened, context.topology.subtopologies);
       this.#router.channel = await queries?.listen(this.#router);
       await this.#instance.run(this.#router.channel?.endpoint ?? null);

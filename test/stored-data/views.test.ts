@@ -12,7 +12,7 @@ test('what an application with views stores keeps its form', async () => {
         .table('in')
         .keyBy('one', () => ({ id: 7 }))
         .to('out'),
-    { views: true },
+    { views: true, codeVersion: '1' },
   );
   await instance.runs(2);
   await t.wait(3_000);
@@ -23,9 +23,9 @@ test('what an application with views stores keeps its form', async () => {
     [...new Set(await textsOf(`app-${name}`))].filter((text) => !text.startsWith('null')).sort();
   expect(await stored('one-sent-changelog')).toMatchInlineSnapshot(`
     [
-      "a [T,["﷐{\\"id\\":7}",["a\\u00000",1]]]",
-      "b [T,["﷐{\\"id\\":7}",["b\\u00000",1]]]",
-      "﷑definition [0,"table with new keys"]",
+      "a [T,["﷐{\\"id\\":7}",["a\\u00000"],"nMlGbHUPwisuo9MWml/o"]]",
+      "b [T,["﷐{\\"id\\":7}",["b\\u00000"],"wWs4a912DE4d4NlBV1nV"]]",
+      "﷑definition [0,"table with new keys by reference"]",
     ]
   `);
   expect(await stored('one-view-repartition')).toMatchInlineSnapshot(`
@@ -52,11 +52,16 @@ test('what an application with views stores keeps its form', async () => {
   const mark = headers.find(({ key }) => key === 'odradek.view')?.value ?? new Uint8Array();
   expect(new TextDecoder().decode(mark)).toMatch(/^app out \w+\.0 \uFDD0\{"id":7\}$/);
   const commits = await t.run(t.admin.fetchOffsets('app'));
-  const words = commits.map(({ metadata }) => metadata?.replace(/:\d+ /g, ':N ').replace(/ #.*/, ''));
+  const words = commits.map(({ metadata }) =>
+    metadata
+      ?.replace(/:\d+ /g, ':N ')
+      .replace(/ #.*/, '')
+      .replace(/code\S{20}/, 'codeID'),
+  );
   expect(words.sort()).toMatchInlineSnapshot(`
     [
-      "streams/1  15vttj0:j5grt8:N 1hoikit:rlt0ie:N >15vttj0=15vttj0,1hoikit=ur7zps,zulx11=1aqz46b,ph78o0=kxx3vw +refreshed",
-      "streams/1  zulx11:1jbh5in:N ph78o0:ri9m3f:N >zulx11=1aqz46b,ph78o0=kxx3vw +refreshed",
+      "streams/1  15vttj0:j5grt8:N 1hoikit:rlt0ie:N >15vttj0=15vttj0,1hoikit=ur7zps,zulx11=1aqz46b,ph78o0=kxx3vw +refreshed +codeID",
+      "streams/1  zulx11:1jbh5in:N ph78o0:ri9m3f:N >zulx11=1aqz46b,ph78o0=kxx3vw +refreshed +codeID",
     ]
   `);
 });

@@ -278,6 +278,8 @@ export class Accumulator {
   readonly #queues = new Map<string, PartitionQueue[]>();
   /** The queues of the partitions that have unsent or unacknowledged batches. */
   readonly active = new Set<PartitionQueue>();
+  /** If set, the batches of other topics are not compressed, and `batchBytes` applies before compression. */
+  compressedTopics: ReadonlySet<string> | undefined;
 
   constructor(batchBytes: number, format: BatchFormat = {}) {
     this.#batchBytes = batchBytes;
@@ -322,7 +324,9 @@ export class Accumulator {
       nowMs,
       this.uncompressedBytesMax(topic),
       recordNumber,
-      this.#format,
+      this.compressedTopics?.has(topic) === false
+        ? { ...this.#format, compression: COMPRESSION.none }
+        : this.#format,
       last?.uncompressedBytes ?? queue.lastUncompressedBytes,
     );
     const isAppended = batch.tryAppend(record, delivery, tag, bufferBytes);
@@ -374,7 +378,7 @@ export class Accumulator {
 
   /** Returns how many bytes of records make a batch of about `batchBytes` once it is compressed. */
   uncompressedBytesMax(topic: string): number {
-    return this.#ratio === undefined
+    return this.#ratio === undefined || this.compressedTopics
       ? this.#batchBytes
       : this.#ratio.uncompressedBytes(topic, this.#batchBytes);
   }

@@ -122,6 +122,11 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     ];
   }
 
+  /** @internal Restricts the option `compression` to some topics. */
+  compressOnly(topics: readonly string[]): void {
+    this.#accumulator.compressedTopics = new Set(topics);
+  }
+
   /** Adds a listener for an event of this producer (see `ClientEvents`). Returns a function that removes it. */
   on<N extends 'retry' | 'waiting' | 'deliveryFailed' | 'batchSplit'>(
     name: N,

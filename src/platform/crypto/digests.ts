@@ -1,5 +1,5 @@
 /** Hash functions from `node:crypto`. Browsers use `sha256.ts` instead. */
-import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
+import { createHash, createHmac, hash as hashOnce, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { Digests, Platform } from '../ports.ts';
 
@@ -30,3 +30,6 @@ export function md5Of(parts: readonly (string | Uint8Array)[]): Uint8Array {
   for (const part of parts) hash.update(part);
   return hash.digest();
 }
+
+/** For a short input, one call is several times faster than a `Hash` object. */
+export const sha256Base64 = (content: Uint8Array | string): string => hashOnce('sha256', content, 'base64');

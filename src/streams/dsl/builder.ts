@@ -9,6 +9,7 @@ import { type Key, keyFrom, textTokenOf } from '../state/keys.ts';
 import { describeGraph } from '../topology/describe.ts';
 import { Graph } from '../topology/graph.ts';
 import type { Node, Operator, Source } from '../topology/node.ts';
+import { type TableCode, tableCodeIn } from '../topology/table-code.ts';
 import type { Topology } from '../topology/types.ts';
 import type { GlobalTable, Stream, Table } from './api.ts';
 import {
@@ -32,6 +33,8 @@ const graphs = new WeakMap<StreamsBuilder, Graph>();
 export function topologyOf(builder: StreamsBuilder): Topology {
   return (graphs.get(builder) as Graph).build();
 }
+
+export const tableCodeOf = (builder: StreamsBuilder): TableCode => tableCodeIn(graphs.get(builder) as Graph);
 
 /** Makes the serdes of a builder follow the options `json` and `edition` of a client. */
 export function useClient(builder: StreamsBuilder, client: JsonContext): void {

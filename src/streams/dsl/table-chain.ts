@@ -4,6 +4,7 @@ import { checkedLater } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { aggregatorOf, withNaNMeans } from '../operators/aggregator.ts';
 import { synchronous } from '../operators/buffers.ts';
+import type { RowRoute } from '../operators/exits.ts';
 import {
   partitionOfResponse,
   resolveResponses,
@@ -12,7 +13,7 @@ import {
 } from '../operators/foreign-key-join.ts';
 import { toIds, toTokens } from '../operators/key-conversion.ts';
 import type { Order } from '../operators/lookup-join.ts';
-import { claimedValue, claimOf, rekeyed } from '../operators/rekey.ts';
+import { type Claim, claimedValue, claimOf, rekeyed } from '../operators/rekey.ts';
 import { repartition } from '../operators/repartition.ts';
 import type { JoinKind } from '../operators/stream-join.ts';
 import {
@@ -74,6 +75,7 @@ export function aggregateTable(
   const [first, aggregator] = forms.map((form) =>
     aggregatorOf(form, of === 'changes' ? 'subtract' : undefined),
   );
+  graph.tableFunctions.push(forms[1]);
   const store = graph.store(name, `${aggregator.signature} of ${of}`, keyValueReader('', aggregator.result));
   const port = graph.add({
     label: 'aggregate',
@@ -121,11 +123,13 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
 
   map(map: RowFunction): TableChain {
     checkFunction('map', map);
+    this.#graph.tableFunctions.push(map);
     return this.#derive('map', (value, key) => synchronous(map(value, key)));
   }
 
   filter(keep: RowFunction): TableChain {
     checkFunction('filter', keep);
+    this.#graph.tableFunctions.push(keep);
     return this.#derive('filter', (value, key) => (synchronous(keep(value, key)) ? value : null));
   }
 
@@ -133,13 +137,16 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     this.#graph.queriesTables = true;
     checkName('the name of keyBy', name);
     checkFunction('keyBy', select);
+    this.#graph.tableFunctions.push(select);
     const graph = this.#graph;
     const selectKey = selectorOf(this.types, select);
     const store = graph.viewStore(name, 'table with new keys', keyValueReader('', claimedValue));
-    const claims = tableExit(graph, this, name, store.signature, (value, id, partition) => {
+    const route: RowRoute = (value, id, partition) => {
       const token = textTokenOf(selectKey(value, id));
       return token === null ? null : [token, claimOf(value, id, partition)];
-    });
+    };
+    const byReference = { route, referenceOf: ([claimant]: Claim) => [claimant] };
+    const claims = tableExit(graph, this, name, store.signature, { route, byReference });
     const types = new KeyTypes();
     const inputs = [step(graph, claims, toIds(types, name))];
     const port = graph.add({ label: 'keyBy', inputs, store, operator: rekeyed(name) });
@@ -277,6 +284,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
       if (!options.on && this.#graph.relationOf(this.port, other.port) === 'upstream')
         return this.#copy(`${name}-copy`).#join(kind, ...args);
     }
+    this.#graph.tableFunctions.push(args[2], options.on);
     const types = this.types ?? (kind === 'outerJoin' ? other.types : undefined);
     const joiner = joinerOf(types, args);
     const on = options.on && selectorOf(types, options.on);

@@ -14,10 +14,9 @@ import { type ExitSource, tableExit } from './views.ts';
  */
 export function copyOf(graph: Graph, table: ExitSource, name: string) {
   const store = graph.viewStore(name, 'copy of a table');
-  const changes = tableExit(graph, table, name, store.signature, (value, id) => [
-    table.types?.restoreToken(id) ?? id,
-    value,
-  ]);
+  const changes = tableExit(graph, table, name, store.signature, {
+    route: (value, id) => [table.types?.restoreToken(id) ?? id, value],
+  });
   const types = table.types && new KeyTypes();
   const operator: Operator = (context, emit) => {
     const write = tableWriter(context, name, emit);

@@ -2,7 +2,7 @@
 
 import { ofType } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
-import { exit, type RowRoute } from '../operators/exits.ts';
+import { type ExitRoutes, exit } from '../operators/exits.ts';
 import { gate } from '../operators/gate.ts';
 import { repartition } from '../operators/repartition.ts';
 import { type SinkOptions, sinkNode } from '../operators/topics.ts';
@@ -33,10 +33,10 @@ export function tableExit(
   table: ExitSource,
   name: string,
   signature: string,
-  route: RowRoute,
+  routes: ExitRoutes,
 ): Port {
   const store = refilled(graph.store(`${name}-sent`, `rows sent to ${signature}`));
-  const operator = refreshing(exit(store.name, signature, route), [table.view], store.name);
+  const operator = refreshing(exit(store.name, signature, routes), [table.view], store.name);
   const changes = graph.add({ label: 'send', inputs: [table.port], store, operator });
   return repartition(graph, changes, viewNameOf(name));
 }
@@ -73,6 +73,7 @@ export function writeView(
   if (others.some((other) => other.isExclusive || isExclusive))
     throw new TopologyError(`several tables write the topic ${topic}, so none of them can be exclusive`);
   graph.viewOutputs.push({ topic, name, isExclusive });
+  graph.tableFunctions.push(options.key, options.value);
   // The memory belongs to the tasks of one table. If another table takes the output over, it starts with its own.
   const storeName = `${table.view.store}-to-${checkName('the option name', name)}`;
   const store = refilled(graph.store(storeName, `rows written to ${topic} as ${name}`));

@@ -8,19 +8,16 @@
 import { firstIndex } from '../../platform/binary-search.ts';
 import { copy, encodeState } from '../state/codec.ts';
 import { idOf } from '../state/keys.ts';
-import { rankedOf, sortKeyOf, valueOfRanked } from '../state/sort-keys.ts';
+import { type RowMember, rankedOf, sortKeyOf, valueOfRanked } from '../state/sort-keys.ts';
+import { addSorted, firstSorted, removeSorted, type SortedSet, shortenSorted } from '../state/sorted-sets.ts';
 import {
   addGrowing,
-  addSorted,
   type CountedSet,
   changeCounted,
   discardGrowing,
   type Entries,
-  firstSorted,
   type GrowingSet,
   mergeGrowing,
-  removeSorted,
-  type SortedSet,
 } from '../state/value-sets.ts';
 import { type AnyAggregator, type Declaration, declarationOf } from './aggregator.ts';
 import { synchronous } from './buffers.ts';
@@ -174,16 +171,24 @@ const leaders = (select: Select, limit: number): Accumulator<readonly string[], 
 function sorted(
   term: (value: unknown) => string | null,
   limit?: number,
-): Accumulator<readonly [best: readonly string[], all: SortedSet | null], string> {
+): Accumulator<readonly [best: readonly string[], all: SortedSet | null], string | RowMember> {
   const length = limit ?? 1;
   return {
     initial: [[], null],
     hasEntries: true,
     term,
-    add: ([best, all], term, entries) => [inserted(best, term, length), addSorted(entries, all, term)],
+    add([best, all], term, entries) {
+      if (typeof term === 'string') return [inserted(best, term, length), addSorted(entries, all, term)];
+      // Earlier releases cannot read a set with unlinked members, and they never send this form of a term.
+      const grown = addSorted(entries, all, ...term);
+      return [
+        inserted(best, term.join(''), length),
+        grown === all ? grown : shortenSorted(entries, grown, length),
+      ];
+    },
     subtract([best, all], term, entries) {
-      const rest = removeSorted(entries, all as SortedSet, term);
-      return [term > best[best.length - 1] ? best : firstSorted(entries, rest, length), rest];
+      const rest = removeSorted(entries, all as SortedSet, term as string);
+      return term > best[best.length - 1] ? [best, rest] : firstSorted(entries, rest, length);
     },
     shown: ([best]) => best,
     result: ([best]) => (limit ? best.map(valueOfRanked) : best.length === 0 ? null : valueOfRanked(best[0])),

@@ -3,13 +3,12 @@
  * result travels on by the left row's key. No record returns to an earlier operator, so watermarks pass through.
  */
 
-import { copy, encodeState } from '../state/codec.ts';
-import { digestOf } from '../state/digest.ts';
+import { copy } from '../state/codec.ts';
+import { digestOfValue } from '../state/digest.ts';
 import { idOf, idOfToken } from '../state/keys.ts';
 import { MemberLists } from '../state/member-lists.ts';
 import { NEVER } from '../topology/clocks.ts';
 import type { Schedule, TaskContext } from '../topology/context.ts';
-import { utf8 } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
 import { ClaimedRows, type Move, type Origin } from './claimed-rows.ts';
 import { timed } from './event-clock.ts';
@@ -25,8 +24,6 @@ type Result = readonly [foreignKey: Origin, value: unknown, move: Move];
 const AT_ONCE_MAX = 100;
 /** The smallest difference between two commit times. */
 const MICROSECOND_MS = 0.001;
-
-const digestOfValue = (value: unknown): string => digestOf(utf8(encodeState(value)));
 
 /** Remembers what it has sent of each left row, so that it ends exactly that reference, and skips an unchanged row. */
 export function sendLeftRows(

@@ -220,6 +220,7 @@ export class ActiveTask {
       this.#context.semantics,
       this.#upkeep.isOn && this.#upkeep.isRefreshed,
       this.#context.settings.edition,
+      this.#upkeep.evaluatedBy,
     );
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
@@ -241,8 +242,11 @@ export class ActiveTask {
   onCommitted(): void {
     this.task.committed();
     const wallMs = this.#context.cluster.runtime.clock.wallMs();
-    for (const [i, offset] of this.#changelogOffsets.entries())
-      this.#parts.replicas[i].advance(offset, offset, wallMs);
+    for (const [i, offset] of this.#changelogOffsets.entries()) {
+      const replica = this.#parts.replicas[i];
+      if (offset > replica.checkpoint.offset) replica.checkpoint.changedBelow = offset;
+      replica.advance(offset, offset, wallMs);
+    }
     for (const input of this.inputs) input.committedOffset = input.offset;
     this.#hasWritten = false;
     this.records = 0;

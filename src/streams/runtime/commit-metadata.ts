@@ -17,6 +17,8 @@ const FEEDS = '>';
 
 /** Says that the task has re-evaluated its tables since it started. */
 const REFRESHED = '+refreshed';
+/** Precedes the ID of the code that has computed all stored results. */
+const CODE = '+code';
 /** Precedes the edition of the client that has written the state. */
 const EDITION = '+edition';
 
@@ -62,6 +64,7 @@ export interface CommitMetadata extends InputFacts, WrittenTopics {
   /** The hashed inputs of each store that the task feeds, by hashed name. Earlier releases did not record them. */
   readonly feeds: ReadonlyMap<string, string> | undefined;
   readonly isRefreshed: boolean;
+  readonly evaluatedBy: string | undefined;
   readonly edition: number | undefined;
 }
 
@@ -96,6 +99,7 @@ export function encodeMetadata(
   semantics: Semantics,
   isRefreshed = false,
   edition?: number,
+  evaluatedBy?: string,
 ): string {
   const entries = subtopology.stores.map(
     ({ name, id = name, signature }, i) => `${hashOf(id)}:${hashOf(signature)}:${offsets[i]}`,
@@ -107,6 +111,7 @@ export function encodeMetadata(
     ...entries,
     FEEDS + feeds.join(),
     ...(isRefreshed ? [REFRESHED] : []),
+    ...(evaluatedBy ? [CODE + evaluatedBy] : []),
     ...(edition ? [EDITION + edition] : []),
     ...(semantics === 1 ? [SEMANTICS_1_WORD] : []),
   ].join(' ');
@@ -142,6 +147,7 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
     tableReadAtMs: numberAfter(TABLE_READ_AT),
     stores,
     isRefreshed: words.includes(REFRESHED),
+    evaluatedBy: after(CODE),
     edition: numberAfter(EDITION),
     feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])),
   };

@@ -5,6 +5,7 @@ import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { ProcessingError } from '../errors.ts';
 import type { RawRecord, Topology } from '../topology/types.ts';
+import type { CodeId } from './code-id.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { RestartError, reasonOf } from './failures.ts';
 import type { Settings } from './options.ts';
@@ -18,6 +19,7 @@ export interface Context {
   readonly topology: Topology;
   readonly state: LocalState;
   readonly telemetry: Telemetry;
+  readonly codeId: CodeId;
   /** Undefined unless `onError` names a topic. */
   readonly deadLetters: DeadLetters | undefined;
   /** The checks at start set it, before any task exists. */

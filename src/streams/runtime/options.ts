@@ -86,10 +86,15 @@ export interface StreamsOptions extends Partial<StreamsLimits>, ViewOptions {
    * its start. Default false, or true with an edition.
    */
   readonly autoRecover?: boolean;
-  /** The compression of output, repartition and changelog records. Default `none`. */
+  /** The compression of output, repartition and changelog records. By default, only the changelogs of `onDisk()` are compressed. */
   readonly compression?: CompressionName;
-  /** Keeps state on disk, as in `lmdb({ directory })`. By default, state is in memory. */
+  /** Where the instance keeps its state. Default `inMemory()`, or `onDisk()` with an edition. */
   readonly storage?: StateStorage | undefined;
+  /**
+   * Identifies the functions of the tables and everything that they read, such as a hash of the build and its settings.
+   * A start with the same value does not evaluate the stored rows again. With an edition, the default is a digest of the functions.
+   */
+  readonly codeVersion?: string | undefined;
   /** Lets instances query each other, as in `httpQueries({ host, secret })`. By default, no port is opened. */
   readonly queries?: QueryTransport | undefined;
 }
@@ -99,6 +104,12 @@ export type Settings = Required<StreamsOptions> & {
   readonly limitsTimestamps: boolean;
   /** True with `views`, unless the application has chosen its `commitIntervalMs`. */
   readonly commitsEarly: boolean;
+  /** True if the default of `storage` is `onDisk()`. */
+  readonly prefersDisk?: boolean;
+  /** True if the default of `codeVersion` is a digest of the functions. */
+  readonly inspectsCode?: boolean;
+  /** False if the application has chosen its `compression`. */
+  readonly compressesChangelogs: boolean;
   /** False if `views` is a default. */
   readonly hasChosenViews: boolean;
   /** That of the client. With one, a start fails where it would otherwise only warn of an unsafe state. */
@@ -141,7 +152,8 @@ const RULES: Rules<Omit<StreamsOptions, keyof StreamsLimits>> = {
   ...VIEW_RULES,
   autoRecover: ofType('boolean'),
   compression: keyOf(COMPRESSION),
-  storage: unlessAbsent(withMethods('lmdb({ directory })', 'open')),
+  storage: unlessAbsent(withMethods('onDisk(), inMemory() or lmdb({ directory })', 'open')),
+  codeVersion: rule('a non-empty string', (value) => typeof value === 'string' && value !== ''),
   queries: unlessAbsent(withMethods('httpQueries({ host, secret })', 'listen')),
 };
 const OPTIONS = object(
@@ -192,6 +204,9 @@ export function settingsOf(given: StreamsOptions, edition?: number): Settings {
     limitsTimestamps: options.timestampAheadMsMax !== undefined,
     hasChosenViews: given.views !== undefined || consistent,
     edition,
+    codeVersion: options.codeVersion,
+    compressesChangelogs: options.compression === undefined,
+    ...withEdition(edition, 'state', {}),
     commitsEarly: views && options.commitIntervalMs === undefined,
   };
 }

@@ -81,16 +81,20 @@ export class Restorer {
   async follow(replica: Replica, signal: AbortSignal): Promise<number> {
     const { cluster, admin, state, telemetry } = this.#context;
     const { topic, partition, checkpoint } = replica;
-    const [topicId, [start], [end], mayLackTombstones] = await Promise.all([
+    const [topicId, [start], [end], mayLackTombstones, isRewritten] = await Promise.all([
       this.#generationOf(topic),
       admin.listOffsets([{ topic, partition }], 'earliest'),
       admin.listOffsets([{ topic, partition }], 'latest'),
       this.#mayLackTombstones(replica),
+      this.#isRewritten(replica),
     ]);
     signal.throwIfAborted();
     const isInLog =
       checkpoint.topicId === topicId && start.offset <= checkpoint.offset && checkpoint.offset <= end.offset;
-    if (checkpoint.topicId !== '' && (!isInLog || (mayLackTombstones && checkpoint.offset < end.offset))) {
+    if (
+      checkpoint.topicId !== '' &&
+      (!isInLog || isRewritten || (mayLackTombstones && checkpoint.offset < end.offset))
+    ) {
       telemetry.info({ store: replica.name, partition }, 'The local state is outdated and will be rebuilt');
       state.invalidate(replica);
       if (this.#table) throw new RestartError(`the global table ${replica.name} must be loaded again`);
@@ -157,6 +161,21 @@ export class Restorer {
     // Without the config, for example for lack of an ACL, rebuilding the store is the safe choice.
     const configs = await admin.describeConfigs({ topic }).catch(() => []);
     return ageMs >= Number(configs.find(({ name }) => name === 'delete.retention.ms')?.value ?? 0);
+  }
+
+  /**
+   * True if a record that saved files claim to have is newer than they are. The changelog has then lost its end and
+   * grown again, as after a return to a snapshot of the cluster's disks.
+   */
+  async #isRewritten({ topic, partition, checkpoint, store }: Replica): Promise<boolean> {
+    const { cluster, admin } = this.#context;
+    const { advancedAtMs, offset } = checkpoint;
+    if (advancedAtMs === undefined || advancedAtMs !== store.saved?.advancedAtMs) return false;
+    // The margin allows for the clocks of other writers.
+    const timestamp = Math.ceil(advancedAtMs + RECENT_MS);
+    if (cluster.runtime.clock.wallMs() < timestamp) return false;
+    const [newer] = await admin.listOffsets([{ topic, partition }], { timestamp });
+    return newer.offset >= 0 && newer.offset < offset;
   }
 
   async #prepare(signal: AbortSignal): Promise<number> {
@@ -234,6 +253,7 @@ export class Restorer {
     if (!followed || !this.#isWanted(followed)) return;
     // Tasks may be reading the store, so leave it to the next `follow` to empty it.
     followed.replica.checkpoint.topicId = 'diverged';
+    followed.replica.store.save?.(followed.replica.checkpoint, 0);
     throw new RestartError(`the store ${followed.replica.name} no longer matches its topic`, {
       cause: error,
     });
@@ -258,7 +278,7 @@ export class Restorer {
   }
 }
 
-function applyChangelog({ store, topic }: Replica, records: readonly PolledRecord[]): void {
+function applyChangelog({ store, topic, checkpoint }: Replica, records: readonly PolledRecord[]): void {
   for (const record of records) {
     let key: string;
     let value: string | undefined;
@@ -270,5 +290,6 @@ function applyChangelog({ store, topic }: Replica, records: readonly PolledRecor
       throw new ProcessingError('DESERIALIZATION_FAILED', record, cause);
     }
     store.put(key, value);
+    checkpoint.changedBelow = record.offset + 1;
   }
 }

@@ -375,6 +375,7 @@ export class Session {
     const { signal } = this.#ended;
     const startMs = this.#nowMs();
     await this.#flushTasks();
+    if (released.length > 0) this.#context.codeId(true);
     this.#skipMarkers();
     const changed = this.#active.filter((active) => active.hasChanges || released.includes(active));
     const records = changed.reduce((sum, active) => sum + active.records, 0);
@@ -463,6 +464,7 @@ export class Session {
     const { cluster, state } = this.#context;
     this.#maintainAtMs = this.#nowMs() + MAINTENANCE_INTERVAL_MS;
     if (this.#applied) state.sweep(this.#slots, this.#nowMs());
+    this.#context.codeId(true);
     const countOf = (topic: string): number => cluster.metadata.topic(topic)?.partitions.length ?? 0;
     for (const [name, replicas] of state.globals)
       if (countOf(replicas[0].topic) > replicas.length)

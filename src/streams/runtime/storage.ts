@@ -16,28 +16,43 @@ export interface Checkpoint {
   offset: number;
   /** The wall-clock time at which the store was last empty or up to date. */
   currentAtMs: number;
+  /** An offset after the last record that has changed the store. Transaction markers may follow it. */
+  changedBelow?: number;
+  /** The wall-clock time at which `offset` was last set. */
+  advancedAtMs?: number;
 }
 
 export interface LocalStore extends StoreBackend {
   /** The checkpoint that a previous process saved. */
   readonly saved?: Checkpoint | undefined;
+  /** Set once the files of the store have proved corrupt. It is then unusable until `clear`. */
+  readonly corruption?: Error | undefined;
   clear(): void;
   /** Notes a checkpoint, which the store saves atomically with the preceding writes. */
   save?(checkpoint: Checkpoint, wallMs: number): void;
   flush?(): void;
 }
 
-interface OpenStorage {
+interface DiskUsage {
+  readonly directory: string;
+  readonly bytes: number;
+  freeBytes(): number;
+}
+
+export interface OpenStorage {
+  /** Why saved stores were discarded. */
+  readonly problems?: readonly unknown[] | undefined;
+  readonly usage?: (() => DiskUsage) | undefined;
   /** Lists the partitions of a store that earlier processes have saved. */
   partitionsOf(name: string): number[];
   store(name: string, partition: number): LocalStore;
   close(): Promise<void>;
 }
 
-/** A place for state other than memory. Create one with `lmdb()`. */
+/** A place for state. Create one with `onDisk()`, `inMemory()` or `lmdb()`. */
 export interface StateStorage {
   /** @internal */
-  open(applicationId: string, wallMs: number): Promise<OpenStorage>;
+  open(applicationId: string, wallMs: number): Promise<OpenStorage | undefined>;
 }
 
 /** The local copy of one partition of a changelog or global table. */
@@ -62,6 +77,7 @@ export class Replica implements TopicPartition {
 
   advance(offset: number, endOffset: number, wallMs: number): void {
     this.checkpoint.offset = offset;
+    this.checkpoint.advancedAtMs = wallMs;
     this.endOffset = Math.max(offset, endOffset);
     if (offset >= endOffset) this.checkpoint.currentAtMs = wallMs;
     this.store.save?.(this.checkpoint, wallMs);
@@ -72,6 +88,7 @@ export class Replica implements TopicPartition {
     this.store.clear();
     this.checkpoint.topicId = '';
     this.checkpoint.offset = 0;
+    this.checkpoint.changedBelow = 0;
     this.endOffset = undefined;
   }
 }
@@ -104,6 +121,10 @@ export class LocalState {
         this.open(subtopology, partition);
   }
 
+  diskUsage(): DiskUsage | undefined {
+    return this.#storage?.usage?.();
+  }
+
   /** Returns the replicas of a task, in the order of its subtopology's stores. */
   open({ id: subtopologyId, stores }: Subtopology, partition: number): readonly Replica[] {
     const id = taskIdOf(subtopologyId, partition);
@@ -113,6 +134,7 @@ export class LocalState {
         const store = this.#storage?.store(name, partition) ?? new MemoryBackend(name, this.budget);
         return new Replica(name, { topic: changelog.name, partition }, store);
       });
+    for (const replica of replicas) if (replica.store.corruption) replica.clear();
     this.tasks.set(id, { subtopologyId, partition, replicas, unassignedAtMs: Number.POSITIVE_INFINITY });
     return replicas;
   }

@@ -98,6 +98,8 @@ export interface StreamsMetrics extends RecordCounts {
   queriesRejected: number;
   /** The estimated size of the state in memory, which `stateBytesMax` limits. */
   stateBytes: number;
+  /** The size of the files of `onDisk()`. It is absent with another storage. */
+  stateDiskBytes?: number;
   /** The tasks of this instance. */
   tasks: TaskMetrics[];
 }

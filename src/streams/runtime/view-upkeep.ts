@@ -31,6 +31,9 @@ export class ViewUpkeep implements ViewHost {
   readonly stopsOnError: boolean;
   /** True once the task has re-evaluated all of its rows. */
   isRefreshed = false;
+  readonly isUnchanged: boolean;
+  readonly #codeId: string | undefined;
+  #scans = 0;
   readonly #context: Context;
   readonly #parts: TaskParts;
   readonly #inputs: readonly Input[];
@@ -57,6 +60,30 @@ export class ViewUpkeep implements ViewHost {
     this.#inputs = inputs;
     this.#group = group;
     this.#signals = signals;
+    this.#codeId = parts.subtopology.stores.some(({ refills }) => refills)
+      ? context.codeId(false)
+      : undefined;
+    this.isUnchanged = this.#codeId !== undefined && inputs.every((input) => this.#wasEvaluated(input));
+  }
+
+  /** The ID of the code, once all stored results are its own. */
+  get evaluatedBy(): string | undefined {
+    return this.#scans === 0 && this.#codeId ? this.#context.codeId(false) : undefined;
+  }
+
+  beginScan(): () => void {
+    this.#scans++;
+    return () => this.#scans--;
+  }
+
+  /** The commit of an input outlasts a version that does not read it, but that version may have changed the stores. */
+  #wasEvaluated({ startMetadata }: Input): boolean {
+    const commit = decodeMetadata(startMetadata);
+    if (!commit || commit.evaluatedBy !== this.#codeId) return false;
+    return this.#parts.subtopology.stores.every(({ name, id = name }, i) => {
+      const entry = commit.stores.find((store) => store.name === hashOf(id));
+      return entry && (this.#parts.replicas[i].checkpoint.changedBelow ?? 0) <= entry.offset;
+    });
   }
 
   get isBusy(): boolean {
@@ -88,7 +115,7 @@ export class ViewUpkeep implements ViewHost {
       this.#checkWaiting(progress);
     this.#hasChores = !task.refresh();
     if (this.#hasChores) return false;
-    if (!this.isRefreshed && this.isOn)
+    if (!this.isRefreshed && this.isOn && !this.isUnchanged)
       this.#context.telemetry.info(
         { subtopology: this.#parts.subtopology.id, partition: this.#parts.partition },
         'A task has re-evaluated its tables',

@@ -99,16 +99,24 @@ export class Writer {
 
   #producerOf(memberId: string): TransactionalProducer {
     const { applicationId, transactionTimeoutMs, compression } = this.#context.settings;
-    return new TransactionalProducer(this.#context.cluster, {
+    const { settings, state, topology } = this.#context;
+    // A restore then reads about as much as the files have. Every Node.js has gzip, and outputs stay as they are.
+    const onlyChangelogs = settings.compressesChangelogs && state.diskUsage() !== undefined;
+    const producer = new TransactionalProducer(this.#context.cluster, {
       transactionalId: `${applicationId}-${memberId}`,
       transactionTimeoutMs: this.#transactionTimeoutMs,
       deliveryTimeoutMs: transactionTimeoutMs,
       maxBlockMs: transactionTimeoutMs,
-      compression,
+      ...(onlyChangelogs ? { compression: 'gzip', compressionLevel: 1 } : { compression }),
       lingerMs: LINGER_MS,
       batchBytes: BATCH_BYTES,
       // An operator cannot wait in the middle of a record, so `isFull` applies the limit between records.
       bufferBytesMax: Number.MAX_SAFE_INTEGER,
     });
+    if (onlyChangelogs)
+      producer.compressOnly(
+        topology.subtopologies.flatMap(({ stores }) => stores.map(({ changelog }) => changelog.name)),
+      );
+    return producer;
   }
 }

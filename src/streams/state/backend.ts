@@ -32,14 +32,18 @@ export class MemoryBudget {
     this.#byStore.set(store, (this.#byStore.get(store) ?? 0) + bytes);
   }
 
+  largest(): [store: string, bytes: number] {
+    return [...this.#byStore].reduce((a, b) => (b[1] > a[1] ? b : a));
+  }
+
   /** @throws StateLimitError if the stores exceed the limit */
   check(): void {
     if (this.usedBytes <= this.#bytesMax) return;
-    const [name, bytes] = [...this.#byStore].reduce((a, b) => (b[1] > a[1] ? b : a));
+    const [name, bytes] = this.largest();
     throw new StateLimitError(
       `the state needs about ${this.usedBytes} bytes of memory, and stateBytesMax is ${this.#bytesMax}. ` +
         `The largest store is "${name}" with ${bytes} bytes. Raise stateBytesMax, start more instances, ` +
-        'shorten windows and grace periods, or keep the state on disk with lmdb',
+        'shorten windows and grace periods, or use storage: onDisk(), which leaves only global tables and indexes in memory',
     );
   }
 }

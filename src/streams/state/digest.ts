@@ -1,9 +1,12 @@
 /** Identifies a value that an operator has sent, without storing it. */
 
-import { javascriptDigests } from '../../platform/crypto/sha256.ts';
-import { base64Of } from '../../values/base64.ts';
+import { sha256Base64 } from '../../platform/crypto/digests.ts';
+import { encodeState } from './codec.ts';
 
-const DIGEST_BYTES = 15;
+/** 120 bits. */
+const DIGEST_LENGTH = 20;
 
-export const digestOf = (bytes: Uint8Array): string =>
-  base64Of(javascriptDigests.hash('sha256', bytes).subarray(0, DIGEST_BYTES));
+export const digestOf = (content: Uint8Array | string): string =>
+  sha256Base64(content).slice(0, DIGEST_LENGTH);
+
+export const digestOfValue = (value: unknown): string => digestOf(encodeState(value));

@@ -105,5 +105,20 @@ export function rankedOf(rank: unknown, value: unknown, isDescending: boolean): 
   return key === null ? null : key + SEPARATOR + encodeState(value);
 }
 
+/** The ranked text of a table's row in two parts. The first has its rank and key, so it identifies and orders the row. */
+export type RowMember = readonly [identity: string, rest: string];
+
+/**
+ * Splits the ranked text of `{ key, value }` after the key. Two tasks can have the same key, so the identity ends with
+ * the partition, between tabs, which the encoding never contains.
+ */
+export function rowMemberOf(ranked: string, key: unknown, partition: number): RowMember {
+  // A key is encoded differently beside a value that JSON would alter.
+  const start = ranked.indexOf(SEPARATOR) + 1;
+  const placeholder = encodeState({ key, value: ranked[start] === '$' ? undefined : null });
+  const end = start + placeholder.lastIndexOf('"value":');
+  return [`${ranked.slice(0, end)}\t${partition}\t`, ranked.slice(end)];
+}
+
 export const valueOfRanked = (ranked: string): unknown =>
-  decodeState(ranked.slice(ranked.indexOf(SEPARATOR) + 1));
+  decodeState(ranked.slice(ranked.indexOf(SEPARATOR) + 1).replace(/\t\d+\t/, ''));

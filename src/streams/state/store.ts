@@ -55,6 +55,21 @@ export class Store<V = unknown> {
     }
   }
 
+  /** Returns the first `limit` keys with `from <= key < to` in order, including the uncommitted changes. */
+  keysIn(from: string, to: string, limit: number): string[] {
+    const changes = new Map<string, boolean>();
+    for (const layer of [this.#flushed, this.#dirty])
+      for (const [key, row] of layer) if (key >= from && key < to) changes.set(key, Boolean(row));
+    const keys = [...changes.keys()].filter((key) => changes.get(key));
+    try {
+      for (const [key] of this.#backend.range(from, to, limit + changes.size - keys.length))
+        if (!changes.has(key)) keys.push(key);
+    } catch (error) {
+      return this.#abort(error);
+    }
+    return keys.sort().slice(0, limit);
+  }
+
   /** Returns a row that an index refers to. */
   require(key: string): Row<V> {
     return (

@@ -32,6 +32,11 @@ export class Entries {
     return this.#store.require(PREFIX + key)[1] as T;
   }
 
+  /** Returns the first keys with `from <= key < to`. In memory, that takes time in proportion to the store. */
+  keysIn(from: string, to: string, limit: number): string[] {
+    return this.#store.keysIn(PREFIX + from, PREFIX + to, limit).map((key) => key.slice(PREFIX.length));
+  }
+
   /** Undefined deletes the entry. */
   set(key: string, value: unknown): void {
     const id = PREFIX + key;
@@ -60,89 +65,6 @@ export class Entries {
       this.#undo = undefined;
     }
   }
-}
-
-/** The next member on each level of a skip list. A level that is missing has ended. */
-type Links = readonly string[];
-type SortedEntry = readonly [copies: number, links: Links];
-
-/** A sorted multiset, as a skip list (Pugh, 1990). A change reads O(log n) entries, and writes about two. */
-export type SortedSet = readonly [set: number, insertions: number, links: Links];
-
-/** One member in four reaches the next level. The level does not depend on the text, which an end user may choose. */
-function heightOf(insertion: number): number {
-  let hash = Math.imul(insertion + 1, 0x9e3779b1);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  return 1 + (Math.clz32(Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)) >> 1);
-}
-
-/** On each level, makes the last member before `text` point to `targetOf(level, old target)`. Returns the head's links. */
-function relink(
-  entries: Entries,
-  [set, , head]: SortedSet,
-  text: string,
-  height: number,
-  targetOf: (level: number, old: string | undefined) => string | undefined,
-): Links {
-  let newHead = head;
-  let key: string | undefined;
-  let [copies, links]: SortedEntry = [0, head];
-  for (let level = Math.max(head.length, height) - 1; level >= 0; level--) {
-    while (level < links.length && links[level] < text) {
-      key = `${set}:${links[level]}`;
-      [copies, links] = entries.require<SortedEntry>(key);
-    }
-    const target = targetOf(level, links.at(level));
-    if (target === links.at(level)) continue;
-    // A level that ends here has no higher level that continues.
-    links = target === undefined ? links.slice(0, level) : Object.assign([...links], { [level]: target });
-    if (key === undefined) newHead = links;
-    else entries.set(key, [copies, links]);
-  }
-  return newHead;
-}
-
-export function addSorted(entries: Entries, head: SortedSet | null, text: string): SortedSet {
-  const sorted = head ?? [entries.newSet(), 0, []];
-  const [set, insertions] = sorted;
-  const key = `${set}:${text}`;
-  const entry = entries.get<SortedEntry>(key);
-  if (entry) {
-    entries.set(key, [entry[0] + 1, entry[1]]);
-    return sorted;
-  }
-  const own: string[] = [];
-  const height = heightOf(insertions);
-  const links = relink(entries, sorted, text, height, (level, old) => {
-    if (level >= height) return old;
-    if (old !== undefined) own[level] = old;
-    return text;
-  });
-  entries.set(key, [1, own]);
-  return [set, insertions + 1, links];
-}
-
-/** Removes one copy of a member. Returns null if the set is then empty. */
-export function removeSorted(entries: Entries, sorted: SortedSet, text: string): SortedSet | null {
-  const [set, insertions] = sorted;
-  const key = `${set}:${text}`;
-  const [copies, own] = entries.require<SortedEntry>(key);
-  entries.set(key, copies > 1 ? [copies - 1, own] : undefined);
-  if (copies > 1) return sorted;
-  const links = relink(entries, sorted, text, 0, (level, old) => (old === text ? own.at(level) : old));
-  return links.length === 0 ? null : [set, insertions, links];
-}
-
-/** Returns the first `limit` members, each as often as it was added. */
-export function firstSorted(entries: Entries, sorted: SortedSet | null, limit: number): string[] {
-  const found: string[] = [];
-  let text = sorted?.[2].at(0);
-  while (text !== undefined && found.length < limit) {
-    const [copies, links] = entries.require<SortedEntry>(`${sorted?.[0]}:${text}`);
-    for (let i = 0; i < copies && found.length < limit; i++) found.push(text);
-    text = links.at(0);
-  }
-  return found;
 }
 
 /** A multiset without an order. Each entry is a number of copies. */

@@ -64,6 +64,8 @@ export class Graph {
   readonly tableOutputs = new Set<string>();
   queriesTables = false;
   inheritsLogicalTypes = false;
+  /** See `TableCode.functions`. */
+  readonly tableFunctions: unknown[] = [];
   /** The topics that tables write with the option `views`. */
   readonly viewOutputs: { topic: string; name: string; isExclusive: boolean }[] = [];
   /** Every node in order of creation, with the topics that feed it within its subtopology. */
@@ -75,6 +77,11 @@ export class Graph {
     this.views = views;
     this.consistent = consistent;
     this.applicationId = checkName('applicationId', applicationId);
+  }
+
+  /** All nodes, in order of creation. */
+  get nodes(): Node[] {
+    return [...this.#upstream.keys()];
   }
 
   /** Adds a node and returns its first output. */
@@ -160,7 +167,7 @@ export class Graph {
 
   /** Returns the nodes of each subtopology by its ID. */
   components(): Map<string, Node[]> {
-    const nodes = [...this.#upstream.keys()];
+    const { nodes } = this;
     return new Map(
       disjoint([...this.#upstream.values()]).map((topics) => [
         topics[0],
@@ -171,7 +178,7 @@ export class Graph {
 
   /** Completes the topology. No operator can be added afterward. */
   build(): Topology {
-    const nodes = [...this.#upstream.keys()];
+    const { nodes } = this;
     if (nodes.length === 0)
       throw new TopologyError('the application reads no topic; call stream() or table() first');
     const plan = new TimePlan(nodes, this.views);

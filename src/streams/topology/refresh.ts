@@ -1,6 +1,6 @@
 /**
- * Re-evaluates stored rows when a task starts. Nothing shows whether the functions of a table have changed, so each
- * operator that remembers its results looks all rows up again, and forwards only the differences.
+ * Re-evaluates stored rows when a task starts with functions that may have changed. Each operator that remembers its
+ * results looks all rows up again, and forwards only the differences.
  */
 
 import { MemoryBackend, type StoreBackend } from '../state/backend.ts';
@@ -32,11 +32,22 @@ function* keysOf(backend: StoreBackend): Generator<string> {
 
 const isRow = (id: string): boolean => id !== SHAPE_ID && !id.startsWith(INTERNAL_IDS.from);
 
-export function* scan(
+export function scan(
   context: TaskContext,
   tables: readonly TableView[],
   ownStore: string | undefined,
   handler: Emit,
+): Iterator<void> {
+  const { views } = context.host;
+  return views.isUnchanged ? [].values() : steps(context, tables, ownStore, handler, views.beginScan?.());
+}
+
+function* steps(
+  context: TaskContext,
+  tables: readonly TableView[],
+  ownStore: string | undefined,
+  handler: Emit,
+  onEnd: (() => void) | undefined,
 ): Generator<void> {
   const get = tables[0].lookup(context);
   const names = [...new Set([...tables.map(({ store }) => store), ...(ownStore ? [ownStore] : [])])];
@@ -52,6 +63,7 @@ export function* scan(
       yield;
     }
   }
+  onEnd?.();
 }
 
 /**

@@ -169,6 +169,10 @@ export interface ViewHost {
   /** The option `views`. */
   readonly isOn: boolean;
   readonly stopsOnError: boolean;
+  /** True if the stored results are those of the current functions, so that no row must be evaluated again. */
+  readonly isUnchanged?: boolean;
+  /** Notes that a scan of stored rows is needed. Returns a function to call at its end. */
+  beginScan?(): () => void;
   /** Returns a word that is the same in all tasks, and changes when the application is reset. */
   generationOf(store: string): string;
   /** False if the task has last run without this store. */

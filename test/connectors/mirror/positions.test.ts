@@ -166,7 +166,7 @@ test('after a failback, a streams application discards the local state that its 
   const dir = mkdtempSync(join(tmpdir(), 'odradek-failback-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   // Virtual time does not wait for real files, so they are opened outside the simulation.
-  const opened = await lmdb({ directory: dir }).open('app', 0);
+  const opened = (await lmdb({ directory: dir }).open('app', 0)) ?? expect.unreachable();
   onTestFinished(() => opened.close());
   const storage = { open: async () => ({ ...opened, close: async () => {} }) };
   await between(async (scene) => {
