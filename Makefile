@@ -143,7 +143,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fairness fanout figures first-add floor groups growth idempotency idle keys \
-	limits logins many-queues members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
+	large-view limits logins many-queues members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -178,6 +178,7 @@ sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'
 small-writes.args = $(BEFORE)
 soak.args = $(MINUTES)
 views.args = $(ROUNDS)
+large-view.args = $(RECORDS)
 
 define benchmark
 	@[ -n "$(filter $(1),$(BENCHMARKS))" ] || { echo ONLY is one of: $(BENCHMARKS); exit 2; }
