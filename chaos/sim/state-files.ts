@@ -23,6 +23,13 @@ export class StateFiles implements CacheFiles {
     };
   }
 
+  /** Returns the files as they are now, out of the reach of a process that has died. */
+  copy(): StateFiles {
+    const files = new StateFiles();
+    for (const [name, bytes] of this.contents) files.replace(name, bytes);
+    return files;
+  }
+
   /** Does what a power failure can do to a file that was not synced. `choose(n)` returns an integer below `n`. */
   losePower(choose: (count: number) => number): void {
     if (this.contents.size === 0) return;

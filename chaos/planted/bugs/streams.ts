@@ -58,6 +58,28 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     ...WRONG_VIEWS,
   },
   {
+    name: 'state files: the offset is saved without its rows',
+    row: 'a store and its changelog offset must be written atomically (KIP-1035)',
+    file: 'src/streams/runtime/buffered-store.ts',
+    replace: 'this.#checkpoint = { ...checkpoint };',
+    by: 'this.#checkpoint = { ...checkpoint }; this.#tables.write(this.#name, new Map(), JSON.stringify(checkpoint));',
+    ...WRONG_VIEWS,
+  },
+  {
+    name: 'state files: the code is committed before its scans have ended',
+    row: 'an interrupted refresh must start again',
+    file: 'src/streams/runtime/view-upkeep.ts',
+    replace: 'this.#scans === 0 && ',
+    by: '',
+    scenario: 'scripted',
+    seedsMax: 1,
+    trips: 'to deeply equal',
+    test: {
+      file: 'test/streams/runtime/restarts.test.ts',
+      title: 'an evaluation that a failure has interrupted',
+    },
+  },
+  {
     name: 'views: rows from before a reset count as current',
     row: 'a reset leaves output topics as they are, so the application must delete its old rows',
     file: 'src/streams/operators/view-output.ts',

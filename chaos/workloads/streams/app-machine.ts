@@ -6,6 +6,7 @@ import { count, type Stream, session, sum, tumbling } from '../../../src/streams
 import type { StreamsOptions } from '../../../src/streams/runtime/options.ts';
 import { GRACE_MS, JOIN_MS, type Sale, SESSION_GAP_MS, WINDOW_MS } from '../../checker/stream-results.ts';
 import type { Prng } from '../../sim/prng.ts';
+import { StateFiles } from '../../sim/state-files.ts';
 import type { ClientMachine } from '../client-machine.ts';
 import type { WorkloadContext } from '../workload.ts';
 
@@ -103,6 +104,8 @@ export class AppMachine {
   readonly #standbyReplicas: number;
   #app: StreamsApp;
   #isClosing = false;
+  /** Undefined if the instance keeps its state in memory. */
+  #files: StateFiles | undefined;
   /** A fault that waits for the next commit, so that it strikes uncommitted work. */
   #ambush: (() => void) | undefined;
 
@@ -111,6 +114,7 @@ export class AppMachine {
     this.#context = context;
     this.#client = context.machine(name);
     this.#standbyReplicas = standbyReplicas;
+    if (name !== 'app2') this.#files = new StateFiles();
     this.#app = this.#start();
   }
 
@@ -141,8 +145,12 @@ export class AppMachine {
     const { world, random } = this.#context;
     const { machine } = this.#client;
     if (!machine.running) return;
+    this.#files = this.#files?.copy();
     if (random.chance(0.7)) machine.processCrash();
-    else machine.powerLoss();
+    else {
+      machine.powerLoss();
+      this.#files?.losePower((count) => Math.floor(world.nowMs) % count);
+    }
     const comeBack = (): void => {
       world.schedule(random.between(1, DOWN_MS_MAX), 'instance is back', () => {
         if (this.#application.isSuspended) return comeBack();
@@ -190,6 +198,9 @@ export class AppMachine {
     const app = streams(this.#client.client(), {
       applicationId: APPLICATION_ID,
       standbyReplicas: this.#standbyReplicas,
+      storage: this.#files?.storage(),
+      // Virtual time does not wait for a codec to load.
+      compression: 'none',
       ...this.#application.options(random),
     });
     const { incarnation, platform } = this.#client.machine;

@@ -86,7 +86,7 @@ class Views implements Workload, Application {
 
   /** Each commit involves about thirty partitions, so more commits would mostly cost simulation time. */
   options(): ReturnType<Application['options']> {
-    return { views: true, commitIntervalMs: 300 };
+    return { views: true, commitIntervalMs: 300, codeVersion: JSON.stringify(this.#query) };
   }
 
   define(app: StreamsApp, _lookUp: unknown, onCommitting: () => void): void {
