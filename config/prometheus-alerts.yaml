@@ -22,6 +22,11 @@ groups:
         for: 5m
         annotations:
           summary: '{{ $labels.instance }} is down or not ready. Another failure may make its partitions unavailable'
+      - alert: OdradekSinglePointOfFailure
+        expr: max by (broker, effect, kind) (odradek_controller_failure_impact) > 0 and on () sum(odradek_controller_brokers) > 1
+        for: 15m
+        annotations:
+          summary: 'If node {{ $labels.broker }} fails, {{ $value }} of kind "{{ $labels.kind }}" will be {{ $labels.effect }}. "odradek cluster describe" names them'
       - alert: OdradekAssertionFailed
         expr: increase(odradek_failed_assertions_total[1h]) > 0 or (odradek_failed_assertions_total > 0 unless odradek_failed_assertions_total offset 1h)
         annotations:

@@ -13,7 +13,7 @@ import {
 import { aTarget, pair, type Target, theController } from '../faults/target.ts';
 import { NORMAL_MS } from '../workloads/progress.ts';
 import type { Plan, Step } from './plan.ts';
-import { aPlan, aStep, kind } from './scenario-parts.ts';
+import { aPlan, aStep, kind, quickKill } from './scenario-parts.ts';
 
 /** Long enough for a degraded node to be taken back twice, if that happened by mistake. */
 const FAULT_MS = 35_000;
@@ -67,8 +67,41 @@ const ONE_FAULT = {
 
 export const oneFaultPlan: fc.Arbitrary<Plan> = fc.oneof(...Object.values(ONE_FAULT));
 
+const outage = (target: fc.Arbitrary<Target>): fc.Arbitrary<Step> =>
+  fc
+    .constantFrom(8000, FAULT_MS + 10_000)
+    .chain((forMs) =>
+      aStep(
+        [500, 7000],
+        [forMs - 6000, forMs],
+        fc.record({ kind: kind('kill'), target, how: fc.constantFrom('process', 'power') }),
+      ),
+    );
+
 export const PARTIAL = {
   ...ONE_FAULT,
+  /** One or two of five nodes are down for long enough to be replaced, or nearly so, while controllers restart. */
+  deadNodes: fc
+    .noBias(
+      aPlan(
+        fc
+          .tuple(
+            outage(fc.oneof(aTarget, theController)),
+            // A second voter would end the quorum.
+            outage(fc.constantFrom<Target>({ who: 'node', id: 4 }, { who: 'node', id: 5 })),
+            fc.array(quickKill(theController), { maxLength: 2 }),
+          )
+          .map(([one, other, restarts]) => [one, other, ...restarts]),
+      ),
+    )
+    .map(
+      (plan): Plan => ({
+        ...plan,
+        nodes: 5,
+        forMs: FAULT_MS + 5000,
+        pausesMs: { producers: 250, reader: 500, replacements: 100 },
+      }),
+    ),
   /** Every disk is equally slow, so no node may be evicted. */
   equallySlow: planWith(
     () => fc.tuple(first(fc.record({ kind: kind('slowDisks'), syncMs: fc.constantFrom(30, 100, 400) }))),

@@ -21,6 +21,7 @@ import { mixedLimits } from './mixed-limits.ts';
 import { noEviction, progress } from './progress.ts';
 import { FAIR_QUEUE_WORKLOADS, QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
+import { replacements } from './replacements.ts';
 import { staleMembers } from './stale-member.ts';
 import { commitTimes } from './streams/commit-times.ts';
 import { streamProcessing } from './streams/index.ts';
@@ -61,6 +62,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   jobStores,
   jobModelSteps,
   mixedLimits,
+  replacements,
 ];
 
 export interface WorkloadsOptions {

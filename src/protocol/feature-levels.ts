@@ -128,6 +128,8 @@ export const FEATURE_LEVEL = {
   allJobs: 23, // An older owner cannot remove a single job, and would drop the time at which a job became ready.
   /** A transaction, such as that of an outbox, adds claimable jobs and gets receipts for tracked ones. */
   committedJobs: 23, // An older leader would discard such a job.
+  /** The cluster-wide configs `default.replication.factor` and `dead.broker.replacement.ms`. */
+  scaling: 24, // An older controller would ignore them.
 };
 
 /** The start of a message, such as "backups require". */

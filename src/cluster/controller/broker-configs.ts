@@ -4,7 +4,13 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
-import { ALL_BROKERS, brokerConfigProblem, canonicalBrokerConfig } from '../metadata/broker-configs.ts';
+import {
+  ALL_BROKERS,
+  brokerConfigProblem,
+  canonicalBrokerConfig,
+  DEFAULT_FACTOR,
+  REPLACEMENT_DELAY,
+} from '../metadata/broker-configs.ts';
 import type { TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { isRecentDefault, MIN_INSYNC_REPLICAS, TOPIC_DEFAULTS } from '../metadata/topic-config.ts';
@@ -12,7 +18,7 @@ import { Draft } from './draft.ts';
 import { checkGroupDefaults } from './group-configs.ts';
 import { applyTopicConfig } from './partitions.ts';
 import { clientNameOf, protectiveConfigs } from './topic-defaults.ts';
-import { checkDefaults, type TopicPolicy } from './topic-policy.ts';
+import { checkDefaults, checkReplicationFactor, type TopicPolicy } from './topic-policy.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
 type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
@@ -49,6 +55,10 @@ export function alterBroker(
     if (isTiering) requireLevel(draft.image, FEATURE_LEVEL.tieredStorage, `${name} requires`);
     if (after !== null && isRecentDefault(TOPIC_DEFAULTS.get(name)?.name ?? ''))
       requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, `${name} requires`);
+    if (after !== null && (name === DEFAULT_FACTOR || name === REPLACEMENT_DELAY))
+      requireLevel(draft.image, FEATURE_LEVEL.scaling, `${name} requires`);
+    if (after !== null && name === DEFAULT_FACTOR)
+      checkReplicationFactor(policy, 'a new topic', Number(after));
     return { type: 'BrokerConfig' as const, brokerId, name, value: after };
   });
   const changed = records.filter(({ name, value }) => (before?.get(name) ?? null) !== value);

@@ -2,9 +2,11 @@ import { withLogTexts } from '../../platform/logging/log-text.ts';
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../../platform/ports.ts';
+import { failureImpacts } from '../../protocol/failure-impact.ts';
 import { FREEZE_STATE, freezeStateName } from '../../protocol/messages/freeze.ts';
 import { isTopicNote, lagSecondsOf, MIRROR_STATE } from '../../protocol/messages/mirror.ts';
-import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
+import { isLost, type MetadataImage, minIsrOf, NO_LEADER } from '../metadata/image.ts';
+import { queueOf } from '../metadata/queue-topics.ts';
 import type { Draft } from './draft.ts';
 import { CONTROLLER_METRICS as M } from './metrics.ts';
 import {
@@ -13,6 +15,7 @@ import {
   type PartitionChange,
   partitionChanges,
 } from './partition-changes.ts';
+import { countBy } from './responses.ts';
 
 /** Writes log messages and updates metrics for the changes that the controller appends to the metadata log. */
 export class ControllerEvents {
@@ -119,6 +122,39 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   sample(M.restoring, restoring);
   sample(M.pending, pendingRequests);
   sample(M.featureLevel, image.featureLevel);
+}
+
+/** Reports what the failure of each broker would affect, and the replicas that `dead` brokers still have. */
+export function sampleRedundancy(
+  image: MetadataImage,
+  voters: readonly number[],
+  dead: readonly number[],
+  sample: Sample,
+): void {
+  const topics = [...image.topics.values()];
+  const impacts = failureImpacts({
+    nodes: image.sortedBrokers().flatMap(({ id, fenced }) => (fenced ? [] : id)),
+    voters,
+    // Clients cannot see staged and hidden topics.
+    topics: topics
+      .filter((topic) => image.topicIds.get(topic.name) === topic.id)
+      .map((topic) => ({
+        name: topic.name,
+        queue: queueOf(image, topic),
+        partitions: topic.partitions.map((each) => ({ isr: each.isr, minIsr: minIsrOf(topic, each) })),
+      })),
+    isGroup: (id) => image.groups.has(id),
+  });
+  for (const impact of impacts)
+    for (const effect of ['lost', 'stopped'] as const)
+      for (const [kind, count] of countBy(impact[effect].map((each) => each.kind)))
+        sample(M.failureImpact, count, String(impact.node), effect, kind);
+  for (const id of dead) {
+    const held = topics.flatMap(({ partitions }) =>
+      partitions.filter(({ replicas }) => replicas.includes(id)),
+    );
+    sample(M.deadReplicas, held.length, String(id));
+  }
 }
 
 /** Reports the planned switch that is in progress, if there is one. */

@@ -22,7 +22,13 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
-import { ControllerEvents, sampleCluster, sampleFreezes, sampleMirrors } from './controller-events.ts';
+import {
+  ControllerEvents,
+  sampleCluster,
+  sampleFreezes,
+  sampleMirrors,
+  sampleRedundancy,
+} from './controller-events.ts';
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
@@ -107,6 +113,7 @@ export class Controller {
       const { term } = this.#leadership;
       sample(CONTROLLER_METRICS.active, term ? 1 : 0);
       if (term) sampleCluster(term.applied, term.pending.size, sample);
+      if (term) sampleRedundancy(term.applied, options.voterIds?.() ?? [], term.core.dead.ids, sample);
       if (term) sampleFreezes(term.applied, options.clock.wallMs(), sample);
       if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
     });

@@ -52,6 +52,7 @@ import { createAcls, deleteAcls } from './acls.ts';
 import { Brokers } from './brokers.ts';
 import { alterClientQuotas } from './client-quotas.ts';
 import type { ControllerConfig } from './config.ts';
+import { DeadBrokers } from './dead-brokers.ts';
 import { DegradedBrokers } from './degraded-brokers.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
@@ -96,6 +97,7 @@ const REBALANCE_PAUSE_MS = 500;
 
 export class ControllerCore {
   readonly featureLevels: FeatureLevels;
+  readonly dead: DeadBrokers;
   readonly degraded: DegradedBrokers;
   readonly #config: ControllerConfig;
   readonly #voterIds: () => readonly number[];
@@ -111,6 +113,7 @@ export class ControllerCore {
     this.#sessions = new BrokerSessions({ sessionTimeoutMs, tickMs, nowMs });
     this.featureLevels = new FeatureLevels(voterIds);
     this.#voterIds = voterIds;
+    this.dead = new DeadBrokers(this.#sessions);
     this.degraded = new DegradedBrokers(this.#sessions, config);
     this.#brokers = new Brokers({
       degraded: this.degraded,
@@ -194,7 +197,7 @@ export class ControllerCore {
 
   /**
    * Runs periodic work: fences brokers with expired sessions, reviews the health of the others, elects leaders for
-   * leaderless partitions, and moves leadership back to preferred replicas.
+   * leaderless partitions, replaces dead replicas, and moves leadership back to preferred replicas.
    */
   tick(image: MetadataImage, nowMs: number): Draft {
     this.#sinceRebalanceMs += this.#sessions.tick(nowMs);
@@ -205,6 +208,8 @@ export class ControllerCore {
     if (reviewed.records.length > 0) return reviewed;
     const elected = this.#brokers.electMissing(image);
     if (elected.records.length > 0) return elected;
+    const replaced = this.dead.review(image);
+    if (replaced.records.length > 0) return replaced;
     const followed = this.#priorities.review(image);
     if (followed.records.length > 0) return followed;
     if (!this.#config.autoLeaderRebalance) return fenced;

@@ -25,6 +25,20 @@ export const CONTROLLER_METRICS = {
     help: '1 for each broker that the controller keeps work away from, by cause: `network`, `slow-disk`, `full-disk`, `lagging` or `unstable`. Reported by the active controller',
     worry: 'it is present: `odradek cluster describe` gives the details',
   },
+  failureImpact: {
+    name: 'odradek_controller_failure_impact',
+    type: 'gauge',
+    labels: ['broker', 'effect', 'kind'],
+    help: 'The number of things that would be `lost` or `stopped` if this broker failed, by kind: `quorum`, `schemas`, `queue`, `application`, `source`, `http` or `topic`. Reported by the active controller',
+    worry: 'it is present in a cluster of several nodes: `odradek cluster describe` gives the names',
+  },
+  deadReplicas: {
+    name: 'odradek_controller_replicas_to_replace',
+    type: 'gauge',
+    labels: ['broker'],
+    help: 'Replicas that remain on a broker that has been down for `dead.broker.replacement.ms`. Reported by the active controller',
+    worry: 'it does not fall to 0: no other node can take them, or their partitions have no leader',
+  },
   topics: {
     name: 'odradek_controller_topics',
     type: 'gauge',

@@ -4,13 +4,12 @@
  */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { HTTP_STATE_TOPICS, INTERNAL_SUFFIX, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { persistentMap } from '../metadata/persistent-map.ts';
 import { isQueue, queueOf } from '../metadata/queue-topics.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { formerNameOf, publishedNameOf } from '../metadata/sections/topics.ts';
-import { INTERNAL_SUFFIX } from '../metadata/streams-apps.ts';
 import { MIN_INSYNC_REPLICAS, topicConfigOf } from '../metadata/topic-config.ts';
 import { itemsOf } from '../metadata/topic-config-definition.ts';
 

@@ -9,6 +9,7 @@ import type { CreateTopicsRequest, CreateTopicsResponse } from '../../protocol/m
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../protocol/messages/delete-topics.ts';
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { ALL_BROKERS, brokerConfigIn, DEFAULT_FACTOR } from '../metadata/broker-configs.ts';
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { retireOffsets, skipLostOffsets, skipUsedOffsets } from '../metadata/job-offsets.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
@@ -148,7 +149,7 @@ export class Topics {
     const { name, restoreId } = topic;
     // A restored topic is not new: if its backup has no min.insync.replicas, it ran with 1.
     const fallback = Math.max(
-      restoreId === undefined ? minIsrForReplicas(this.#replicationFactorOf(topic)) : 1,
+      restoreId === undefined ? minIsrForReplicas(this.#replicationFactorOf(draft.image, topic)) : 1,
       minIsrFloorOf(this.#config.topicPolicy, name),
     );
     const initialMinIsr = initialMinIsrOf(topic.configs, this.#config, fallback);
@@ -226,16 +227,19 @@ export class Topics {
     draft.note({ topic: name, topicId: id }, 'A queue adopted an empty topic');
   }
 
-  #replicationFactorOf({ assignments: [manual], replicationFactor }: NewTopic): number {
+  #replicationFactorOf(image: MetadataImage, { assignments: [manual], replicationFactor }: NewTopic): number {
     if (manual) return manual.brokerIds.length;
-    return replicationFactor === -1 ? this.#config.defaultReplicationFactor : replicationFactor;
+    if (replicationFactor !== -1) return replicationFactor;
+    return Number(
+      brokerConfigIn(image, ALL_BROKERS, DEFAULT_FACTOR) ?? this.#config.defaultReplicationFactor,
+    );
   }
 
   #assignmentsOf(image: MetadataImage, topic: NewTopic, budget: Budget, start: number): number[][] {
     if (topic.assignments.length > 0) return this.#manualAssignments(image, topic, budget);
     const defaultPartitions = hasDelayTargets(topic.configs) ? 1 : this.#config.defaultPartitions;
     const count = topic.numPartitions === -1 ? defaultPartitions : topic.numPartitions;
-    const replicationFactor = this.#replicationFactorOf(topic);
+    const replicationFactor = this.#replicationFactorOf(image, topic);
     if (count < 1)
       throw new KafkaError('INVALID_PARTITIONS', `the partition count must be at least 1, not ${count}`);
     if (replicationFactor < 1)

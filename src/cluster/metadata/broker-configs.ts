@@ -18,6 +18,8 @@ export const UPLOAD_RATE = 'remote.log.manager.copy.max.bytes.per.second';
 export const STORE_OWNER = 'remote.log.storage.owner';
 /** The time at which an operator confirmed that no copy of the cluster uses its tiered storage. */
 export const STORE_CONFIRMED = 'remote.log.storage.owner.confirmed.ms';
+export const DEFAULT_FACTOR = 'default.replication.factor';
+export const REPLACEMENT_DELAY = 'dead.broker.replacement.ms';
 export const CLEANER_BACKOFF = 'log.cleaner.backoff.ms';
 export const CLEANER_RATE = 'log.cleaner.io.max.bytes.per.second';
 /** The broker config that keeps new replicas off a broker when it is set to `*` (KIP-1066). */
@@ -133,6 +135,29 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
   [
     'leader.replication.throttled.rate',
     rate('Has no effect: reassignments are throttled on the destination broker.'),
+  ],
+  [
+    DEFAULT_FACTOR,
+    {
+      type: 'int',
+      default: '',
+      only: 'all',
+      expects: 'a whole number from 1 to 100',
+      doc: 'The default replication factor of new topics. Overrides `topicDefaults.replicationFactor`. `odradek cluster scale` sets it.',
+      isValid: (value) => /^([1-9]\d?|100)$/.test(value),
+    },
+  ],
+  [
+    REPLACEMENT_DELAY,
+    {
+      ...wholeNumber(
+        'long',
+        0,
+        '0',
+        'The time for which a broker must be down before the controller copies its replicas to other brokers. With 0, it never does.',
+      ),
+      only: 'all',
+    },
   ],
   [UPLOAD_RATE, rate('The maximum bytes per second that the broker uploads to tiered storage.')],
   [

@@ -1,13 +1,9 @@
 /** Finds the topics of streams applications, which a restore and a standby must not separate. */
 
+import { appOfTopic } from '../../protocol/internal-topics.ts';
 import type { MetadataImage } from './image.ts';
 
-/**
- * The names that Odradek and Kafka Streams give to the internal topics of an application, after its id. The topics of
- * a foreign-key join without a name are in upper case and numbered.
- */
-export const INTERNAL_SUFFIX =
-  /-(changelog|repartition|(subscription-(registration|response)|SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+)-topic)$/;
+export { appOfTopic };
 
 /** A streams application that has internal topics. */
 export interface StreamsApp {
@@ -24,15 +20,6 @@ interface Receiver {
 }
 
 const NO_RECEIVER: Receiver = { topics: new Map(), groups: new Map() };
-
-/** Returns the id of the application whose internal topic has this name, if it is among the groups. */
-export function appOfTopic(name: string, isGroup: (id: string) => boolean): string | undefined {
-  if (!INTERNAL_SUFFIX.test(name)) return undefined;
-  let id = name;
-  do id = id.slice(0, Math.max(0, id.lastIndexOf('-')));
-  while (id !== '' && !isGroup(id));
-  return id === '' ? undefined : id;
-}
 
 /** Lists the applications of a cluster or its backup, and those of the cluster that receives the backup. */
 export function findApps(image: MetadataImage, target: Receiver = NO_RECEIVER): StreamsApp[] {

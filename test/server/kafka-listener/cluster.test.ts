@@ -130,8 +130,8 @@ describe('topics and configs', () => {
       const values = results[0]?.configs.map(({ name, value }) => [name, value]);
       expect(values).toEqual([
         ['num.partitions', '1'],
-        ['default.replication.factor', '1'],
         ['auto.create.topics.enable', 'true'],
+        ['default.replication.factor', '1'],
       ]);
       const ofTopic = await peer().call(DescribeConfigs, version, resource(2, 't', null));
       expect(ofTopic.results[0]?.configs.length).toBeGreaterThan(8);

@@ -2,7 +2,7 @@
 
 import { check } from '../../../client/admin/retry.ts';
 import { addTo } from '../../../client/grouping.ts';
-import { ALL_BROKERS } from '../../../cluster/metadata/broker-configs.ts';
+import { ALL_BROKERS, DEFAULT_FACTOR } from '../../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { quotaEntityKey } from '../../../cluster/metadata/sections/client-quotas.ts';
@@ -21,6 +21,8 @@ export async function restoreClusterConfigs(
   { image, skippedConfigs }: RestorePlan,
 ): Promise<void> {
   const configs = new Map(image.brokerConfigs.get(ALL_BROKERS));
+  // The cluster that receives the backup may have fewer nodes.
+  configs.delete(DEFAULT_FACTOR);
   for (const name of skippedConfigs) configs.delete(name);
   for (const { name, source } of await admin.describeConfigs({ broker: 'all' }))
     if (source === 'dynamic-default') configs.delete(name);

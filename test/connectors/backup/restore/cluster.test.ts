@@ -89,6 +89,7 @@ test('users, ACLs, quotas and configs are restored, and existing ones are kept',
     ]);
     await admin.alterQuotas({ user: 'ada' }, { producer_byte_rate: 1000 });
     await admin.alterConfigs({ broker: 'all' }, { 'log.retention.ms': 5000, 'log.roll.ms': 6000 });
+    await admin.alterConfigs({ broker: 'all' }, { 'default.replication.factor': 5 });
     await admin.alterConfigs({ group: 'g' }, { 'share.order.by': 'key' });
     await backup();
     await expect(plan({ overwrite: true })).rejects.toThrow('the backup was taken from this cluster');
@@ -102,6 +103,7 @@ test('users, ACLs, quotas and configs are restored, and existing ones are kept',
     for (const part of ['acls', 'clientQuotas', 'groupConfigs'] as const)
       expect(image()[part].toJS()).toEqual(before[part].toJS());
     expect(image().topicDefaults.toJS()).toEqual({ 'retention.ms': '-1', 'segment.ms': '6000' });
+    await admin.createTopic({ name: 'with-the-factor-of-this-cluster' });
     await machine.client({ username: 'ada', password: 'old password' }).admin().describeCluster();
     await machine.client({ username: 'root', password: 'new password' }).admin().describeCluster();
   });
