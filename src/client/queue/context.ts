@@ -17,6 +17,10 @@ import { foreignTopics, isForeign } from './ownership.ts';
 import type { QueueOptions } from './types.ts';
 import { explainUnknownConfig } from './unsupported.ts';
 
+/** The partitions of a queue's main topic, if it is known. */
+type Layout = readonly { readonly replicas: readonly number[] }[] | undefined;
+const SAFE_REPLICAS = 3;
+
 type TopicRole = keyof QueueTopicNames;
 
 const missingTopicListeners = new WeakMap<Cluster, Set<(topic: string | undefined) => void>>();
@@ -123,12 +127,15 @@ export class QueueContext<V = unknown, R = unknown> {
     if (isNewClient && this.cluster.metadata.topic(name)?.queue === this.name) return;
     let lastPartition = 0;
     try {
-      const topic = { name, ...this.#layout(role), configs: queueTopicConfigs(this.name, role) };
-      const main = this.cluster.metadata.topic(this.name)?.partitions.slice(0, topic.partitions);
+      let main: Layout = this.cluster.metadata.topic(this.name)?.partitions;
+      // Added replicas cause no error that would refresh the cache, and a stale count would leave a single copy.
+      if (role !== 'normal' && !isNewClient && main?.some(({ replicas }) => replicas.length < SAFE_REPLICAS))
+        main = (await this.admin.describeTopics([this.name]).catch(() => []))[0]?.partitions ?? main;
+      const topic = { name, ...this.#layout(role, main), configs: queueTopicConfigs(this.name, role) };
       await createTopic(
         new AdminCalls(this.cluster, {}),
         topic,
-        main?.map(({ replicas }) => replicas),
+        main?.slice(0, topic.partitions).map(({ replicas }) => replicas),
       );
       // The cached metadata of an adopted topic lacks its new partitions.
       lastPartition = Math.max(0, (topic.partitions ?? 1) - 1);
@@ -166,8 +173,7 @@ export class QueueContext<V = unknown, R = unknown> {
   }
 
   /** The other topics follow the layout of the main topic, whichever client creates them. */
-  #layout(role: TopicRole): Pick<NewTopic, 'partitions' | 'replicationFactor'> {
-    const main = this.cluster.metadata.topic(this.name)?.partitions;
+  #layout(role: TopicRole, main: Layout): Pick<NewTopic, 'partitions' | 'replicationFactor'> {
     const { partitions = 1, replicationFactor = main?.[0]?.replicas.length ?? -1 } = this.#options;
     return {
       partitions:
