@@ -712,8 +712,9 @@ export class Admin {
   }
 
   /**
-   * Plans reassignments that spread replicas and preferred leaders evenly over racks and brokers. Fenced and cordoned
-   * brokers get no new replicas. Nothing moves until you pass the plan to `alterPartitionReassignments`.
+   * Plans reassignments that spread bytes, replicas, preferred leaders and queue owners evenly over racks and brokers.
+   * Fenced and cordoned brokers get no new replicas, and no replication factor changes.
+   * Nothing moves until you pass the plan to `alterPartitionReassignments`.
    */
   planRebalance(options?: CallOptions): Promise<PlannedReassignment[]> {
     return this.#run(options, async (admin) => (await operations()).planRebalance(admin));

@@ -23,7 +23,7 @@ export interface AdminRequests {
   describeCluster(): Promise<ClusterDescription>;
   describeQuorum(): Promise<QuorumDescription>;
   listTopics(): Promise<TopicListing[]>;
-  describeTopics(names: readonly string[], options?: DescribeOptions): Promise<TopicDescription[]>;
+  describeTopics(names: readonly string[] | null, options?: DescribeOptions): Promise<TopicDescription[]>;
   describeConfigs(of: { topic: string } | { broker: number }): Promise<ConfigDescription[]>;
   describeLogDirs(broker: number, of: readonly TopicPartition[] | null): Promise<LogDirDescription[]>;
   listPartitionReassignments(): Promise<OngoingReassignment[]>;

@@ -6,6 +6,7 @@ export interface Host {
   readonly machine: string | null;
   /** False if the node is down or drained. */
   readonly acceptsReplicas: boolean;
+  readonly isDown?: boolean;
 }
 
 /** A partition with its replicas, preferred leader first, and the size of one replica. */
@@ -14,6 +15,13 @@ export interface PlacedPartition {
   readonly partition: number;
   readonly replicas: readonly number[];
   readonly sizeBytes: number;
+  /** The queue to which the topic belongs. */
+  readonly queue?: string | undefined;
+  /** True for the one partition of a queue whose leader counts as its owner. */
+  readonly ownsQueue?: boolean;
+  /** The queue whose jobs of high or low priority the topic holds. */
+  readonly priorityOf?: string | undefined;
+  readonly isOffline?: boolean;
 }
 
 /** A partition whose replicas are being planned. */
@@ -36,6 +44,16 @@ function domainOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>):
   return { rack, machine: JSON.stringify(machine === null ? id : [rack, machine]) };
 }
 
+export const machineCount = (hosts: readonly Host[]): number =>
+  new Set(hosts.map((host) => domainOf(host).machine)).size;
+
+/** Smaller partitions are balanced by their number, because their size says little about their load. */
+const LARGE_BYTES = 2 ** 20;
+
+/** Returns the bytes with which a replica counts. */
+export const weightOf = ({ from: { sizeBytes } }: Planned): number =>
+  sizeBytes < LARGE_BYTES ? 0 : sizeBytes;
+
 /** A mutable model of replica placement, which the planner changes one replica at a time. */
 export class Layout {
   readonly planned: readonly Planned[];
@@ -46,6 +64,7 @@ export class Layout {
    * scanning all partitions, possibly tens of thousands, for every move.
    */
   readonly #held = new Map<number, Map<string, Set<Planned>>>();
+  readonly #bytes = new Map<number, number>();
   readonly #loads = new Map<number, number>();
 
   constructor(partitions: readonly PlacedPartition[], hosts: readonly Host[]) {
@@ -65,6 +84,11 @@ export class Layout {
   /** Returns the number of replicas that a node holds in the planned layout. */
   load(id: number): number {
     return this.#loads.get(id) ?? 0;
+  }
+
+  /** Returns the total size of a node's large replicas in the planned layout. */
+  bytes(id: number): number {
+    return this.#bytes.get(id) ?? 0;
   }
 
   /** Returns the partitions that have a planned replica on a node, by topic. */
@@ -106,15 +130,16 @@ export class Layout {
 
   /**
    * Chooses the node for a new replica, optionally replacing the replica on `instead`. It prefers an unused
-   * rack or at least an unused machine, then the fewest replicas in total, then the fewest of this topic.
-   * Returns undefined if every eligible node already has a replica.
+   * rack or at least an unused machine, then the fewest bytes (for a large replica), the fewest replicas in total,
+   * and the fewest of this topic. Returns undefined if every eligible node already has a replica.
    */
   bestHost(planned: Planned, instead?: number): number | undefined {
     let best: { readonly id: number; readonly costs: readonly number[] } | undefined;
     for (const { id, acceptsReplicas } of this.#hosts) {
       if (!acceptsReplicas || planned.replicas.includes(id)) continue;
       const colocationPenalty = this.colocationPenalty(planned, id, instead);
-      const costs = [colocationPenalty, this.load(id), this.topicLoad(planned.from.topic, id), id];
+      const bytes = weightOf(planned) > 0 ? this.bytes(id) : 0;
+      const costs = [colocationPenalty, bytes, this.load(id), this.topicLoad(planned.from.topic, id), id];
       if (!best || compare(costs, best.costs) < 0) best = { id, costs };
     }
     return best?.id;
@@ -147,6 +172,7 @@ export class Layout {
     this.#held.set(id, held.set(topic, ofTopic));
     if (change === 1) ofTopic.add(planned);
     else ofTopic.delete(planned);
+    this.#bytes.set(id, this.bytes(id) + change * weightOf(planned));
     this.#loads.set(id, this.load(id) + change);
   }
 }

@@ -40,13 +40,12 @@ export function toReassignment({ from, replicas }: Move): PlannedReassignment {
 export async function readPlacement(admin: AdminRequests): Promise<Placement> {
   const [cluster, listed, ongoing] = await Promise.all([
     admin.describeCluster(),
-    admin.listTopics(),
+    admin.describeTopics(null),
     admin.listPartitionReassignments(),
   ]);
-  const [topics, sizes] = await Promise.all([
-    admin.describeTopics(listed.map(({ name }) => name)),
-    fetchBrokerLogs(admin, cluster),
-  ]);
+  const topics = listed.filter(({ isInternal }) => !isInternal).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const tracked = new Set(topics.flatMap(({ name, queue }) => (name === `${queue}.status` ? queue : [])));
+  const sizes = await fetchBrokerLogs(admin, cluster);
   const logs = new ReplicaLogs(sizes);
   const isCordoned = (id: number) => sizes.get(id)?.some((dir) => dir.isCordoned) ?? false;
   const inProgress = new Map(ongoing.map((each) => [partitionName(each), each]));
@@ -56,11 +55,16 @@ export async function readPlacement(admin: AdminRequests): Promise<Placement> {
       rack,
       machine,
       acceptsReplicas: !isFenced && !isCordoned(id),
+      isDown: isFenced,
     })),
-    partitions: topics.flatMap(({ name: topic, partitions }) =>
+    partitions: topics.flatMap(({ name: topic, queue, partitions }) =>
       partitions.map(({ partition, replicas, leader }) => ({
         topic,
         partition,
+        queue,
+        ownsQueue: partition === 0 && topic === (tracked.has(queue) ? `${queue}.status` : queue),
+        priorityOf: topic === `${queue}.high` || topic === `${queue}.low` ? queue : undefined,
+        isOffline: leader === undefined,
         sizeBytes: logs.find(topic, partition, leader)?.sizeBytes ?? 0,
         replicas: withoutLeaving(replicas, inProgress.get(partitionName({ topic, partition }))),
       })),

@@ -1,0 +1,170 @@
+/**
+ * Pure functions that plan all changes with which a cluster grows or shrinks. A plan depends only on the present
+ * state, so a command that was interrupted resumes by planning again.
+ */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { type Host, machineCount, type PlacedPartition } from './layout.ts';
+import { afterMoves, changeFactor, drain, type Move, movesBetween, rebalance } from './plan.ts';
+
+export const DEFAULT_FACTOR = 'default.replication.factor';
+export const MIN_ISR = 'min.insync.replicas';
+const USUAL_FACTOR = 3;
+
+export interface ClusterState {
+  readonly hosts: readonly Host[];
+  readonly partitions: readonly PlacedPartition[];
+  readonly voters: readonly number[];
+  /** The `min.insync.replicas` of each topic. */
+  readonly minIsrs: ReadonlyMap<string, number>;
+  /** What each running node would give a new topic if it were the controller. An unset `minIsr` follows the factor. */
+  readonly defaults: readonly { readonly factor: number; readonly minIsr: number | undefined }[];
+}
+
+/** A value that is set applies exactly. The others follow from the number of machines, and are only raised. */
+export interface Target {
+  readonly factor?: number | undefined;
+  readonly minIsr?: number | undefined;
+  readonly voters?: number | undefined;
+}
+
+export interface ClusterPlan {
+  readonly voters: readonly number[];
+  /** The cluster-wide configs to set. */
+  readonly defaults: Readonly<Record<string, number>>;
+  readonly moves: readonly Move[];
+  readonly minIsrs: readonly { readonly topic: string; readonly from: number; readonly to: number }[];
+}
+
+/** Plans the way to a target on the nodes that accept replicas. @throws KafkaError if it cannot be reached */
+export function planScale(state: ClusterState, target: Target, balances = true): ClusterPlan {
+  const { hosts, partitions } = state;
+  const down = hosts.find(({ isDown }) => isDown);
+  if (down) throw impossible(`node ${down.id} is down: start it, or run "odradek cluster remove ${down.id}"`);
+  const usable = hosts.filter(({ acceptsReplicas }) => acceptsReplicas);
+  const machines = machineCount(usable);
+  const configured = state.defaults.map((each) => each.factor).filter((each) => each <= usable.length);
+  const factor = target.factor ?? Math.max(1, Math.min(USUAL_FACTOR, machines), ...configured);
+  const needed = Math.max(factor, target.voters ?? 0);
+  if (needed > usable.length)
+    throw impossible(
+      `the target requires ${needed} nodes that are not drained, but there are ${usable.length}: start more`,
+    );
+  if ((target.minIsr ?? 0) > factor)
+    throw impossible(`${MIN_ISR} cannot exceed the replication factor, which is ${factor}`);
+
+  const isChosen = ({ replicas }: PlacedPartition): boolean =>
+    target.factor !== undefined || replicas.length < factor;
+  const copied = afterMoves(partitions, changeFactor(partitions, hosts, isChosen, factor));
+  const moves = movesBetween(partitions, balances ? afterMoves(copied, rebalance(copied, hosts)) : copied);
+  const minIsrOf: MinIsrRule = (value, isLowered) =>
+    target.minIsr ?? Math.max(usualMinIsr(factor), isLowered ? withSpare(value, factor) : value);
+  const voters = target.voters ?? Math.max(state.voters.length, machines >= 5 ? 5 : machines >= 3 ? 3 : 1);
+  return {
+    voters: chooseVoters(state.voters, hosts, voters),
+    defaults: changedDefaults(state, factor, minIsrOf),
+    moves: possible(moves, hosts),
+    minIsrs: changedMinIsrs(state, moves, minIsrOf),
+  };
+}
+
+/**
+ * Plans the removal of nodes. Other nodes take over their replicas and votes.
+ * @param factorMax the replication factor to which higher ones are lowered
+ * @throws KafkaError if the remaining nodes cannot do so
+ */
+export function planRemoval(
+  state: ClusterState,
+  leaving: readonly number[],
+  factorMax = Number.POSITIVE_INFINITY,
+): ClusterPlan {
+  const { partitions } = state;
+  const hosts = state.hosts.map((host) =>
+    leaving.includes(host.id) ? { ...host, acceptsReplicas: false } : host,
+  );
+  const usable = hosts.filter(({ acceptsReplicas }) => acceptsReplicas);
+  if (usable.length === 0) throw impossible('no running node would remain');
+  const defaultFactor = Math.max(...state.defaults.map(({ factor }) => factor));
+  const highest = partitions.reduce((max, { replicas }) => Math.max(max, replicas.length), defaultFactor);
+  const needed = Math.min(highest, factorMax);
+  if (needed > usable.length)
+    throw impossible(
+      `the replication factor ${needed} requires ${needed} running nodes, but ${usable.length} would remain: ` +
+        `start another node first, or accept fewer replicas with --replication-factor ${usable.length}`,
+    );
+
+  const isAbove = ({ replicas }: PlacedPartition): boolean => replicas.length > factorMax;
+  const lowered = afterMoves(partitions, changeFactor(partitions, hosts, isAbove, factorMax));
+  const moves = movesBetween(partitions, afterMoves(lowered, drain(lowered, hosts, ...leaving)));
+  const minIsrOf: MinIsrRule = (value, isLowered) => (isLowered ? withSpare(value, factorMax) : value);
+  const staying = state.voters.filter((id) => !leaving.includes(id));
+  const seats = Math.min(state.voters.length, machineCount(usable));
+  // A voter that makes the number even would tolerate no further failure.
+  const voters = Math.max(staying.length, seats % 2 === 0 ? seats - 1 : seats);
+  return {
+    voters: chooseVoters(staying, hosts, voters),
+    defaults: defaultFactor > factorMax ? changedDefaults(state, factorMax, minIsrOf) : {},
+    moves: possible(moves, hosts),
+    minIsrs: changedMinIsrs(state, moves, minIsrOf),
+  };
+}
+
+/** Returns the new `min.insync.replicas` for an old one. `isLowered` is true if the replication factor falls. */
+type MinIsrRule = (value: number, isLowered: boolean) => number;
+
+const usualMinIsr = (factor: number): number => (factor >= USUAL_FACTOR ? 2 : 1);
+/** Lowers a minimum so that writes continue while one replica is down. */
+const withSpare = (minIsr: number, factor: number): number => Math.max(1, Math.min(minIsr, factor - 1));
+const impossible = (reason: string): KafkaError => new KafkaError('INVALID_REPLICA_ASSIGNMENT', reason);
+
+/** Voters are spread over racks and machines like the replicas of a partition. */
+function chooseVoters(voters: readonly number[], hosts: readonly Host[], count: number): number[] {
+  const quorum = { topic: '__cluster_metadata', partition: 0, replicas: voters, sizeBytes: 0 };
+  return (changeFactor([quorum], hosts, () => true, count)[0] ?? quorum).replicas.toSorted((a, b) => a - b);
+}
+
+function changedDefaults(
+  { defaults }: ClusterState,
+  factor: number,
+  rule: MinIsrRule,
+): ClusterPlan['defaults'] {
+  const minIsrs = defaults.map(({ minIsr }) => minIsr ?? usualMinIsr(factor));
+  const minIsr = rule(
+    Math.max(...minIsrs),
+    defaults.some((each) => each.factor > factor),
+  );
+  return {
+    ...(defaults.some((each) => each.factor !== factor) && { [DEFAULT_FACTOR]: factor }),
+    ...(minIsrs.some((each) => each !== minIsr) && { [MIN_ISR]: minIsr }),
+  };
+}
+
+function changedMinIsrs(
+  { minIsrs }: ClusterState,
+  moves: readonly Move[],
+  rule: MinIsrRule,
+): ClusterPlan['minIsrs'] {
+  const lowered = new Set(
+    moves.flatMap(({ from, replicas }) => (replicas.length < from.replicas.length ? from.topic : [])),
+  );
+  return Array.from(minIsrs, ([topic, from]) => ({ topic, from, to: rule(from, lowered.has(topic)) })).filter(
+    ({ from, to }) => from !== to,
+  );
+}
+
+/** Returns the moves. @throws KafkaError if one of them would never complete */
+function possible(moves: readonly Move[], hosts: readonly Host[]): readonly Move[] {
+  for (const { from, replicas } of moves) {
+    const name = `${from.topic}-${from.partition}`;
+    if (from.isOffline)
+      throw impossible(
+        `${name} has no leader from which to copy it: start node ${from.replicas.join(' or ')}, or delete the topic`,
+      );
+    const down = hosts.find(({ id, isDown }) => isDown && replicas.includes(id));
+    if (down)
+      throw impossible(
+        `${name} cannot move while node ${down.id} is down: start that node, or remove it too`,
+      );
+  }
+  return moves;
+}
