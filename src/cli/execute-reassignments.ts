@@ -4,6 +4,7 @@ import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
 import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
 import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { partitionName } from '../client/topic-partition.ts';
+import { nodeClock } from '../platform/time/clock.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import type { Connection } from './connection.ts';
@@ -18,12 +19,16 @@ export interface ReassignmentOptions {
   readonly throttle: number | undefined;
 }
 
+/** The broker config that prevents new replicas from being placed on a broker (KIP-1066). */
+export const CORDONED = 'cordoned.log.dirs';
 /** The broker config that throttles replication to new replicas. */
 const COPY_RATE = 'follower.replication.throttled.rate';
 const MEBIBYTE = 2 ** 20;
 /** The assumed replication rate of an unthrottled node, used for time estimates. */
 const MEBIBYTES_PER_SEC = 100;
 const POLL_MS = 500;
+/** The interval between lines of progress if there is no terminal. */
+const PROGRESS_LINE_MS = 10_000;
 const CLEAR_LINE = '\r\x1b[K';
 
 const addedBy = ({ currentReplicas, replicas }: PlannedReassignment): number[] =>
@@ -40,6 +45,12 @@ function copiesOf(moves: readonly PlannedReassignment[]): {
   return { bytes: [...toEach.values()].reduce((sum, bytes) => sum + bytes, 0), toEach };
 }
 
+const secondsOf = (moves: readonly PlannedReassignment[], rate = MEBIBYTES_PER_SEC): number =>
+  Math.ceil(Math.max(0, ...copiesOf(moves).toEach.values()) / rate / MEBIBYTE);
+
+export const summaryOf = (moves: readonly PlannedReassignment[], rate = MEBIBYTES_PER_SEC): string =>
+  `${partitions(moves.length)}, ${sizeText(copiesOf(moves).bytes)} to copy, about ${secondsOf(moves, rate)} s at ${rate} MiB/s per node`;
+
 /** Executes a plan, or only prints it with `--dry-run`. */
 export async function executePlan(
   connection: Connection,
@@ -47,10 +58,7 @@ export async function executePlan(
   options: ReassignmentOptions,
 ): Promise<void> {
   const { json, throttle } = options;
-  const { bytes, toEach } = copiesOf(moves);
-  const rate = throttle ?? MEBIBYTES_PER_SEC;
-  const seconds = Math.ceil(Math.max(0, ...toEach.values()) / rate / MEBIBYTE);
-  const summary = `${partitions(moves.length)}, ${sizeText(bytes)} to copy, about ${seconds} s at ${rate} MiB/s per node`;
+  const { bytes } = copiesOf(moves);
   if (options['dry-run']) {
     const shown = moves.map((move) => ({
       topic: move.topic,
@@ -59,7 +67,7 @@ export async function executePlan(
       to: move.replicas,
       copiedBytes: move.bytesToCopy,
     }));
-    if (json) sayJson({ moves: shown, copiedBytes: bytes, seconds });
+    if (json) sayJson({ moves: shown, copiedBytes: bytes, seconds: secondsOf(moves, throttle) });
     else if (moves.length === 0) say('Nothing to move.');
     else {
       const rows = shown.map((each) => [
@@ -68,18 +76,31 @@ export async function executePlan(
         each.to.join(','),
         sizeText(each.copiedBytes),
       ]);
-      say(`${table(['partition', 'from', 'to', 'to copy'], rows)}\n${summary}`);
+      say(`${table(['partition', 'from', 'to', 'to copy'], rows)}\n${summaryOf(moves, throttle)}`);
     }
     return;
   }
-  if (moves.length > 0) {
-    if (!json) say(`Moving ${summary}. Ctrl-C stops waiting, but does not cancel the move.`);
-    await setCopyRate(connection, [...toEach.keys()], throttle);
-    throwIfRejected(await connection.admin.alterPartitionReassignments(moves));
-    if (!(await watch(connection, moves, bytes))) return;
-  }
+  if (moves.length > 0 && !(await runMoves(connection, moves, options, interruption()))) return;
   if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
   else say(moves.length === 0 ? 'Nothing to move.' : `Moved ${partitions(moves.length)}.`);
+}
+
+/** Starts moves and waits for them. Returns false if `signal` ends the wait. */
+export async function runMoves(
+  connection: Connection,
+  moves: readonly PlannedReassignment[],
+  options: ReassignmentOptions,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { json, throttle } = options;
+  if (!json) say(`Moving ${summaryOf(moves, throttle)}. Ctrl-C stops waiting, but does not cancel the move.`);
+  await setCopyRate(connection, [...copiesOf(moves).toEach.keys()], throttle);
+  const results = await connection.admin.alterPartitionReassignments(moves);
+  // Applications may delete topics at any time.
+  throwIfRejected(results.filter(({ error }) => error?.code !== 'UNKNOWN_TOPIC_OR_PARTITION'));
+  if (!(await awaitMoves(connection, moves, options, signal))) return false;
+  await checkCompleted(connection, moves);
+  return true;
 }
 
 /** Cancels the ongoing reassignments of the selected partitions. */
@@ -114,7 +135,7 @@ function throwIfRejected(results: readonly ReassignmentResult[]): void {
 }
 
 /** Sets the replication throttle of each broker. If `throttle` is undefined, any earlier throttle is removed. */
-async function setCopyRate(
+export async function setCopyRate(
   { admin }: Connection,
   brokers: readonly number[],
   throttle: number | undefined,
@@ -124,19 +145,22 @@ async function setCopyRate(
 }
 
 /** Shows progress until all reassignments complete. Returns false if the user interrupts the wait. */
-async function watch(
+export async function awaitMoves(
   connection: Connection,
   moves: readonly PlannedReassignment[],
-  bytes: number,
+  { json }: ReassignmentOptions,
+  signal: AbortSignal,
 ): Promise<boolean> {
   const { admin } = connection;
-  const signal = interruption();
+  const { bytes } = copiesOf(moves);
+  let shownMs = nodeClock.monotonicMs();
   const names = new Set(moves.map(partitionName));
   for (;;) {
     const left = (await admin.listPartitionReassignments()).filter((each) => names.has(partitionName(each)));
     if (left.length === 0) break;
     if (signal.aborted) return false;
-    if (process.stderr.isTTY) {
+    if (process.stderr.isTTY || (!json && nodeClock.monotonicMs() - shownMs >= PROGRESS_LINE_MS)) {
+      shownMs = nodeClock.monotonicMs();
       const unfinished = new Set(left.map(partitionName));
       const copied =
         bytes -
@@ -145,12 +169,12 @@ async function watch(
           moves.filter((move) => unfinished.has(partitionName(move))),
         ));
       const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
-      process.stderr.write(`${CLEAR_LINE}${text}`);
+      if (process.stderr.isTTY) process.stderr.write(`${CLEAR_LINE}${text}`);
+      else say(text);
     }
     await sleep(nodeTimers, POLL_MS, signal);
   }
   if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
-  await checkCompleted(connection, moves);
   return true;
 }
 
@@ -167,18 +191,18 @@ async function remainingBytes({ admin }: Connection, moves: readonly PlannedReas
 }
 
 /**
- * Checks that every moved partition has its target replicas.
+ * Checks that every moved partition that still exists has its target replicas.
  * @throws Error if another client cancelled or changed a reassignment
  */
 async function checkCompleted({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<void> {
-  const topics = await admin.describeTopics([...new Set(moves.map(({ topic }) => topic))]);
+  const topics = await admin.describeTopics();
   const replicas = new Map(
     topics.flatMap(({ name, partitions }) =>
       partitions.map((each) => [partitionName({ topic: name, partition: each.partition }), each.replicas]),
     ),
   );
   const elsewhere = moves.filter(
-    (move) => replicas.get(partitionName(move))?.join() !== move.replicas.join(),
+    (move) => (replicas.get(partitionName(move)) ?? move.replicas).join() !== move.replicas.join(),
   );
   if (elsewhere.length > 0)
     throw new Error(

@@ -2,7 +2,9 @@ import type { Argv } from 'yargs';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { type FailureImpact, impactRemedy } from '../../protocol/failure-impact.ts';
 import { type Connection, withConnection } from '../connection.ts';
+import { failureImpactText } from '../failure-impact-text.ts';
 import { type CommonOptions, example } from '../options.ts';
 import { table } from '../output.ts';
 import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
@@ -12,6 +14,7 @@ import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { brokerConfigsCommand } from './broker-configs.ts';
 import { logLevelsCommand } from './log-levels.ts';
 import { reassignmentCommands } from './reassignments.ts';
+import { scaleCommands } from './scale.ts';
 
 /** The maximum number of unhealthy partitions that `cluster describe` lists. */
 const UNHEALTHY_SHOWN_MAX = 20;
@@ -20,19 +23,19 @@ const UNHEALTHY_SHOWN_MAX = 20;
 export function clusterCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'cluster',
-    'Show cluster health, set broker configs and rebalance partitions',
+    'Show cluster health, grow or shrink the cluster, and set broker configs',
     (cluster) =>
-      logLevelsCommand(brokerConfigsCommand(reassignmentCommands(cluster)))
+      logLevelsCommand(brokerConfigsCommand(reassignmentCommands(scaleCommands(cluster))))
         .command(
           'describe',
-          'Show brokers, the metadata quorum and unhealthy partitions',
+          'Show brokers, the metadata quorum, unhealthy partitions and the impact of a node failure',
           (command: Argv<CommonOptions>) =>
             withWatch(command)
               .example(example('$0 cluster describe --watch', 'Monitor a rolling restart'))
               .example(example('$0 cluster describe --json', 'Print the full report as JSON')),
           describe,
         )
-        .demandCommand(1, 'Specify a subcommand: describe, configs, rebalance, drain or add'),
+        .demandCommand(1, 'Specify a subcommand: describe, scale, remove, configs, rebalance, drain or add'),
   );
 }
 
@@ -44,18 +47,26 @@ function describe(options: CommonOptions & WatchOptions): Promise<void> {
 
 async function loadView({ admin, client }: Connection, { bootstrap }: CommonOptions): Promise<View> {
   const { describeSwitches } = await import('../../client/admin/switches.ts');
-  const [health, switches] = await Promise.all([
+  const { describeFailureImpacts } = await import('../../client/admin/health/redundancy.ts');
+  const [health, switches, failureImpacts = null] = await Promise.all([
     admin.describeHealth(),
     describeSwitches(client.internalCluster()),
+    admin.bestEffort((quick) => describeFailureImpacts(quick, client.internalCluster())),
   ]);
   const scheme = bootstrap.trim().startsWith('wss:') ? 'wss' : 'ws';
   const notices = switches.map(({ isFinished, text }) =>
     isFinished ? printable(text) : red(printable(text)),
   );
   return {
-    json: { ...asJson(health), ...(switches.length > 0 && { switches }) },
-    text: [...notices, asText(health, scheme)].join('\n'),
+    json: { ...asJson(health), failureImpacts, ...(switches.length > 0 && { switches }) },
+    text: [...notices, asText(health, scheme), '', ...impactLines(health, failureImpacts)].join('\n'),
   };
+}
+
+function impactLines({ brokers }: ClusterHealth, impacts: readonly FailureImpact[] | null): string[] {
+  if (!impacts)
+    return ['The impact of a node failure is unknown: the controller did not describe the cluster.'];
+  return [failureImpactText(impacts), ...(impacts.length > 0 ? [impactRemedy(brokers)] : [])];
 }
 
 function asJson({

@@ -1,12 +1,15 @@
 /** The commands that move partitions between nodes. */
 
 import type { Argv } from 'yargs';
+import type { PlacedPartition } from '../../client/admin/rebalance/layout.ts';
 import { readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
 import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
+import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
+import { appOfTopic } from '../../protocol/internal-topics.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
+import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
 import { type CommonOptions, example, integer, NUMERIC, optional, throttleRate } from '../options.ts';
-import { say, sayJson } from '../output.ts';
+import { note, say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
 interface Options extends CommonOptions, ReassignmentOptions {
@@ -15,6 +18,8 @@ interface Options extends CommonOptions, ReassignmentOptions {
 
 interface MoveOptions extends Options {
   readonly names: string[];
+  readonly queue: boolean;
+  readonly application: boolean;
   readonly to: readonly number[] | undefined;
   readonly 'replication-factor': number | undefined;
 }
@@ -23,9 +28,9 @@ interface DrainOptions extends Options {
   readonly node: number;
 }
 
-const REPLICAS_MAX = 100;
+export const REPLICAS_MAX = 100;
 
-const withReassignmentOptions = <T>(command: Argv<T>) =>
+export const withPlanOptions = <T>(command: Argv<T>) =>
   command
     .option('dry-run', {
       type: 'boolean',
@@ -37,12 +42,14 @@ const withReassignmentOptions = <T>(command: Argv<T>) =>
       nargs: 1,
       coerce: throttleRate,
       describe: 'Replication rate limit per node, in MiB/s (default: unlimited)',
-    })
-    .option('cancel', {
-      type: 'boolean',
-      default: false,
-      describe: 'Cancel the reassignments that are still in progress',
     });
+
+const withReassignmentOptions = <T>(command: Argv<T>) =>
+  withPlanOptions(command).option('cancel', {
+    type: 'boolean',
+    default: false,
+    describe: 'Cancel the reassignments that are still in progress',
+  });
 
 /** Defines the command `odradek topics move`. */
 export function moveCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
@@ -56,6 +63,17 @@ export function moveCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
           array: true,
           demandOption: true,
           describe: 'Topics, optionally with partitions, such as flights:0,3',
+        })
+        .option('queue', {
+          type: 'boolean',
+          default: false,
+          describe:
+            'The names are queues: move all their topics, with statuses, delayed jobs and dead letters',
+        })
+        .option('application', {
+          type: 'boolean',
+          default: false,
+          describe: 'The names are streams applications: move their changelog and repartition topics',
         })
         .option('to', {
           type: 'string',
@@ -81,20 +99,18 @@ export function moveCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
             'Move partition 0, with node 4 as its preferred leader',
           ),
         )
+        .example(example('$0 topics move --queue emails --to 3,4,5', 'Move a whole queue'))
         .example(example('$0 topics move flights --cancel', "Cancel the topic's ongoing reassignments")),
     move,
   );
 }
-
-/** The broker config that prevents new replicas from being placed on a broker (KIP-1066). */
-const CORDONED = 'cordoned.log.dirs';
 
 /** Defines the commands `odradek cluster rebalance|drain|add`. */
 export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
   return cluster
     .command(
       'rebalance',
-      'Spread partitions evenly over all nodes and racks, for example after adding a node',
+      'Spread bytes, leaders and queues evenly over all nodes and racks, without adding replicas',
       (command: Argv<CommonOptions>) =>
         withReassignmentOptions(command)
           .example(example('$0 cluster rebalance --dry-run', 'Preview the plan'))
@@ -148,7 +164,7 @@ export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonO
     );
 }
 
-function nodeId(text: unknown): number {
+export function nodeId(text: unknown): number {
   if (/^\d{1,9}$/.test(String(text))) return Number(text);
   throw new UsageError(`<node> must be a node id, such as 3, not "${text}"`);
 }
@@ -177,13 +193,21 @@ function chosenBy(names: readonly string[]): (partition: { topic: string; partit
 
 function move(options: MoveOptions): Promise<void> {
   const { names, to, 'replication-factor': factor } = options;
-  const isChosen = chosenBy(names);
+  const isNamed = options.queue || options.application ? undefined : chosenBy(names);
   if ([to !== undefined, factor !== undefined, options.cancel].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: --to NODES, --replication-factor N, --cancel');
   return withConnection(options.bootstrap, async (connection) => {
     const { hosts, partitions } = await readPlacement(connection.admin);
-    for (const name of names)
+    for (const name of isNamed ? names : [])
       if (!partitions.some(chosenBy([name]))) throw new Error(`no partition matches "${name}"`);
+    const isChosen = isNamed ?? chosenBy(await ownedTopics(connection, partitions, options));
+    for (const { topic, queue, partition } of partitions.filter(isChosen))
+      if (
+        topic === queue &&
+        partition === 0 &&
+        partitions.some((each) => each.queue === queue && !isChosen(each))
+      )
+        note(`the queue ${queue} has further topics; to include them, add --queue`);
     if (options.cancel) return await cancelMoves(connection, options.json, isChosen);
     const moves = to
       ? assign(partitions.filter(isChosen), to)
@@ -192,10 +216,30 @@ function move(options: MoveOptions): Promise<void> {
   });
 }
 
+/** Returns the topics that `--queue` and `--application` select. */
+async function ownedTopics(
+  { admin }: Connection,
+  partitions: readonly PlacedPartition[],
+  { names, queue, application }: MoveOptions,
+): Promise<string[]> {
+  const groups = new Set(application ? (await admin.listGroups()).map(({ groupId }) => groupId) : []);
+  const ownerOf = (each: PlacedPartition): string | undefined =>
+    (queue ? each.queue : undefined) ?? appOfTopic(each.topic, (id) => groups.has(id));
+  return names.flatMap((name) => {
+    const owned = partitions.filter((each) => each.partition === 0 && ownerOf(each) === name);
+    if (owned.length === 0)
+      throw new Error(`no topic belongs to a ${queue ? 'queue' : 'streams application'} "${name}"`);
+    return owned.map(({ topic }) => topic);
+  });
+}
+
 function rebalanceCluster(options: Options): Promise<void> {
   return withConnection(options.bootstrap, async (connection) => {
     if (options.cancel) return await cancelMoves(connection, options.json, () => true);
-    return await executePlan(connection, await connection.admin.planRebalance(), options);
+    const moves = await connection.admin.planRebalance();
+    const warning = singleCopyWarning(moves);
+    if (warning) note(warning);
+    return await executePlan(connection, moves, options);
   });
 }
 

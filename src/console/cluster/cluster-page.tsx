@@ -8,6 +8,7 @@ import { bytes, counted, rate, shortCount } from '../text/format.ts';
 import { Chart } from '../ui/chart.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
+import { FailureImpacts } from './failure-impacts.tsx';
 import { nodeRate, rates, samples } from './history.ts';
 import { LastBackup } from './last-backup.tsx';
 import { type NodeRow, nodeRows } from './node-rows.ts';
@@ -43,6 +44,7 @@ export function ClusterPage() {
         topics={known.topics}
         nodes={cluster.brokers.length}
       />
+      {may('describe') && <FailureImpacts />}
       {may('describe') && <Throughput />}
       <section class="panel">
         <Table

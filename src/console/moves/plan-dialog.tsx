@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { PlannedReassignment } from '../../client/admin/operation-types.ts';
+import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
 import { nodes } from '../feeds.ts';
 import { may } from '../permissions.ts';
 import { admin } from '../session.ts';
@@ -26,6 +27,7 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
     notify(`Reassigning ${counted(wanted.length, 'partition')}`);
     close();
   };
+  const warning = moves && leaving === '' && singleCopyWarning(moves);
   if (moves)
     return (
       <Dialog title="Reassignment plan" close={close}>
@@ -35,6 +37,7 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
               ? 'No partitions need to move.'
               : `${counted(moves.length, 'partition')} to move, ${bytes(copiedBytes(moves))} to copy. The partitions stay available.`}
           </p>
+          {warning && <p class="failure">{warning}</p>}
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrollable content must be keyboard accessible */}
           <ul class="moves" tabIndex={0}>
             {moves.map(({ topic, partition, currentReplicas, replicas }) => (

@@ -1,0 +1,59 @@
+import type { Argv } from 'yargs';
+import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
+import { nodeId, REPLICAS_MAX, withPlanOptions } from './reassignments.ts';
+
+const count = (name: string, describe: string) =>
+  ({ ...NUMERIC, nargs: 1, coerce: integer(name, 1, REPLICAS_MAX), describe }) as const;
+
+/** Defines the commands `odradek cluster scale|remove`. */
+export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
+  return cluster
+    .command(
+      'scale',
+      'After adding nodes: set the voters, replicas and defaults for the new size, and rebalance',
+      (command: Argv<CommonOptions>) =>
+        withPlanOptions(command)
+          .option(
+            'replication-factor',
+            count(
+              '--replication-factor',
+              'Replicas of all topics (default: at least 3, if there are 3 machines)',
+            ),
+          )
+          .option(
+            'min-insync-replicas',
+            count(
+              '--min-insync-replicas',
+              'min.insync.replicas of all topics (default: at least 2 of 3 replicas)',
+            ),
+          )
+          .option('voters', count('--voters', 'Number of voters (default: 3 from 3 machines, 5 from 5)'))
+          .example(example('$0 cluster scale --dry-run', 'Preview the plan'))
+          .example(example('$0 cluster scale --throttle 50', 'Start or resume, at up to 50 MiB/s per node')),
+      async (options) => (await import('../scale/actions.ts')).scaleCluster(options),
+    )
+    .command(
+      'remove <nodes..>',
+      'Remove running or dead nodes: drain them, replace them as voters, and unregister them',
+      (command: Argv<CommonOptions>) =>
+        withPlanOptions(command)
+          .positional('nodes', {
+            type: 'string',
+            array: true,
+            demandOption: true,
+            coerce: (ids: string[]) => [...new Set(ids.map(nodeId))],
+            describe: 'Node ids',
+          })
+          .option(
+            'replication-factor',
+            count('--replication-factor', 'Lower all higher replication factors to this one'),
+          )
+          .option('wait', {
+            type: 'boolean',
+            default: true,
+            describe: 'Wait until you have stopped the nodes; with --no-wait, repeat the command afterwards',
+          })
+          .example(example('$0 cluster remove 4 5', 'Shrink from five nodes to three')),
+      async (options) => (await import('../scale/actions.ts')).removeNodes(options),
+    );
+}

@@ -1,0 +1,11 @@
+import { printable } from '../platform/text/printable.ts';
+import { type FailureImpact, impactTexts } from '../protocol/failure-impact.ts';
+import { green, yellow } from './style.ts';
+
+/** Formats what the failure of one node would affect. */
+export function failureImpactText(impacts: readonly FailureImpact[]): string {
+  if (impacts.length === 0) return green('If any one node fails, nothing is lost and nothing stops.');
+  return impactTexts(impacts)
+    .flatMap(({ title, lines }) => [yellow(`${title}:`), ...lines.map((line) => `  ${printable(line)}`)])
+    .join('\n');
+}

@@ -1,0 +1,262 @@
+/** Executes `cluster scale` and `cluster remove`. They keep no state: every run plans from what the cluster reports. */
+
+import { describeFailureImpacts, fetchMinIsrs } from '../../client/admin/health/redundancy.ts';
+import { readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
+import {
+  type ClusterPlan,
+  type ClusterState,
+  DEFAULT_FACTOR,
+  MIN_ISR,
+  planRemoval,
+  planScale,
+} from '../../client/admin/rebalance/target.ts';
+import { partitionName } from '../../client/topic-partition.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
+import { type Connection, withConnection } from '../connection.ts';
+import {
+  awaitMoves,
+  CORDONED,
+  executePlan,
+  type ReassignmentOptions,
+  runMoves,
+  setCopyRate,
+  summaryOf,
+} from '../execute-reassignments.ts';
+import { failureImpactText } from '../failure-impact-text.ts';
+import { interruption } from '../interrupt.ts';
+import type { CommonOptions } from '../options.ts';
+import { note, say, sayJson } from '../output.ts';
+import { UsageError } from '../run.ts';
+import { planJson, planLines } from './plan-text.ts';
+
+interface Options extends CommonOptions, ReassignmentOptions {
+  readonly 'replication-factor': number | undefined;
+}
+
+interface ScaleOptions extends Options {
+  readonly 'min-insync-replicas': number | undefined;
+  readonly voters: number | undefined;
+}
+
+interface RemoveOptions extends Options {
+  readonly nodes: readonly number[];
+  readonly wait: boolean;
+}
+
+type Planner = (state: ClusterState, isFirst: boolean) => ClusterPlan;
+
+/** Later passes cover the topics that applications have created meanwhile. */
+const PASSES_MAX = 5;
+const POLL_MS = 500;
+
+export function scaleCluster(options: ScaleOptions): Promise<void> {
+  const { 'replication-factor': factor, 'min-insync-replicas': minIsr, voters } = options;
+  // Sizes keep changing, so only the first pass balances.
+  const planner: Planner = (state, isFirst) => planScale(state, { factor, minIsr, voters }, isFirst);
+  return withConnection(options.bootstrap, async (connection) => {
+    const change = new ClusterChange(connection, options);
+    const state = await readState(connection);
+    const plan = planner(state, true);
+    if (options['dry-run']) return await change.preview(state, plan);
+    await change.reach(state, planner);
+    await change.report('The cluster is at its target.', {});
+  });
+}
+
+export function removeNodes(options: RemoveOptions): Promise<void> {
+  const { nodes, 'replication-factor': factor } = options;
+  return withConnection(options.bootstrap, async (connection) => {
+    const change = new ClusterChange(connection, options);
+    const state = await readState(connection);
+    const registered = nodes.filter((node) => state.hosts.some(({ id }) => id === node));
+    const unknown = nodes.filter((node) => !registered.includes(node) && !state.voters.includes(node));
+    if (unknown.length > 0) throw new UsageError(`there is no node ${unknown.join(', ')}`);
+    const plan = planRemoval(state, nodes, factor);
+    if (options['dry-run']) return await change.preview(state, plan);
+    for (const broker of registered) await connection.admin.alterConfigs({ broker }, { [CORDONED]: '*' });
+    await change.reach(state, (now) => planRemoval(now, nodes, factor));
+    const isRemoved = await change.unregister(registered, options.wait);
+    const text = isRemoved
+      ? `Removed node ${nodes.join(', ')} from the cluster.`
+      : 'Then repeat this command.';
+    await change.report(text, { removed: isRemoved ? nodes : [] });
+  });
+}
+
+async function readState({ admin, client }: Connection): Promise<ClusterState> {
+  const [{ hosts, partitions }, { currentVoters }] = await Promise.all([
+    readPlacement(admin),
+    admin.describeQuorum(),
+  ]);
+  const defaults = await Promise.all(
+    hosts
+      .filter(({ isDown }) => !isDown)
+      .map(async ({ id }) => {
+        const configs = await admin.describeConfigs({ broker: id });
+        const minIsr = configs.find(({ name, source }) => name === MIN_ISR && source !== 'default');
+        const factor = configs.find(({ name }) => name === DEFAULT_FACTOR);
+        return { factor: Number(factor?.value ?? 1), minIsr: minIsr && Number(minIsr.value) };
+      }),
+  );
+  const minIsrs = await fetchMinIsrs(client.internalCluster(), [
+    ...new Set(partitions.map(({ topic }) => topic)),
+  ]);
+  const voters = currentVoters.map(({ replicaId }) => replicaId).sort((a, b) => a - b);
+  return { hosts, partitions, voters, minIsrs, defaults };
+}
+
+class ClusterChange {
+  readonly #connection: Connection;
+  readonly #options: Options;
+  readonly #signal = interruption();
+  #moved = 0;
+
+  constructor(connection: Connection, options: Options) {
+    this.#connection = connection;
+    this.#options = options;
+  }
+
+  async preview(state: ClusterState, plan: ClusterPlan): Promise<void> {
+    const moving = (await this.#connection.admin.listPartitionReassignments()).length;
+    if (this.#options.json) return sayJson({ ...planJson(state, plan), moving });
+    if (moving > 0) say(`Partitions that are still moving, which this plan counts as moved: ${moving}`);
+    for (const line of planLines(state, plan)) say(line);
+    await executePlan(this.#connection, plan.moves.map(toReassignment), this.#options);
+  }
+
+  /** Plans and executes until nothing is left to do. */
+  async reach(initial: ClusterState, planner: Planner): Promise<void> {
+    await this.#resume(initial);
+    for (let pass = 0; pass < PASSES_MAX; pass++) {
+      const state = await readState(this.#connection);
+      const plan = planner(state, pass === 0);
+      const lines = planLines(state, plan);
+      if (lines.length === 0) return await this.#unthrottle(state);
+      this.#say(lines.join('\n'));
+      await this.#execute(state, plan);
+      // The node that responds next may not have applied the last change yet.
+      await sleep(nodeTimers, POLL_MS);
+    }
+    throw new Error(
+      'another client keeps creating or changing topics that miss the target; repeat the command with --dry-run to see them',
+    );
+  }
+
+  /** Unregisters nodes once all of them have stopped. Returns false if it may not wait for that. */
+  async unregister(nodes: readonly number[], waits: boolean): Promise<boolean> {
+    const { admin } = this.#connection;
+    const running = async (): Promise<number[]> =>
+      (await admin.describeCluster()).brokers.flatMap(({ id, isFenced }) =>
+        nodes.includes(id) && !isFenced ? id : [],
+      );
+    const ids = await running();
+    if (ids.length > 0) {
+      (this.#options.json ? note : say)(
+        `Stop node ${ids.join(', ')} now: no replica and no vote is left there.`,
+      );
+      if (!waits) return false;
+    }
+    while ((await running()).length > 0) {
+      await sleep(nodeTimers, POLL_MS, this.#signal);
+      this.#checkInterrupt();
+    }
+    for (const id of nodes) await admin.unregisterBroker(id);
+    return true;
+  }
+
+  async report(text: string, json: object): Promise<void> {
+    const { admin, client } = this.#connection;
+    const failureImpacts = await describeFailureImpacts(admin, client.internalCluster());
+    if (this.#options.json) sayJson({ ...json, moved: this.#moved, failureImpacts });
+    else say(`${text}\n${failureImpactText(failureImpacts)}`);
+  }
+
+  /** Waits for the moves of an earlier run, whose copies a new plan could discard. Stuck moves are left to the plan. */
+  async #resume({ hosts, partitions }: ClusterState): Promise<void> {
+    const listed = await this.#connection.admin.listPartitionReassignments();
+    const ongoing = new Map(listed.map((each) => [partitionName(each), each]));
+    const moves = partitions.flatMap((placed) => {
+      const move = ongoing.get(partitionName(placed));
+      if (!move || placed.isOffline || hosts.some(({ id, isDown }) => isDown && placed.replicas.includes(id)))
+        return [];
+      const original = move.replicas.filter((id) => !move.addingReplicas.includes(id));
+      return toReassignment({ from: { ...placed, replicas: original }, replicas: placed.replicas });
+    });
+    if (moves.length === 0) return;
+    const { throttle } = this.#options;
+    this.#say(`Resuming the move of ${summaryOf(moves, throttle)}.`);
+    await setCopyRate(
+      this.#connection,
+      [...new Set(listed.flatMap(({ addingReplicas }) => addingReplicas))],
+      throttle,
+    );
+    await awaitMoves(this.#connection, moves, this.#options, this.#signal);
+    this.#checkInterrupt();
+    this.#moved += moves.length;
+  }
+
+  async #execute(state: ClusterState, plan: ClusterPlan): Promise<void> {
+    const { admin } = this.#connection;
+    this.#checkInterrupt();
+    if (DEFAULT_FACTOR in plan.defaults) {
+      const featureLevel = (await admin.describeQuorum()).catalogueLevel;
+      requireLevel(
+        { featureLevel },
+        FEATURE_LEVEL.scaling,
+        'changing the default replication factor requires',
+      );
+    }
+    if (Object.keys(plan.defaults).length > 0) await admin.alterConfigs({ broker: 'all' }, plan.defaults);
+    await this.#changeVoters(state, plan.voters);
+    // A minimum falls before its replicas go, and rises after they have come, so that it never blocks writes.
+    await this.#setMinIsrs(plan.minIsrs.filter(({ from, to }) => to < from));
+    const moves = plan.moves.map(toReassignment);
+    if (moves.length > 0) await runMoves(this.#connection, moves, this.#options, this.#signal);
+    this.#checkInterrupt();
+    this.#moved += moves.length;
+    await this.#setMinIsrs(plan.minIsrs.filter(({ from, to }) => to > from));
+  }
+
+  /** New voters come first, because a run that was interrupted after a removal would not know of the vacancy. */
+  async #changeVoters({ voters, hosts }: ClusterState, wanted: readonly number[]): Promise<void> {
+    const { admin } = this.#connection;
+    for (const id of wanted) if (!voters.includes(id)) await admin.addVoter({ id });
+    // Dead voters go before live ones, which the majority may still need.
+    const isUp = (voter: number): number => Number(hosts.some(({ id, isDown }) => id === voter && !isDown));
+    for (const id of voters.toSorted((a, b) => isUp(a) - isUp(b)))
+      if (!wanted.includes(id)) await admin.removeVoter({ id });
+  }
+
+  async #setMinIsrs(changes: ClusterPlan['minIsrs']): Promise<void> {
+    for (const { topic, to } of changes) {
+      this.#checkInterrupt();
+      await this.#connection.admin.alterConfigs(topic, { [MIN_ISR]: to }).catch((error: unknown) => {
+        if (!(error instanceof KafkaError) || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
+      });
+    }
+  }
+
+  /** A throttle that stayed would slow down the replacement of a dead node, perhaps months later. */
+  async #unthrottle({ hosts }: ClusterState): Promise<void> {
+    if (this.#options.throttle !== undefined)
+      await setCopyRate(
+        this.#connection,
+        hosts.map(({ id }) => id),
+        undefined,
+      );
+  }
+
+  #checkInterrupt(): void {
+    if (this.#signal.aborted)
+      throw new Error(
+        'interrupted; moves that have started continue. Repeat the command to complete the change',
+      );
+  }
+
+  #say(text: string): void {
+    if (!this.#options.json) say(text);
+  }
+}

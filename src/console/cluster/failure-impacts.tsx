@@ -1,0 +1,44 @@
+import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
+import { impactRemedy, impactTexts } from '../../protocol/failure-impact.ts';
+import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
+import { nodes, topics } from '../feeds.ts';
+import { admin, theClient } from '../session.ts';
+
+/** Reading a config of a topic costs a node as much as describing this many partitions. */
+const TOPIC_COST = 10;
+
+const impacts = new Feed(
+  () => admin().bestEffort((quick) => describeFailureImpacts(quick, theClient().internalCluster())),
+  () =>
+    3 *
+    pollIntervalFor(
+      (topics.value.peek() ?? []).reduce((sum, { partitions }) => sum + TOPIC_COST + partitions.length, 0),
+    ),
+);
+
+/** Shows what would be lost or stop if one node failed. */
+export function FailureImpacts() {
+  useFeeds(impacts);
+  const found = impacts.value.value;
+  const brokers = nodes.value.value?.brokers ?? [];
+  if (!found) return null;
+  if (found.length === 0)
+    return <p class="verdict neutral">If any one node fails, nothing is lost and nothing stops.</p>;
+  if (brokers.length === 1)
+    return (
+      <p class="verdict neutral">The only node holds the only copy of everything. {impactRemedy(brokers)}</p>
+    );
+  return (
+    <ul class="problems impacts" aria-label="If one node fails">
+      {impactTexts(found).map(({ title, lines }, at, all) => (
+        <li key={title} class="warning">
+          <b>{title}</b>
+          {lines.map((line) => (
+            <span key={line}>{line}</span>
+          ))}
+          {at === all.length - 1 && <span>{impactRemedy(brokers)}</span>}
+        </li>
+      ))}
+    </ul>
+  );
+}
