@@ -5,6 +5,7 @@ import { pointInTime, restore } from './backups.ts';
 import { degraded } from './degraded.ts';
 import { dev } from './dev.ts';
 import { forwardedPort } from './forwarded.ts';
+import { growth } from './growth.ts';
 import { forcedPromotion, plannedPromotion } from './promotions.ts';
 import { retention } from './retention.ts';
 import { rollingRestart, rollingUpgrade } from './rolling.ts';
@@ -24,6 +25,7 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   backlog: failoverWithBacklog,
   partitions: newPartitions,
   replicas: movedReplicas,
+  growth,
   compression: changedCompression,
   retention,
   recreate: recreation,
