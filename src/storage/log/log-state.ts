@@ -16,6 +16,9 @@ import { Segment, segmentFor } from './segment.ts';
 import { indexedBatch, type SegmentIndex } from './segment-index.ts';
 import type { Tail } from './tail-cache.ts';
 
+/** The deleted records of a smaller segment are not worth a new file, except in a queue. */
+const PURGED_ROLL_BYTES_MIN = 2 ** 20;
+
 export interface FetchedRecords {
   /** Complete batches, as views that must not be modified. The first may start before the requested offset. */
   readonly records: Uint8Array[];
@@ -232,12 +235,13 @@ export class LogState {
   }
 
   /**
-   * Rolls a queue's active segment once it holds deleted records, because only closed segments are removed
-   * from the disk. A busy queue never finishes its newest jobs, so this does not wait for the whole segment.
+   * Rolls the active segment once it holds deleted records, because only closed segments are removed from the disk.
+   * A busy queue or repartition topic never deletes its newest records, so this does not wait for the whole segment.
    */
   rollIfPartlyDeleted(nowWallMs: number): boolean {
     const { config, active, logStartOffset } = this;
-    if (config.queueGroup === undefined && !config.holdsDeadLetters) return false;
+    const isQueue = config.queueGroup !== undefined || config.holdsDeadLetters;
+    if (!isQueue && (config.tiering || active.sizeBytes < PURGED_ROLL_BYTES_MIN)) return false;
     if (active.sizeBytes === 0 || logStartOffset <= active.baseOffset) return false;
     this.roll(nowWallMs);
     return true;

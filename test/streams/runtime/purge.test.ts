@@ -19,4 +19,7 @@ test.each(['runs', 'stops'])('an application that %s purges its repartition topi
   await (mode === 'stops' ? instance.stop() : t.wait(31_000));
   const [start] = await t.run(t.admin.listOffsets([REPARTITION], 'earliest'));
   expect(start.offset).toBeGreaterThanOrEqual(2_000);
+  await t.wait(130_000);
+  const [{ topicId }] = await t.run(t.admin.describeTopics([REPARTITION.topic]));
+  expect(t.cluster.controller?.node?.logs.get(topicId, 0)?.sizeBytes).toBeLessThan(10_000);
 });
