@@ -28,6 +28,10 @@ export const STREAMS = {
   views: withStreams(aPlan(fc.constant([])), 700, 'views'),
   /** Likewise, while leaders and controllers fail. */
   viewFailovers: withStreams(QUEUES.queueFailovers, 700, 'views'),
+  /** An input gets more partitions, and the application is down until the tombstones of its table have expired. */
+  streamOutages: aPlan(fc.constant([])).map(
+    (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { streamOutages: 1 } }),
+  ),
   /** Random topologies run live and as a backlog, while their instances are restarted. */
   eventTime: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { eventTime: 1 } }),

@@ -43,9 +43,13 @@ export class ClientMachine {
   }
 
   /** Creates a client that authenticates with `sasl`, which defaults to this machine's credentials, or not at all with null. */
-  client(sasl: SaslOptions | null = this.#sasl ?? null, clientId = this.machine.name): OdradekClient {
+  client(
+    sasl: SaslOptions | null = this.#sasl ?? null,
+    clientId = this.machine.name,
+    edition?: number,
+  ): OdradekClient {
     const { network, clock, timers, random, logger } = this.machine.platform;
-    const options = { bootstrap: this.#bootstrap, clientId, ...(sasl && { sasl }) };
+    const options = { bootstrap: this.#bootstrap, clientId, edition, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
     const client = new OdradekClient(options, ports);
     const { onTruncated, recoveries, mayMove } = this.#losses;

@@ -25,6 +25,7 @@ import { replacements } from './replacements.ts';
 import { staleMembers } from './stale-member.ts';
 import { commitTimes } from './streams/commit-times.ts';
 import { streamProcessing } from './streams/index.ts';
+import { streamOutages } from './streams/outages.ts';
 import { views } from './streams/views.ts';
 import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import { TIER_WORKLOADS } from './tiers/index.ts';
@@ -44,6 +45,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   standbys,
   streamProcessing,
   views,
+  streamOutages,
   eventTime,
   eventOrder,
   commitTimes,

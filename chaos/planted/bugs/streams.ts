@@ -8,6 +8,8 @@ const EARLY_WATERMARK = { ...WRONG_RESULTS, scenario: 'eventTime', seedsMax: 12 
 const EARLY_RELEASE = { ...EARLY_WATERMARK, scenario: 'eventOrder' } as const;
 const EARLY_PROMISE = { ...EARLY_WATERMARK, scenario: 'commitTimes' } as const;
 
+const AFTER_OUTAGE = { ...EARLY_WATERMARK, scenario: 'streamOutages' } as const;
+
 const TORN_VIEW = {
   scenario: 'transfers',
   seedsMax: 8,
@@ -86,6 +88,30 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     replace: 'writer === owner && generation === this.#generation',
     by: 'writer === owner',
     ...WRONG_VIEWS,
+  },
+  {
+    name: 'outages: a watermark ignores a new partition',
+    row: 'a partition holds the time back from its creation, even before it has a task',
+    file: 'src/streams/runtime/added-partitions.ts',
+    replace: 'if (name === null ||',
+    by: 'if (name !== null ||',
+    ...AFTER_OUTAGE,
+  },
+  {
+    name: 'outages: a table trusts its offset after its tombstones have expired',
+    row: 'a reader that is down for longer than delete.retention.ms misses deletions',
+    file: 'src/streams/runtime/missed-deletions.ts',
+    replace: 'nowMs - (readAtMs ?? 0) < retentionMs',
+    by: 'true',
+    ...AFTER_OUTAGE,
+  },
+  {
+    name: 'outages: a stream does not wait for the table that it feeds',
+    row: 'a join must find the same rows in a backlog as live',
+    file: 'src/streams/topology/time-plan.ts',
+    replace: '&& !isInOrder(node)',
+    by: '&& false',
+    ...AFTER_OUTAGE,
   },
   {
     name: 'watermarks: the fastest upstream task sets the time',

@@ -88,6 +88,7 @@ function defineTopology(app: StreamsApp, lookUp: () => Promise<void>, onCommitti
 export interface Application {
   /** True while no instance may start. */
   readonly isSuspended?: boolean;
+  readonly edition?: number;
   options(random: Prng): Omit<StreamsOptions, 'applicationId'>;
   define(app: StreamsApp, lookUp: () => Promise<void>, onCommitting: () => void): void;
 }
@@ -195,7 +196,7 @@ export class AppMachine {
 
   #start(): StreamsApp {
     const { world, random, coverage, recorder } = this.#context;
-    const app = streams(this.#client.client(), {
+    const app = streams(this.#client.client(undefined, undefined, this.#application.edition), {
       applicationId: APPLICATION_ID,
       standbyReplicas: this.#standbyReplicas,
       storage: this.#files?.storage(),
