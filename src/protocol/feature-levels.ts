@@ -64,6 +64,8 @@ export const FEATURE_LEVEL = {
   streamsStandbys: 13,
   /** Crash recovery starts at a checkpoint inside the active segment. */
   segmentCheckpoints: 13, // An older node would truncate a log without removing its checkpoint.
+  /** Retention on a full disk moves records within the file of their segment. */
+  segmentShifts: 24, // An older node would not recover such a file.
   /** Lookups by key, and the topic config `key.index.enable`. */
   keyLookups: 14,
   /** A producer id is usable only by the principal that received it. */

@@ -39,6 +39,7 @@ function policyOf({ image, link, tiering, jobs }: LogOwner, platform: Platform):
   return {
     mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction,
     mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
+    mayShift: () => image().featureLevel >= FEATURE_LEVEL.segmentShifts,
     mayCheckpoint: () => image().featureLevel >= FEATURE_LEVEL.segmentCheckpoints,
     mayJournal: () => image().featureLevel >= FEATURE_LEVEL.journal,
     maySalvage: () => image().featureLevel >= FEATURE_LEVEL.corruptRanges,
