@@ -24,8 +24,8 @@ import { temporaryCluster } from './temporary-cluster.ts';
 const CASES = { ...LOG_CASES, ...QUEUE_CASES, ...CONNECTOR_CASES };
 const FACTOR = 10;
 const RATIO_MAX = { constant: 2, linear: 1.5 * FACTOR };
-/** What a garbage collection, or a bounded scan or cache that the usual size does not fill, can add to any step. */
-const NOISE = { cpuMs: 300, readBytes: 16e6 };
+/** What a garbage collection or a background task can add to any step. */
+const NOISE = { cpuMs: 300, readBytes: 4e6 };
 const COLUMNS = [
   ['cpuMs', 'CPU, ms', 1],
   ['memoryBytes', 'Memory, MB', 1e6],
