@@ -363,6 +363,8 @@ export interface DiskFile {
 
 /** The total size of a volume and the free space available to this process. */
 export interface DiskSpace {
+  /** Set if overwriting a file needs free space too. */
+  readonly isCopyOnWrite?: true;
   readonly totalBytes: number;
   readonly usableBytes: number;
 }

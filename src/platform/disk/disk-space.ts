@@ -23,6 +23,8 @@ interface FileSystemStats {
  */
 const PAGE_BYTES = 4096;
 const STAT_TIMEOUT_MS = 2000;
+/** The types that Linux reports for Btrfs, ZFS and bcachefs. */
+const COPY_ON_WRITE = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
 
 /** Caches the block sizes that the `stat` command reported, keyed by the file system's type and `bsize`. */
 const blockSizes = new Map<string, Promise<number | undefined>>();
@@ -35,7 +37,11 @@ export async function diskSpace(path: string): Promise<DiskSpace> {
 /** Converts the block counts of `statfs(path)` to bytes. */
 export async function spaceFrom(stats: FileSystemStats, path: string): Promise<DiskSpace> {
   const blockBytes = stats.frsize || (await blockSizeWithoutFrsize(stats, path)) || stats.bsize;
-  return { totalBytes: stats.blocks * blockBytes, usableBytes: stats.bavail * blockBytes };
+  return {
+    totalBytes: stats.blocks * blockBytes,
+    usableBytes: stats.bavail * blockBytes,
+    ...(COPY_ON_WRITE.has(stats.type >>> 0) && { isCopyOnWrite: true }),
+  };
 }
 
 function blockSizeWithoutFrsize(

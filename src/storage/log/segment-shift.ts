@@ -12,6 +12,7 @@ import { isUnreadable, syncFile } from './file-helpers.ts';
 import { pathOf } from './log-files.ts';
 
 const STEP_BYTES = 2 ** 20;
+const SECTOR_BYTES = 4096;
 const NAME = /^(\d+)-([1-9]\d*)-(\d+)-(\d+)\.shift$/;
 
 export interface ShiftedTail {
@@ -85,13 +86,24 @@ export class SegmentShift {
   async #move(file: DiskFile, end: number): Promise<void> {
     for (let position = this.#movedBytes; position < end; position += STEP_BYTES) {
       const length = Math.min(STEP_BYTES, end - position);
-      const bytes = await file.read(position + this.#tail.distanceBytes, length).catch((error: unknown) => {
-        if (!isUnreadable(error)) throw error;
-        // Zeros show as corruption of this log, whereas an error would keep the whole node from starting.
-        return new Uint8Array(length);
-      });
+      const bytes = await readable(file, position + this.#tail.distanceBytes, length);
       // A retry writes these bytes again, so it does not rely on an fsync that has failed.
-      await file.writeDurably(position, [bytes]);
+      await file.writeDurably(position, bytes);
     }
+  }
+}
+
+/** Zeros in place of a bad sector show as corruption of this log, whereas an error would keep the whole node from starting. */
+async function readable(file: DiskFile, position: number, length: number): Promise<Uint8Array[]> {
+  try {
+    return [await file.read(position, length)];
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+    if (length <= SECTOR_BYTES) return [new Uint8Array(length)];
+    const half = length >> 1;
+    return [
+      ...(await readable(file, position, half)),
+      ...(await readable(file, position + half, length - half)),
+    ];
   }
 }

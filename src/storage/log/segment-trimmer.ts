@@ -152,7 +152,7 @@ export class SegmentTrimmer {
     if (state.rolled.some((rolled) => rolled.segment === segment)) return false;
     walk.check([segment]);
     const shortage = await this.#shortageOf(segment.sizeBytes - first.position);
-    if (shortage && !this.#context.mayShift()) throw shortage;
+    if (shortage && !(await this.#mayShift())) throw shortage;
     try {
       // A shift reads only the file, and no journal entry may refer to its old positions.
       if (shortage) await this.#writer.releaseJournal();
@@ -282,6 +282,11 @@ export class SegmentTrimmer {
         await shift.finish();
         break;
       } catch (cause) {
+        // Deleting the topic must end the wait for space.
+        if (this.#log.isClosed()) {
+          done();
+          throw new Interrupted();
+        }
         // The log is unreadable until recovery has completed the shift, so this error stops the node.
         if (!isDiskFull(cause) || isStopping())
           throw new Error(`cannot move the retained records of ${this.#log.name}`, { cause });
@@ -313,6 +318,11 @@ export class SegmentTrimmer {
     await this.#files.removeSegment(baseOffset).catch((cause: unknown) => {
       throw new Error(`cannot remove the unused segment ${baseOffset} of ${this.#log.name}`, { cause });
     });
+  }
+
+  /** A shift that runs out of space would leave the log unreadable. */
+  async #mayShift(): Promise<boolean> {
+    return this.#context.mayShift() && !(await this.#context.disk.space(this.#files.directory)).isCopyOnWrite;
   }
 
   async #shortageOf(bytes: number): Promise<TailTooLarge | undefined> {

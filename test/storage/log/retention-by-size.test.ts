@@ -1,5 +1,5 @@
 /** `retention.bytes` on partitions that are smaller than `segment.bytes`. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { LogConfig } from '../../../src/storage/log/log-config.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { MemoryTier } from './memory-tier.ts';
@@ -242,6 +242,18 @@ describe('a tail that does not fit into the free space', () => {
     expect(await scene.node.world.runUntil(() => scene.files('.shift').length > 0, 1000)).toBe(true);
     return { ...scene, trimming };
   }
+
+  test('stays in place if overwriting needs space', async () => {
+    const { node, log, retain, fillDisk, lines } = await filled();
+    await fillDisk();
+    vi.spyOn(node.node.platform.disk, 'space').mockResolvedValue({
+      totalBytes: MIB,
+      usableBytes: 0,
+      isCopyOnWrite: true,
+    });
+    await retain(20);
+    expect([log.sizeBytes, lines(NO_ROOM).length]).toEqual([RECORDS * BATCH_BYTES, 1]);
+  });
 
   test.each([20, 75])('of %i batches moves without a free byte, and appends resume', async (batches) => {
     const { node, log, trimming, lines } = await shifting(batches);
