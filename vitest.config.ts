@@ -48,7 +48,7 @@ export default defineConfig({
       },
     ],
     setupFiles: ['test/seed.ts', 'test/child-processes.ts', 'test/restore-spies.ts'],
-    env: { ODRADEK_STATE_DIR: join(import.meta.dirname, 'node_modules/.cache/streams') },
+    env: { STATE_DIRECTORY: join(import.meta.dirname, 'node_modules/.cache/streams') },
     // Three workers even on two cores, because tests of real processes mostly wait.
     maxWorkers: Math.max(3, availableParallelism()),
     // Every core has a worker, so V8's helper threads only add work. A large nursery saves collections.

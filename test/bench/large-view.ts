@@ -61,7 +61,7 @@ async function run(): Promise<Costs & { shownMs: number }> {
   const startMs = performance.now();
   const child = fork('test/bench/streams/guide-view.mjs', [`${cluster.bootstrap}`], {
     execArgv: ['--max-old-space-size=256', ...(process.env.PROFILE ? ['--cpu-prof'] : [])],
-    env: { ...process.env, ODRADEK_STATE_DIR: stateDirectory },
+    env: { ...process.env, STATE_DIRECTORY: stateDirectory },
   });
   const exited = once(child, 'exit').then(([code]) => assert.equal(code, 0, 'the application has failed'));
   const costs = async (): Promise<Costs> => {

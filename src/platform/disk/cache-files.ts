@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { homedir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { delimiter, join, resolve } from 'node:path';
 import { DiskError } from '../ports.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { FILE_MODE } from './file-modes.ts';
@@ -41,11 +41,11 @@ export interface CacheFiles {
 
 const SLOT = /^odradek-state-\d+$/;
 
-/** Not the temporary directory, which is shared among users, and often in memory. */
+/** The variable is systemd's, and may be a list. The temporary directory would be shared among users, and often in memory. */
 export function defaultStateDirectory(): string {
-  const { ODRADEK_STATE_DIR, XDG_CACHE_HOME, LOCALAPPDATA } = process.env;
+  const { STATE_DIRECTORY, XDG_CACHE_HOME, LOCALAPPDATA } = process.env;
   return (
-    ODRADEK_STATE_DIR ||
+    STATE_DIRECTORY?.split(delimiter)[0] ||
     join(XDG_CACHE_HOME || LOCALAPPDATA || join(homedir(), '.cache'), 'odradek', 'streams')
   );
 }

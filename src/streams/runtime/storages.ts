@@ -16,7 +16,7 @@ import type { OpenStorage, StateStorage } from './storage.ts';
 export interface OnDiskOptions {
   /**
    * A directory on a local disk (Kafka: `state.dir`). Applications and their instances may share it. The default is
-   * `$ODRADEK_STATE_DIR`, or else `odradek/streams` in the user's cache directory.
+   * `$STATE_DIRECTORY`, or else `odradek/streams` in the user's cache directory.
    */
   readonly directory?: string | undefined;
 }
@@ -118,7 +118,7 @@ export async function openStorage({
   } catch (error) {
     telemetry.warn(
       { reason: reasonOf(error) },
-      'The state stays in memory, because its directory is not writable. Set ODRADEK_STATE_DIR, or the option storage',
+      'The state stays in memory, because its directory is not writable. Set STATE_DIRECTORY, or the option storage',
     );
     return undefined;
   }
