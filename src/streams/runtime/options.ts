@@ -86,7 +86,7 @@ export interface StreamsOptions extends Partial<StreamsLimits>, ViewOptions {
    * its start. Default false, or true with an edition.
    */
   readonly autoRecover?: boolean;
-  /** The compression of output, repartition and changelog records. By default, only the changelogs of `onDisk()` are compressed. */
+  /** The compression of output, repartition and changelog records. Default `none`. If it is not set, the changelogs of `onDisk()` have gzip. */
   readonly compression?: CompressionName;
   /** Where the instance keeps its state. Default `inMemory()`, or `onDisk()` with an edition. */
   readonly storage?: StateStorage | undefined;

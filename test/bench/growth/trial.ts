@@ -24,7 +24,7 @@ export interface Case {
 /** How the cost of a step has to grow with the size. */
 export type Growth = 'constant' | 'linear';
 
-export type Costs = Readonly<Record<'cpuMs' | 'memoryBytes' | 'readBytes' | 'stallMs', number>>;
+type Costs = Readonly<Record<'cpuMs' | 'memoryBytes' | 'readBytes' | 'stallMs', number>>;
 
 interface Sample extends Costs {
   readonly pid: number;
