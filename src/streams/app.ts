@@ -160,6 +160,7 @@ export class StreamsApp<E extends number = number> extends StreamsBuilder<E> {
     this.on('commit', stateLimitWarner(context));
     this.#telemetry.setState('starting');
     try {
+      if (context.topology.waitingTopics.length > 0) await this.#instance.fitTopology();
       const opened = await openStorage(context);
       if (opened) this.#state.useStorage(opened, context.topology.subtopologies);
       this.#router.channel = await queries?.listen(this.#router);

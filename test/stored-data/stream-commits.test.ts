@@ -31,3 +31,16 @@ test('the words about internal topics never make a commit too long', () => {
     '',
   ]);
 });
+
+test('a commit keeps the retention of its table, and says that its ends are partial', () => {
+  expect(decodeMetadata('streams/1 owner > ^r1=cd34=7,0=p +table5 +retention1000 @n')).toMatchObject({
+    sent: new Map([['r1', { tag: 'cd34', ends: [7, 0], isPartial: true }]]),
+    tombstoneRetentionMs: 1_000,
+  });
+});
+
+test('ends that do not fit are reported', () => {
+  let reports = 0;
+  for (const used of [0, 4_070]) encodeWrittenTopics(WRITTEN, used, () => reports++);
+  expect(reports).toBe(1);
+});

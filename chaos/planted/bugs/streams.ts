@@ -101,7 +101,7 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     name: 'outages: a table trusts its offset after its tombstones have expired',
     row: 'a reader that is down for longer than delete.retention.ms misses deletions',
     file: 'src/streams/runtime/missed-deletions.ts',
-    replace: 'nowMs - (readAtMs ?? 0) < retentionMs',
+    replace: '!watch.hasExpired(nowMs)',
     by: 'true',
     ...AFTER_OUTAGE,
   },

@@ -206,7 +206,8 @@ export const ROLES = {
     permissions(name, { read, write, internal }) {
       const named = internal?.flatMap((each) => [`${name}-${each}-changelog`, `${name}-${each}-repartition`]);
       return [
-        ...topics(['read'], read),
+        // A table must know how long its topic keeps tombstones.
+        ...topics(['read', 'describeConfigs'], read),
         ...topics(['read'], progressOf(read)),
         ...topics(['write', 'create', 'describeConfigs'], progressOf(write)),
         // The application shortens an error text to the size that its dead letter topic allows.

@@ -11,6 +11,7 @@ import type { Phase } from './classic/classic-group.ts';
 import { unescapePattern } from './consumer/topic-patterns.ts';
 import { type EncodedMember, rulesOf } from './group-kinds.ts';
 import { type Steps, visitInSteps } from './stepped-jobs.ts';
+import { allTolerateGrowth } from './streams/members.ts';
 import { resolveTopology } from './streams/topology.ts';
 import type { LiveGroups, PhaseOf } from './subscriptions.ts';
 
@@ -47,7 +48,9 @@ export function streamsStateOf(
 ): GroupState | 'NotReady' {
   const { members, topology } = group;
   const isWaiting =
-    members.size > 0 && topology && (isDelayed || resolveTopology(topology, image).status.length > 0);
+    members.size > 0 &&
+    topology &&
+    (isDelayed || resolveTopology(topology, image, allTolerateGrowth(group)).status.length > 0);
   return isWaiting ? 'NotReady' : stateOf(group);
 }
 

@@ -151,3 +151,6 @@ export type Topology = Infer<typeof topology>;
 export type StreamsGroupHeartbeatRequest = RequestOf<typeof StreamsGroupHeartbeat>;
 export type StreamsGroupHeartbeatResponse = ResponseOf<typeof StreamsGroupHeartbeat>;
 export type Tasks = NonNullable<StreamsGroupHeartbeatResponse['activeTasks']>;
+
+/** The client tag of a member that stays correct if an input grows while its repartition topics keep their counts. */
+export const ADDED_PARTITIONS_TAG = 'odradek.added.partitions';

@@ -88,7 +88,8 @@ export function joinTable(flow: Flow, kind: JoinKind, args: JoinArguments): Flow
 
 /**
  * A topic that feeds a table cannot pause for it, so the records of the stream wait in a topic of their own. That requires
- * the edition, because a further topic prevents a rolling upgrade, and may lack an ACL.
+ * the edition, because a further topic prevents a rolling upgrade, and may lack an ACL. For the same reasons,
+ * `omitNewWaitingTopics` removes the topic from an application that has state without it.
  */
 function ableToWait(flow: Flow, table: TableChain, name: string, operator: Operator): Flow {
   const { graph, port, traits } = flow;
@@ -98,10 +99,11 @@ function ableToWait(flow: Flow, table: TableChain, name: string, operator: Opera
     graph.racingJoins.push(name);
     return flow;
   }
-  return {
-    ...flow,
-    port: repartition(graph, port, graph.unusedRepartitionName(`${name}-waiting`), { onlyDelays: true }),
-  };
+  const delayed = repartition(graph, port, graph.unusedRepartitionName(`${name}-waiting`), {
+    onlyDelays: true,
+  });
+  graph.waitingJoins.set(delayed.node.source?.topic as string, name);
+  return { ...flow, port: delayed };
 }
 
 function intervalOf(window: JoinWindow): JoinInterval {

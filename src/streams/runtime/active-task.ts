@@ -77,6 +77,7 @@ export class ActiveTask {
   #traced: { readonly record: RawRecord; readonly span: ProcessSpan } | undefined;
   /** Starts as true, so that the first commit records the new owner. */
   #hasWritten = true;
+  #hasWarnedOfShortening = false;
 
   constructor(
     context: Context,
@@ -132,7 +133,7 @@ export class ActiveTask {
       this.inputs.some(
         (input) =>
           input.offset !== input.committedOffset ||
-          input.encodeTime(this.#isMigrated) !== input.committedTime,
+          input.encodeTime(this.#isMigrated, this.#context.commitsMinimalMetadata) !== input.committedTime,
       )
     );
   }
@@ -213,6 +214,7 @@ export class ActiveTask {
 
   /** Returns the offsets to commit. The writer must be flushed. */
   commits(owner: string): Commit[] {
+    const isMinimal = this.#context.commitsMinimalMetadata;
     const metadata = encodeMetadata(
       owner,
       this.#parts.subtopology,
@@ -220,13 +222,16 @@ export class ActiveTask {
       this.#context.semantics,
       this.#upkeep.isOn && this.#upkeep.isRefreshed,
       this.#context.settings.edition,
-      this.#upkeep.evaluatedBy,
+      isMinimal ? undefined : this.#upkeep.evaluatedBy,
     );
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
       // A clock may move while the commit is in flight. A commit that fails ends the task.
-      input.committedTime = input.encodeTime(this.#isMigrated);
-      const written = encodeWrittenTopics(this.#written, metadata.length + input.committedTime.length);
+      input.committedTime = input.encodeTime(this.#isMigrated, isMinimal);
+      const usedLength = metadata.length + input.committedTime.length;
+      const written = isMinimal
+        ? ''
+        : encodeWrittenTopics(this.#written, usedLength, () => this.#warnOfShortening());
       return {
         topic,
         topicId,
@@ -253,12 +258,24 @@ export class ActiveTask {
     this.#stepCatchUps();
   }
 
+  #warnOfShortening(): void {
+    if (this.#hasWarnedOfShortening) return;
+    this.#hasWarnedOfShortening = true;
+    this.#context.telemetry.warn(
+      { topics: this.#parts.subtopology.repartitionSinkTopics },
+      'The end offsets of these topics do not fit into a commit, so a promoted or restored copy of them cannot be checked. Use a standby or a backup, which copy at a consistent cut',
+    );
+  }
+
   /** Continues the previous owner's note of where the task's records end in a repartition topic. */
   #trackSent(topic: string): Sent {
     const tag = tagOf(this.#group.topicId(topic));
-    const sent = this.inputs
-      .map(({ startMetadata }) => decodeMetadata(startMetadata)?.sent.get(hashOf(topic)))
-      .find((previous) => previous?.tag === tag) ?? { tag, ends: [] };
+    const notes = this.inputs.flatMap(
+      ({ startMetadata }) => decodeMetadata(startMetadata)?.sent.get(hashOf(topic)) ?? [],
+    );
+    // An earlier release leaves no note, and moving an offset erases it.
+    const isPartial = notes.length === 0 && this.inputs.some(({ wasCommitted }) => wasCommitted);
+    const sent = notes.find((note) => note.tag === tag) ?? { tag, ends: [], isPartial };
     const { ends } = sent;
     if (ends)
       this.#repartitions.set(

@@ -10,21 +10,44 @@ import { decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError, resetAdvice, StreamsError } from './failures.ts';
 
+/** The lookups of `firstPartitionCountOf`, by topic id and current partition count. */
+export type FirstCounts = Map<string, Promise<number>>;
+
+/** A reset alone would read the old and the new record of a moved key in any order. */
+export const GROWN_TABLE_ADVICE =
+  'a reset alone gives wrong rows, because a moved key has records in two partitions. First write the current rows to a new or recreated topic';
+
 /**
  * Returns the partition count with which the application began to read a topic, where that matters: `from: 'latest'`
  * must not skip the records of a later partition, and a table cannot order the records of a key that has moved.
  * @throws StreamsError if a table has new partitions. The coordinator notices that only for a task with a store.
  */
 export async function firstPartitionCountOf(
-  { cluster, settings }: Context,
+  context: Context,
   { sourceTopics, tableTopics, stores }: Subtopology,
   topic: string,
+  known: FirstCounts,
 ): Promise<number | undefined> {
+  const { cluster, settings } = context;
   const isTable = tableTopics.includes(topic);
   const matters = isTable ? stores.length === 0 : settings.from === 'latest' && sourceTopics.includes(topic);
   if (!matters) return undefined;
   const { topicId, partitions } = await cluster.topic(topic, lookupDeadline(cluster));
-  const all = partitions.map((_, partition) => ({ topic, topicId, partition }));
+  const key = keyOf(topicId, partitions.length);
+  const lookup = known.get(key) ?? fetchFirstCount(context, topic, topicId, partitions.length, isTable);
+  known.set(key, lookup);
+  lookup.catch(() => known.delete(key));
+  return lookup;
+}
+
+async function fetchFirstCount(
+  { cluster, settings }: Context,
+  topic: string,
+  topicId: string,
+  length: number,
+  isTable: boolean,
+): Promise<number> {
+  const all = Array.from({ length }, (_, partition) => ({ topic, topicId, partition }));
   const committed = await fetchCommitted(cluster, settings.applicationId, all, undefined, false);
   const commits = all.map(({ partition }) =>
     decodeMetadata(committed.get(keyOf(topicId, partition))?.metadata ?? null),
@@ -38,7 +61,7 @@ export async function firstPartitionCountOf(
   if (!isTable || first === all.length) return first;
   throw new StreamsError(
     'INCORRECT_PARTITIONS',
-    `the table ${topic} has grown from ${first} to ${all.length} partitions, so the changes of a row are no longer in order; ${resetAdvice(settings.applicationId)}`,
+    `the table ${topic} has grown from ${first} to ${all.length} partitions, so the changes of a row are no longer in order; ${GROWN_TABLE_ADVICE}. Then ${resetAdvice(settings.applicationId)}`,
   );
 }
 

@@ -28,10 +28,14 @@ const CHANGELOGS = '#';
 const SENT = '^';
 const FIRST_PARTITIONS = '+partitions';
 const TABLE_READ_AT = '+table';
+const TOMBSTONE_RETENTION = '+retention';
+/** Follows the ends in a word about a repartition topic. See `Sent.isPartial`. */
+const PARTIAL = 'p';
 
 const TAG_LENGTH = 4;
 /** Brokers accept 4,096 characters. The words about internal topics are shortened or omitted to fit. */
 const METADATA_LENGTH_MAX = 4_096;
+/** Bounds what each commit adds to the metadata log. */
 const SENT_LENGTH_MAX = 1_000;
 
 /** What a task has written to a repartition topic. */
@@ -39,6 +43,8 @@ export interface Sent {
   readonly tag: string;
   /** The offset after its last record in each partition, or undefined if these have not fit into a commit. */
   readonly ends: number[] | undefined;
+  /** True if the task may have sent records before it began to note their ends. */
+  readonly isPartial?: boolean;
 }
 
 /** What a commit says about its own input. */
@@ -47,6 +53,8 @@ interface InputFacts {
   readonly firstPartitions: number | undefined;
   /** For a table, the wall-clock time before which it reflects all deletions. */
   readonly tableReadAtMs: number | undefined;
+  /** The lowest known `delete.retention.ms` since that time. */
+  readonly tombstoneRetentionMs: number | undefined;
 }
 
 /** The internal topics to which a commit belongs. Earlier releases did not record them. */
@@ -74,19 +82,29 @@ export const hashOf = (text: string): string => (murmur2(string.serialize(text, 
 export const tagOf = (topicId: string): string =>
   hashOf(topicId).padStart(TAG_LENGTH, '0').slice(-TAG_LENGTH);
 
-export const encodeInputFacts = ({ firstPartitions, tableReadAtMs }: InputFacts): string =>
+export const encodeInputFacts = ({
+  firstPartitions,
+  tableReadAtMs,
+  tombstoneRetentionMs,
+}: InputFacts): string =>
   (firstPartitions === undefined ? '' : ` ${FIRST_PARTITIONS}${firstPartitions}`) +
-  (tableReadAtMs === undefined ? '' : ` ${TABLE_READ_AT}${tableReadAtMs}`);
+  (tableReadAtMs === undefined ? '' : ` ${TABLE_READ_AT}${tableReadAtMs}`) +
+  (tombstoneRetentionMs === undefined ? '' : ` ${TOMBSTONE_RETENTION}${tombstoneRetentionMs}`);
 
 /** @param usedLength The length of the rest of the metadata */
-export function encodeWrittenTopics({ changelogTags, sent }: WrittenTopics, usedLength: number): string {
+export function encodeWrittenTopics(
+  { changelogTags, sent }: WrittenTopics,
+  usedLength: number,
+  onShortened?: () => void,
+): string {
   const tags = changelogTags.length > 0 ? ` ${CHANGELOGS}${changelogTags.join()}` : '';
   const room = Math.min(METADATA_LENGTH_MAX - usedLength - tags.length, SENT_LENGTH_MAX);
   for (const hasEnds of [true, false]) {
     let words = '';
-    for (const [topic, { tag, ends }] of sent)
-      words += ` ${SENT}${topic}=${tag}${hasEnds && ends ? `=${ends.join()}` : ''}`;
+    for (const [topic, { tag, ends, isPartial }] of sent)
+      words += ` ${SENT}${topic}=${tag}${hasEnds && ends ? `=${ends.join()}${isPartial ? `=${PARTIAL}` : ''}` : ''}`;
     if (words.length <= room) return tags + words;
+    if (hasEnds) onShortened?.();
   }
   return '';
 }
@@ -136,8 +154,11 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
   const sent = words
     .filter((word) => word.startsWith(SENT))
     .map((word): [string, Sent] => {
-      const [topic, tag, ends] = word.slice(SENT.length).split('=');
-      return [topic, { tag, ends: ends?.split(',').map(Number) }];
+      const [topic, tag, ends, flag] = word.slice(SENT.length).split('=');
+      return [
+        topic,
+        { tag, ends: ends?.split(',').map(Number), ...(flag === PARTIAL && { isPartial: true }) },
+      ];
     });
   return {
     owner,
@@ -145,6 +166,7 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
     sent: new Map(sent),
     firstPartitions: numberAfter(FIRST_PARTITIONS),
     tableReadAtMs: numberAfter(TABLE_READ_AT),
+    tombstoneRetentionMs: numberAfter(TOMBSTONE_RETENTION),
     stores,
     isRefreshed: words.includes(REFRESHED),
     evaluatedBy: after(CODE),

@@ -16,7 +16,8 @@ export interface Context {
   readonly cluster: Cluster;
   readonly admin: Admin;
   readonly settings: Settings;
-  readonly topology: Topology;
+  /** `Instance.fitTopology` may replace it, before any store is open. */
+  topology: Topology;
   readonly state: LocalState;
   readonly telemetry: Telemetry;
   readonly codeId: CodeId;
@@ -24,6 +25,8 @@ export interface Context {
   readonly deadLetters: DeadLetters | undefined;
   /** The checks at start set it, before any task exists. */
   semantics: Semantics;
+  /** Set once the nodes have rejected the metadata of a commit as too large. */
+  commitsMinimalMetadata?: boolean;
 }
 
 const LOOKUP_MS = 30_000;

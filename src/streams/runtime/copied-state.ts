@@ -105,7 +105,7 @@ class CopyCheck {
           !known.includes(tag) || (ends?.[partition] ?? 0) > copiedEndOf(origins, [tag], partition),
       );
       if (isLost) throw this.#errorOf(name, topic, partition, 'lost');
-      if (!all.every((each) => each?.ends)) continue;
+      if (!all.every((each) => each?.ends && !each.isPartial)) continue;
       // The tasks note only what they have sent since the previous copy.
       const end = Math.max(
         origins.at(-2)?.endOffsets[partition] ?? 0,
@@ -117,12 +117,17 @@ class CopyCheck {
 
   /** Returns none if a task has committed with this very topic, which it does only after this check. */
   async #uncheckedOrigins(name: string, topic: string, tags: readonly string[]): Promise<Origins> {
-    const { cluster, settings } = this.#context;
-    if (settings.acceptChanges.includes(name)) return [];
-    return this.#retry(async () => {
+    const { cluster, settings, telemetry } = this.#context;
+    const origins = await this.#retry(async () => {
       const { topicId } = await this.#topic(topic);
       return tags.includes(tagOf(topicId)) ? [] : (await lineageOf(cluster, topic, topicId)).origins;
     });
+    if (origins.length === 0 || !settings.acceptChanges.includes(name)) return origins;
+    telemetry.warn(
+      { topic },
+      'The promoted or restored copy of this topic is not checked, because acceptChanges lists it, so results may be wrong. Remove the option after this deployment',
+    );
+    return [];
   }
 
   async #checkNothingFollows(
@@ -140,7 +145,7 @@ class CopyCheck {
   #errorOf(name: string, topic: string, partition: number, kind: 'lost' | 'ahead'): StreamsError {
     const problem =
       kind === 'lost'
-        ? 'lacks records that the committed offsets include, or stems from before a reset'
+        ? 'lacks records that the committed offsets include, or predates a reset'
         : 'has records that are newer than the committed offsets, so they would be counted twice';
     return new StreamsError(
       'STATE_LOST',

@@ -58,3 +58,7 @@ export function isRecoverable(error: unknown): boolean {
   if (!(error instanceof ClientError || error instanceof KafkaError)) return false;
   return RECOVERABLE.has(error.code) || isRetriable(error) || mustRejoin(error) || isRecoverable(error.cause);
 }
+
+export const isMetadataTooLarge = (error: unknown): boolean =>
+  (error instanceof ClientError || error instanceof KafkaError) &&
+  (error.code === 'OFFSET_METADATA_TOO_LARGE' || isMetadataTooLarge(error.cause));

@@ -6,7 +6,7 @@ import type { TopicPartition } from '../../client/topic-partition.ts';
 import { assert } from '../../platform/assert.ts';
 import { type InputTime, savedClocksOf } from '../topology/time.ts';
 import { encodeInputFacts } from './commit-metadata.ts';
-import type { TombstoneWatch } from './tombstone-watch.ts';
+import { MUST_COMPARE, type TombstoneWatch } from './tombstone-watch.ts';
 
 /** A partition is paused while its queue exceeds this size. */
 const QUEUE_BYTES_MAX = 262_144;
@@ -51,8 +51,11 @@ export class Input implements TopicPartition {
   watch: TombstoneWatch | undefined;
   /** In a repartition topic, the offset below which this task has deleted the records. */
   purgedOffset = 0;
-  /** The number of records at the front of the queue that are not in the log. */
-  #repairs = 0;
+  /** False if the group had no offset for the partition when the task was taken over. */
+  wasCommitted = false;
+  /** While this is set, the queue has only its records, which are not in the log. */
+  #repairs: AsyncIterator<PolledRecord[]> | undefined;
+  #isLoadingRepairs = false;
   #queue: PolledRecord[] = [];
   #next = 0;
 
@@ -84,7 +87,16 @@ export class Input implements TopicPartition {
     return (this.#queue.at(-1)?.offset ?? this.offset - 1) + 1 + (this.unpolled ?? 0);
   }
 
+  get isRepairing(): boolean {
+    return this.#repairs !== undefined;
+  }
+
+  get needsRepairs(): boolean {
+    return this.isRepairing && !this.head && !this.#isLoadingRepairs;
+  }
+
   get isFull(): boolean {
+    if (this.isRepairing) return true;
     let bytes = 0;
     for (let i = this.#next; i < this.#queue.length && bytes < QUEUE_BYTES_MAX; i++) {
       const { key, value } = this.#queue[i];
@@ -94,21 +106,34 @@ export class Input implements TopicPartition {
   }
 
   /** Returns the words of a commit that belong to this input. `savedTimeOf` reads the last. */
-  encodeTime(isMigrated: boolean): string {
-    // After an interrupted repair, the next owner must compare the table again.
-    const tableReadAtMs = this.#repairs > 0 ? 0 : this.watch?.readAtMs(this.offset);
-    const facts = encodeInputFacts({ firstPartitions: this.firstPartitions, tableReadAtMs });
+  encodeTime(isMigrated: boolean, isMinimal = false): string {
+    const facts = isMinimal
+      ? ''
+      : encodeInputFacts({
+          firstPartitions: this.firstPartitions,
+          tableReadAtMs: this.isRepairing ? MUST_COMPARE : this.watch?.readAtMs(this.offset),
+          tombstoneRetentionMs: this.watch?.knownRetentionMs,
+        });
     return `${facts} @${isMigrated ? 'm' : 'n'}${this.time ? savedClocksOf(this.time) : ''}`;
   }
 
-  /** Queues the tombstones that compaction has removed from the log. */
-  repair(tombstones: PolledRecord[]): void {
-    assert(this.head === undefined, 'repairs precede the records of the log');
-    this.#repairs = tombstones.length;
-    this.append(tombstones);
+  /** Puts the tombstones that compaction has removed before the records of the log. */
+  repair(batches: AsyncIterator<PolledRecord[]>): Promise<void> {
+    this.#repairs = batches;
+    return this.loadRepairs();
+  }
+
+  async loadRepairs(): Promise<void> {
+    assert(this.needsRepairs, 'one batch of repairs is queued at a time');
+    this.#isLoadingRepairs = true;
+    const batch = await this.#repairs?.next();
+    this.#isLoadingRepairs = false;
+    if (!batch || batch.done) this.#repairs = undefined;
+    else this.#queue = batch.value;
   }
 
   append(records: PolledRecord[]): void {
+    assert(!this.isRepairing || records.length === 0, 'repairs precede the records of the log');
     this.#queue = this.head ? this.#queue.slice(this.#next).concat(records) : records;
     this.#next = 0;
   }
@@ -117,8 +142,8 @@ export class Input implements TopicPartition {
   take(): PolledRecord {
     const record = this.#queue[this.#next++];
     assert(record.offset >= this.offset, 'an input record is processed only once');
-    if (this.#repairs > 0) this.#repairs--;
-    else {
+    if (!this.#repairs) {
+      if (record.value === null) this.watch?.onTombstone(record.offset);
       this.offset = record.offset + 1;
       this.leaderEpoch = record.leaderEpoch;
     }

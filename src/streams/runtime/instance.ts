@@ -7,15 +7,17 @@ import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
+  ADDED_PARTITIONS_TAG,
   STREAMS_STATUS,
   type StreamsGroupHeartbeatResponse,
 } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { QueryEndpoint } from '../queries/transport.ts';
+import { GROWN_TABLE_ADVICE } from './added-partitions.ts';
 import type { Context } from './context.ts';
 import { isRecoverable, RestartError, reasonOf, resetAdvice, StreamsError } from './failures.ts';
 import { Member } from './member.ts';
 import { Session } from './session.ts';
-import { checkStartup, wireTopologyOf } from './startup.ts';
+import { checkStartup, omitNewWaitingTopics, wireTopologyOf } from './startup.ts';
 import type { Replica } from './storage.ts';
 
 const LEAVE_MS = 3_000;
@@ -39,6 +41,12 @@ export class Instance {
   constructor(context: Context, stop: AbortController) {
     this.#context = context;
     this.#stop = stop;
+  }
+
+  /** Fits the topology to the existing state. Task ids depend on it, so it precedes the opening of stores. */
+  async fitTopology(): Promise<void> {
+    const { signal } = this.#stop;
+    await this.#recovering(() => abortable(omitNewWaitingTopics(this.#context, signal), signal));
   }
 
   async run(userEndpoint: QueryEndpoint | null): Promise<void> {
@@ -150,7 +158,10 @@ export class Instance {
       joining: {
         topology: wireTopologyOf(this.#context),
         userEndpoint,
-        clientTags: [{ key: 'odradek.standby.replicas', value: String(settings.standbyReplicas) }],
+        clientTags: [
+          { key: 'odradek.standby.replicas', value: String(settings.standbyReplicas) },
+          { key: ADDED_PARTITIONS_TAG, value: 'true' },
+        ],
       },
       offsets: () => ({
         taskOffsets: sums(({ checkpoint }) => (checkpoint.topicId === '' ? undefined : checkpoint.offset)),
@@ -187,7 +198,9 @@ export class Instance {
           this.#fail(new StreamsError('MISSING_TOPIC', `source topics were deleted: ${statusDetail}`));
           break;
         case STREAMS_STATUS.incorrectlyPartitionedTopics: {
-          const message = `a partition count has changed (${statusDetail}), so keys no longer match their state; ${resetAdvice(settings.applicationId)}`;
+          const hasTables = this.#context.topology.subtopologies.some(({ tables }) => tables.length > 0);
+          const caveat = hasTables ? `. If the topic of a table has grown, ${GROWN_TABLE_ADVICE}` : '';
+          const message = `a partition count has changed (${statusDetail}), so keys no longer match their state; ${resetAdvice(settings.applicationId)}${caveat}`;
           this.#fail(new StreamsError('INCORRECT_PARTITIONS', message));
           break;
         }

@@ -8,12 +8,13 @@ import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
 import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
+import { TableScans } from './absent-keys.ts';
 import { ActiveTask, type TopicTimes } from './active-task.ts';
 import { confirmPartitionCounts } from './added-partitions.ts';
 import { type Context, lookupDeadline, READER_OPTIONS } from './context.ts';
 import { checkCopiedState } from './copied-state.ts';
 import { EarlyCommits } from './early-commits.ts';
-import { isRecoverable, RestartError, reasonOf, StreamsError } from './failures.ts';
+import { isMetadataTooLarge, isRecoverable, RestartError, reasonOf, StreamsError } from './failures.ts';
 import { GroupProgress } from './group-progress.ts';
 import { IdleInputs } from './idle-inputs.ts';
 import type { Input } from './input.ts';
@@ -21,7 +22,7 @@ import { InputProgress } from './input-progress.ts';
 import type { AssignedTask, Assignment, Member, Role } from './member.ts';
 import { createProgressTopics, OutputProgress } from './output-progress.ts';
 import { Restorer } from './restorer.ts';
-import { inputTopicsOf, type TaskParts, takeOver } from './takeover.ts';
+import { inputTopicsOf, type SharedChecks, type TaskParts, takeOver } from './takeover.ts';
 import type { TaskMetrics } from './telemetry.ts';
 import { Writer } from './writer.ts';
 
@@ -57,6 +58,7 @@ export class Session {
   readonly #writer: Writer;
   readonly #restorer: Restorer;
   readonly #group: GroupProgress;
+  readonly #checks: SharedChecks;
   readonly #idle: IdleInputs;
   /** Undefined without `views`. */
   readonly #progress: InputProgress | undefined;
@@ -90,6 +92,7 @@ export class Session {
     );
     this.#idle = new IdleInputs(context, this.#group, this);
     this.#progress = settings.views ? new InputProgress(context, this) : undefined;
+    this.#checks = { scans: new TableScans(context), firstCounts: new Map() };
     this.#restorer = new Restorer(context);
     this.#early = settings.commitsEarly ? new EarlyCommits(settings.commitIntervalMs) : undefined;
     this.#changes = new ChangeSignal(cluster.runtime.realTime);
@@ -252,7 +255,7 @@ export class Session {
     if (slot.role === 'active') {
       this.#copyCheck ??= checkCopiedState(this.#context, this.#ended.signal);
       const [inputs] = await Promise.all([
-        takeOver(this.#context, slot, this.#writer, this.#restorer, signal),
+        takeOver(this.#context, slot, this.#writer, this.#restorer, this.#checks, signal),
         this.#group.loadTopics(slot.subtopology),
         this.#copyCheck,
       ]);
@@ -286,7 +289,10 @@ export class Session {
     }
     for (const input of added) this.#loop.add(input);
     await this.#consumer.assign(this.#loop.partitions, { signal: this.#ended.signal });
-    for (const input of added) this.#consumer.seek(input);
+    for (const input of added) {
+      this.#consumer.seek(input);
+      this.#applyBackpressure(input);
+    }
     // Record the new owner before the tasks write anything, so that a successor knows which producer to fence.
     await this.#commit();
   }
@@ -306,11 +312,11 @@ export class Session {
     const recreated = inputs.find((input) => this.#consumer.topicId(input) !== input.topicId);
     if (recreated) throw new RestartError(`the topic ${recreated.topic} was deleted and created again`);
     const wallMs = this.#context.cluster.runtime.clock.wallMs();
-    const overdue = inputs.find(({ watch, offset }) => watch?.isOverdue(offset, wallMs));
-    if (overdue)
-      throw new RestartError(`the table ${overdue.topic} is further behind than its delete.retention.ms`);
+    for (const input of inputs)
+      if (!input.isRepairing && input.watch?.isOverdue(input.offset, wallMs))
+        await input.watch.confirm(this.#context, input, signal);
     for (const [input, records] of polled) input.append(records);
-    for (const input of inputs) input.unpolled = this.#consumer.lag(input);
+    for (const input of inputs) input.unpolled = input.isRepairing ? undefined : this.#consumer.lag(input);
     if (inputs.length > 0) this.#group.refresh();
     const isTick = this.#nowMs() >= this.#tickAtMs;
     if (isTick || this.#active.some(({ isCatchingUp }) => isCatchingUp)) this.#skipMarkers();
@@ -343,8 +349,20 @@ export class Session {
       this.#pollMs = POLL_MS.runnable;
       break;
     }
-    for (const input of inputs) this.#applyBackpressure(input);
+    for (const input of inputs) {
+      this.#applyBackpressure(input);
+      if (input.needsRepairs) this.#loadRepairs(input);
+    }
     if (dirtyKeys >= DIRTY_KEYS_MAX || isAwaited || this.#mayCommitEarly()) await this.#commit();
+  }
+
+  #loadRepairs(input: Input): void {
+    input.loadRepairs().then(
+      () => this.wake(),
+      (error: unknown) => {
+        if (this.#loop.get(input) === input) this.fail(error);
+      },
+    );
   }
 
   /** True if results wait for a commit, and no task has anything to add to them. */
@@ -387,7 +405,9 @@ export class Session {
       const commits = changed.flatMap((active) =>
         active.commits(released.includes(active) ? '' : this.#member.id),
       );
-      await abortable(this.#writer.commit(commits), signal);
+      await abortable(this.#writer.commit(commits), signal).catch((error: unknown) =>
+        this.#onCommitError(error),
+      );
     }
     for (const active of this.#active) active.onCommitted();
     if (changed.length === 0) return;
@@ -396,6 +416,16 @@ export class Session {
     telemetry.events.emit('commit', { records, durationMs: this.#nowMs() - startMs });
     state.checkBudget();
     await this.#writer.begin();
+  }
+
+  /** The limit on the metadata of an offset is a setting of the nodes, which only a rejection reveals. */
+  #onCommitError(cause: unknown): never {
+    if (this.#context.commitsMinimalMetadata || !isMetadataTooLarge(cause)) throw cause;
+    this.#context.commitsMinimalMetadata = true;
+    throw new RestartError(
+      'the metadata of a commit exceeds the limit of the nodes, so the instance now omits its optional fields, and the checks that require them (docs/reference/streams-upgrades.md)',
+      { cause },
+    );
   }
 
   /** Only the time of a source can run ahead of a new partition, and only other tasks can be misled by it. */

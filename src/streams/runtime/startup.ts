@@ -14,7 +14,7 @@ import {
   checkRunningInstances,
   retireRivals,
 } from './changes.ts';
-import { checkSignature, decodeMetadata } from './commit-metadata.ts';
+import { checkSignature, decodeMetadata, hashOf } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { checkEdition, reportViewsDefault } from './edition-change.ts';
 import { StreamsError } from './failures.ts';
@@ -24,6 +24,24 @@ import { checkRetention, createTableTopic } from './table-outputs.ts';
 
 /** A topic that was just created takes a moment to reach all brokers. */
 const TOPIC_WAIT_MS = 5_000;
+
+/** Keeps the topology of an application that has run without some waiting topics, until it is reset. */
+export async function omitNewWaitingTopics(context: Context, signal: AbortSignal): Promise<void> {
+  const { admin, cluster, topology } = context;
+  const committed = await cluster.retry(
+    lookupDeadline(cluster),
+    () => fetchCommitted(cluster, topology.applicationId, null, undefined, false),
+    signal,
+  );
+  if (committed.size === 0) return;
+  const commits = [...committed.values()].map(({ metadata }) => decodeMetadata(metadata));
+  // Internal topics are created before the first commit, so this order of lookups misses none.
+  const existing = new Set((await admin.listTopics()).map(({ name }) => name));
+  const added = topology.waitingTopics.filter(
+    (topic) => !existing.has(topic) && !commits.some((commit) => commit?.sent.has(hashOf(topic))),
+  );
+  if (added.length > 0 && !signal.aborted) context.topology = topology.without(added);
+}
 
 export async function checkStartup(context: Context, signal: AbortSignal): Promise<void> {
   const { cluster, settings, topology } = context;
@@ -84,7 +102,7 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
     context.telemetry.warn(
       { joins: topology.racingJoins },
       'The stream of these joins cannot wait for a table that depends on it, so a replay can give other results. ' +
-        `Adopt edition ${EDITION} (docs/reference/editions.md), or call repartition() on the stream before the join`,
+        `Reset the application and start it with edition ${EDITION} (docs/reference/editions.md), or call repartition() on the stream before the join`,
     );
   if (topology.unordered.length > 0)
     context.telemetry.warn(

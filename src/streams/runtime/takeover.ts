@@ -6,7 +6,8 @@ import { keyOf, partitionName, type TopicPartition } from '../../client/topic-pa
 import { KafkaError } from '../../protocol/errors.ts';
 import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { Subtopology, TableInput } from '../topology/types.ts';
-import { firstPartitionCountOf } from './added-partitions.ts';
+import type { TableScans } from './absent-keys.ts';
+import { type FirstCounts, firstPartitionCountOf } from './added-partitions.ts';
 import { checkChangelog, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError, resetAdvice, StreamsError } from './failures.ts';
@@ -20,6 +21,12 @@ export interface TaskParts {
   readonly subtopology: Subtopology;
   readonly partition: number;
   readonly replicas: readonly Replica[];
+}
+
+/** What the takeovers of a session share, so that its cost does not grow with each task. */
+export interface SharedChecks {
+  readonly scans: TableScans;
+  readonly firstCounts: FirstCounts;
 }
 
 const LEADER_EPOCH_MAX = 2 ** 31 - 1;
@@ -41,6 +48,7 @@ export async function takeOver(
   parts: TaskParts,
   writer: Writer,
   restorer: Restorer,
+  { scans, firstCounts }: SharedChecks,
   signal: AbortSignal,
 ): Promise<Input[]> {
   const { cluster, settings } = context;
@@ -83,12 +91,15 @@ export async function takeOver(
   });
   const positioning = sources.map(async (source) => {
     const tables = subtopology.tables.filter(({ topic }) => topic === source.topic);
-    const firstPartitions = await retry(() => firstPartitionCountOf(context, subtopology, source.topic));
+    const firstPartitions = await retry(() =>
+      firstPartitionCountOf(context, subtopology, source.topic, firstCounts),
+    );
     const skipsHistory = tables.length === 0 && source.partition < (firstPartitions ?? 0);
     const commit = committed.get(keyOf(source.topicId, source.partition));
     const input = new Input({ ...source, ...(await startOf(context, source, commit, tables, skipsHistory)) });
+    input.wasCommitted = commit !== undefined;
     input.firstPartitions = firstPartitions;
-    if (tables.length > 0) await watchTables(context, tables, input, signal);
+    if (tables.length > 0) await watchTables(context, tables, input, scans, signal);
     return input;
   });
   const [inputs] = await Promise.all([Promise.all(positioning), Promise.all(restoring)]);

@@ -64,6 +64,8 @@ export class Graph {
   readonly tableOutputs = new Set<string>();
   queriesTables = false;
   inheritsLogicalTypes = false;
+  /** The name of the join behind each of `Topology.waitingTopics`. */
+  readonly waitingJoins = new Map<string, string>();
   /** See `TableCode.functions`. */
   readonly tableFunctions: unknown[] = [];
   /** The topics that tables write with the option `views`. */
@@ -192,6 +194,8 @@ export class Graph {
       globalTables: this.globalTables,
       unordered: this.unordered,
       racingJoins: this.racingJoins,
+      waitingTopics: [...this.waitingJoins.keys()],
+      without: (topics) => this.#rebuildWithout(topics),
       tableOutputs: [...this.tableOutputs],
       queriesTables: this.queriesTables,
       inheritsLogicalTypes: this.inheritsLogicalTypes,
@@ -201,6 +205,28 @@ export class Graph {
       },
     };
     return this.#topology;
+  }
+
+  #rebuildWithout(topics: readonly string[]): Topology {
+    const { nodes } = this;
+    const bypass = (port: Port): Port => {
+      const topic = port.node.source?.topic ?? '';
+      return topics.includes(topic)
+        ? (nodes.find(({ sink }) => sink?.topic === topic) as Node).inputs[0]
+        : port;
+    };
+    this.#topology = undefined;
+    this.#upstream.clear();
+    for (const node of nodes) {
+      if (topics.includes((node.source ?? node.sink)?.topic ?? '')) continue;
+      // Ports and operators refer to a node by its identity, so it changes in place.
+      this.add(Object.assign(node, { inputs: node.inputs.map(bypass) }));
+    }
+    for (const topic of topics) {
+      this.racingJoins.push(this.waitingJoins.get(topic) as string);
+      this.waitingJoins.delete(topic);
+    }
+    return this.build();
   }
 
   #subtopologies(nodes: readonly Node[], plan: TimePlan, lineages: readonly Lineage[]): Subtopology[] {

@@ -48,11 +48,15 @@ export function tableInputOf(nodes: readonly Node[], start: Node): TableInput {
         isCaptured && value ? (decodeState(unpackState(value)) as [Origin, unknown]) : [null, value];
       return [keyOfId(origin ?? textOf(key)), row === null ? null : timestamp];
     },
-    keysOfRow(id, value) {
+    keysOfRow(id, value, isWanted) {
       if (id === SHAPE_ID || id.startsWith(INTERNAL_IDS.from)) return [];
+      if (!isCaptured && !isWanted(keyOfId(id))) return [];
       const [timestamp, , claims] = decodeState(unpackState(value)) as StoredRow;
       const origins = isCaptured && claims ? [...claims[0], ...claims[1].map(([origin]) => origin)] : [null];
-      return origins.map((origin) => [keyOfId(origin ?? id), timestamp]);
+      return origins
+        .map((origin) => keyOfId(origin ?? id))
+        .filter(isWanted)
+        .map((key) => [key, timestamp]);
     },
   };
 }

@@ -84,8 +84,12 @@ export interface TableInput {
   keyOf(record: RawRecord): string | undefined;
   /** Decodes a record of the repartition topic. A deletion has no timestamp. */
   changeOf(record: RawRecord): [key: string, timestamp: number | null] | undefined;
-  /** Returns the keys whose records a row of the changelog holds. */
-  keysOfRow(id: string, value: Uint8Array): [key: string, timestamp: number][];
+  /** Returns the wanted keys whose records a row of the changelog holds. */
+  keysOfRow(
+    id: string,
+    value: Uint8Array,
+    isWanted: (key: string) => boolean,
+  ): [key: string, timestamp: number][];
 }
 
 /** Where the records of a store come from. */
@@ -141,6 +145,10 @@ export interface Topology extends ViewMode {
   readonly unordered: readonly string[];
   /** The names of the joins whose stream cannot wait for their table. */
   readonly racingJoins: readonly string[];
+  /** The repartition topics that the edition has added, so that the stream of a join can wait. */
+  readonly waitingTopics: readonly string[];
+  /** Returns the topology without some `waitingTopics`. This one must no longer be used. */
+  without(topics: readonly string[]): Topology;
   /** The output topics of tables. */
   readonly tableOutputs: readonly string[];
   /** True if a function computes a table from another, so that an edit changes the results of stored rows. */

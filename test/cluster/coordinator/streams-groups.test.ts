@@ -106,6 +106,19 @@ function beat(
   return reply;
 }
 
+test('only a member that announces support continues after its input has grown', () => {
+  create('lines', 3);
+  for (const name of ['words', 'counts']) create(name, 2);
+  expect(beat('old', 0)).toMatchObject({
+    status: [{ statusCode: STREAMS_STATUS.incorrectlyPartitionedTopics }],
+    activeTasks: [],
+  });
+  const joined = beat('new', 0, { clientTags: [{ key: 'odradek.added.partitions', value: 'true' }] });
+  expect(joined).toMatchObject({ status: [], activeTasks: [] });
+  beat('old', -1);
+  expect(beat('new', joined.memberEpoch).activeTasks).toHaveLength(2);
+});
+
 test('members that join during the initial rebalance delay get their tasks together', () => {
   for (const name of ['lines', 'words', 'counts']) create(name, 2);
   apply([{ type: 'GroupConfig', groupId: 'g', name: 'streams.initial.rebalance.delay.ms', value: '2000' }]);
@@ -242,10 +255,10 @@ describe('the partition count', () => {
   it('of an existing repartition topic stays, but must match its changelogs', () => {
     create('lines', 2);
     create('words', 7);
-    const { missing } = resolved(WORD_COUNT);
+    const { missing } = resolveTopology(WORD_COUNT, image, true);
     expect(missing).toMatchObject([{ partitions: 7 }]);
     create(missing[0].name, 2);
-    expect(resolved(WORD_COUNT).status).toMatchObject([
+    expect(resolveTopology(WORD_COUNT, image, true).status).toMatchObject([
       { statusCode: STREAMS_STATUS.incorrectlyPartitionedTopics, statusDetail: 'words needs 2 partitions' },
     ]);
   });

@@ -68,3 +68,27 @@ test.each([{}, { key: json() }])('a table stops, because its rows lose their ord
   expect(await first.failure()).toMatchObject({ code: 'INCORRECT_PARTITIONS' });
   expect(await t.launch(build).failure()).toMatchObject({ code: 'INCORRECT_PARTITIONS' });
 });
+
+test('the remedy for a captured table that has grown gives the right count', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  const build = (app: StreamsApp) =>
+    app
+      .captured<{ id: number }>('in', { primaryKey: 'id' })
+      .groupBy(() => 'all')
+      .aggregate('rows', count())
+      .to('out');
+  const start = async (ids: number[]) => {
+    for (const id of ids) await t.send([`${id}`], { id });
+    const instance = t.launch(build, { views: true });
+    await t.wait(4_000);
+    expect(await t.table()).toEqual({ all: ids.length });
+    return instance;
+  };
+  const first = await start([1, 2, 3, 4]);
+  await t.run(t.admin.createPartitions('in', 2));
+  expect(await first.failure()).toMatchObject({ message: expect.stringContaining('new or recreated topic') });
+  await t.run(t.admin.deleteTopics(['in']));
+  await t.run(t.admin.createTopic({ name: 'in', partitions: 2 }));
+  await t.run(t.admin.resetStreamsGroup('app'));
+  await start([1, 2, 3]);
+});

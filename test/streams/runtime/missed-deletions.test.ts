@@ -3,7 +3,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
 import {
   count,
   json,
@@ -12,6 +13,7 @@ import {
   type StreamsOptions,
   type Table,
 } from '../../../src/streams/index.ts';
+import { Input } from '../../../src/streams/runtime/input.ts';
 import { setUp } from './support.ts';
 
 const IDS = Array.from({ length: 100 }, (_, id) => id);
@@ -29,7 +31,7 @@ const encoded: Read = (app) => app.table('in', { key: json() });
 
 /** Counts 100 rows, and stops the application. */
 async function counted(read: Read, views = true, keyOf = (id: number) => `${id}`, configs = {}) {
-  const t = await setUp({ out: 1 });
+  const t = await setUp({ out: 1 }, 1, { security: { acls: true, allowEveryoneIfNoAclFound: true } });
   await t.run(t.admin.createTopic({ name: 'in', partitions: 2, configs: { ...COMPACTED, ...configs } }));
   const write = (ids: number[], isDeleted = false) =>
     t.run(
@@ -92,6 +94,7 @@ test('state that is reused from disk is repaired without a restore', async () =>
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   // Virtual time does not wait for real files, so they are opened outside the simulation.
   const opened = await lmdb({ directory }).open('app', 0);
+  if (!opened) throw new Error('LMDB is unavailable');
   onTestFinished(() => opened.close());
   const storage = { open: async () => ({ ...opened, close: async () => {} }) };
   const t = await counted(captured);
@@ -102,7 +105,7 @@ test('state that is reused from disk is repaired without a restore', async () =>
   expect(await t.table()).toEqual({ all: 60 });
 });
 
-test('a task that falls behind while it runs compares its table too', async () => {
+test('a task that falls behind continues if compaction has not passed it', async () => {
   const t = await counted(plain);
   const instance = t.start();
   await instance.runs(4);
@@ -111,9 +114,7 @@ test('a task that falls behind while it runs compares its table too', async () =
   clock.wallMs = () => wallMs() + 120_000;
   await t.write([0], true);
   await t.wait(4_000);
-  expect(instance.warnings).toMatchObject([
-    { fields: { reason: expect.stringContaining('further behind') } },
-  ]);
+  expect(instance.warnings).toEqual([]);
   expect(await t.table()).toEqual({ all: 99 });
 });
 
@@ -161,4 +162,85 @@ test('retention of processed rows deletes nothing, and that of unprocessed chang
   await t.write([0], true);
   await expire();
   expect(await t.start().failure()).toMatchObject({ code: 'STATE_LOST' });
+});
+
+test.each(['time', 'retention'])(
+  'aged-out rows cause only a warning if the %s is unknown',
+  async (unknown) => {
+    const t = await counted(plain, true, undefined, { 'cleanup.policy': 'compact,delete' });
+    await t.run(t.admin.deleteRecords([0, 1].map((partition) => ({ topic: 'in', partition, offset: 5 }))));
+    await t.write(IDS.slice(60));
+    await t.compact();
+    const offsets = await t.run(t.admin.fetchOffsets('app'));
+    const released = offsets.map((each) => ({
+      ...each,
+      metadata: `${each.metadata}`.replace(/ \+(table|retention)\d+/g, ''),
+    }));
+    if (unknown === 'time') await t.run(t.admin.alterOffsets('app', released));
+    else
+      await t.run(
+        t.admin.createAcls([
+          { principal: 'User:*', resource: 'topic', name: 'in', permission: 'allow', operation: 'read' },
+        ]),
+      );
+    expect(JSON.stringify((await t.runOnce()).warnings)).toContain('may keep rows');
+  },
+);
+
+test('raising the retention after an outage hides no deletion', async () => {
+  const t = await counted(plain);
+  await t.write(IDS.slice(0, 40), true);
+  await t.compact();
+  await t.run(t.admin.alterConfigs('in', { 'delete.retention.ms': 86_400_000 }));
+  await t.runOnce();
+  expect(await t.table()).toEqual({ all: 60 });
+});
+
+test('tombstones that survive are read in order, and not repaired', async () => {
+  const t = await counted(plain);
+  await t.run(t.admin.alterConfigs('in', { 'delete.retention.ms': 86_400_000 }));
+  await t.write(IDS.slice(0, 40), true);
+  await t.wait(60_000);
+  expect((await t.runOnce()).warnings).toEqual([]);
+  expect(await t.table()).toEqual({ all: 60 });
+});
+
+test.each([plain, encoded])('a tombstone that expires after the comparison is noticed (%#)', async (read) => {
+  const t = await counted(read);
+  await t.run(t.admin.alterConfigs('in', { 'delete.retention.ms': 60_000 }));
+  await t.write(IDS.slice(0, 40), true);
+  await t.wait(45_000);
+  // Holds the tasks back between their comparison and their first fetch.
+  const isFull = vi.spyOn(Input.prototype, 'isFull', 'get').mockReturnValue(true);
+  onTestFinished(() => isFull.mockRestore());
+  const instance = t.start();
+  await t.wait(30_000);
+  expect(instance.warnings).toEqual([]);
+  await t.compact();
+  isFull.mockRestore();
+  await t.wait(5_000);
+  if (read === plain) expect(await t.table()).toEqual({ all: 60 });
+  else expect(await instance.failure()).toMatchObject({ code: 'STATE_LOST' });
+});
+
+test('deletions that exceed the memory of one scan are repaired in several', async () => {
+  const t = await counted(plain, true, (id) => `${id}`.padEnd(id < 100 ? 0 : 100_000, '.'));
+  const large = Array.from({ length: 400 }, (_, i) => 100 + i)
+    .filter((id) => partitionOfKey(Buffer.from(`${id}`.padEnd(100_000, '.')), 2) === 0)
+    .slice(0, 85);
+  await t.write(large);
+  await t.runOnce();
+  await t.write(large, true);
+  await t.write(IDS);
+  await t.compact();
+  expect((await t.runOnce()).warnings).toHaveLength(2);
+  expect(await t.table()).toEqual({ all: 100 });
+});
+
+test('a commit that fits the limit of the nodes only without its optional fields omits them', async () => {
+  const t = await setUp(undefined, 1, { limits: { offsetMetadataBytesMax: 90 } });
+  const instance = t.launch((app) => plain(app).to('out'));
+  await t.send();
+  await instance.processed(8);
+  expect(JSON.stringify(instance.warnings)).toContain('omits its optional fields');
 });

@@ -73,3 +73,18 @@ test.each(SHAPES)('%s stops if the offsets are newer than the internal topics', 
     expect(await countAfter(scene, target, shape, 1)).toBe('STATE_LOST');
   })(),
 );
+
+test('a complete copy continues although an offset move has erased what a task had sent', () =>
+  between(async (scene) => {
+    const { source, target } = scene;
+    await countAfter(scene, source, 'groupBy', 100);
+    const offsets = (await source.admin.fetchOffsets('app')).filter(({ topic }) => topic === 't');
+    await source.admin.alterOffsets(
+      'app',
+      offsets.map((each) => ({ ...each, metadata: '' })),
+    );
+    await countAfter(scene, source, 'groupBy', 0);
+    await (await scene.start()).stop();
+    await scene.promote({ source: undefined });
+    expect(await countAfter(scene, target, 'groupBy', 1)).toBe(101);
+  })());

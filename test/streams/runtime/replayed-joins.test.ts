@@ -62,16 +62,24 @@ test.each(Object.entries(JOINS))('a stream joins %s', async (_, join) => {
     expect((await t.read(topic)).map(({ value }) => value)).toEqual(USERS.map(() => 'true'));
 });
 
-test('without the edition such a join is reported, and its state continues with the edition', async () => {
+test('existing state keeps its topology and the warning, until a reset with the edition', async () => {
   const t = await setUp({ in: 3, out: 1 });
   const build = (app: StreamsApp) =>
     JOINS['its own rows by another key'](app).groupByKey().aggregate('n', count()).to('out');
-  for (const edition of [undefined, 2027]) {
+  const start = async (edition: number | undefined, waits: boolean, total: number) => {
     const instance = t.launch(build, { views: true }, edition);
     await t.run(t.producer.send(recordsOf(USERS[0])[1]));
-    await t.wait(3_000);
-    await instance.stop();
-    expect(JSON.stringify(instance.warnings).includes('cannot wait')).toBe(!edition);
-  }
-  expect(await t.table()).toEqual({ 0: 2 });
+    await t.wait(5_000);
+    expect(JSON.stringify(instance.warnings).includes('cannot wait')).toBe(!waits);
+    expect(JSON.stringify(await t.run(t.admin.listTopics())).includes('j-waiting')).toBe(waits);
+    expect(await t.table()).toEqual({ 0: total });
+    return instance;
+  };
+  // The two run together, so the coordinator finds their topologies equal.
+  const both = [await start(undefined, false, 1), await start(2027, false, 2)];
+  expect((await t.run(t.admin.describeStreamsGroup('app'))).instances).toHaveLength(2);
+  for (const instance of both) await instance.stop();
+  await (await start(2027, false, 3)).stop();
+  await t.run(t.admin.resetStreamsGroup('app'));
+  for (const total of [4, 5]) await (await start(2027, true, total)).stop();
 });

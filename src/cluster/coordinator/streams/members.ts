@@ -2,7 +2,10 @@
 
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import type { StreamsGroupHeartbeatRequest } from '../../../protocol/messages/streams-group-heartbeat.ts';
+import {
+  ADDED_PARTITIONS_TAG,
+  type StreamsGroupHeartbeatRequest,
+} from '../../../protocol/messages/streams-group-heartbeat.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage, StreamsMember, StreamsTopology } from '../../metadata/sections/groups.ts';
@@ -38,6 +41,15 @@ export function topologyOf(group: GroupImage, memberId: string): StreamsTopology
   if (!topology) throw new Error(`${group.id} lacks the topology of its member ${memberId}`);
   return topology;
 }
+
+export const toleratesGrowth = (group: GroupImage | undefined, memberId: string): boolean =>
+  streamsMemberOf(group, memberId).clientTags.some(({ key }) => key === ADDED_PARTITIONS_TAG);
+
+/** A joining member has only its streams state so far, and a member from a lower feature level has none. */
+export const allTolerateGrowth = (group: GroupImage): boolean =>
+  [group.members, group.streamsMembers].every(
+    (all) => !all.find(({ memberId }) => !toleratesGrowth(group, memberId)),
+  ) && group.streamsMembers.size > 0;
 
 export const sourcesOfMember = (
   image: MetadataImage,

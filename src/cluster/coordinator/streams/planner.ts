@@ -10,7 +10,14 @@ import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage, StreamsTopology } from '../../metadata/sections/groups.ts';
 import { NO_PARTITIONS, type PartitionKey, sameKeys } from '../partitions.ts';
 import { type AssignorConfig, assignTasks, type Candidate, type Reporting, type Task } from './assignor.ts';
-import { isEquivalent, sourcesOfMember, storesMembers, streamsMemberOf, topologiesOf } from './members.ts';
+import {
+  allTolerateGrowth,
+  isEquivalent,
+  sourcesOfMember,
+  storesMembers,
+  streamsMemberOf,
+  topologiesOf,
+} from './members.ts';
 import { partitionsOf, type TaskId, taskCountOf, taskId, tasksOf, toTaskIds, toTasks } from './tasks.ts';
 import { resolveTopology, type TaskSource } from './topology.ts';
 
@@ -97,7 +104,7 @@ export class TaskPlanner {
   /** True if changed topics or configs, or a finished warm-up of this member, lead to another assignment. */
   isStale(image: MetadataImage, stored: GroupImage, group: Group, memberId: string): boolean {
     if (!stored.topology) return false;
-    const { sources, status } = resolveTopology(stored.topology, image);
+    const { sources, status } = resolveTopology(stored.topology, image, allTolerateGrowth(stored));
     const config = configOf(image, stored, group);
     const isDelayed = this.#delayedSinceMs.has(stored.id);
     const inputs = JSON.stringify([
@@ -140,7 +147,7 @@ export class TaskPlanner {
     if (members.length === 0) this.endDelay(groupId);
     if (!topology || members.length === 0) return { targets, records };
 
-    const { sources, status } = resolveTopology(topology, image);
+    const { sources, status } = resolveTopology(topology, image, allTolerateGrowth(stored));
     const isReady = status.length === 0 && !this.#delayedSinceMs.has(groupId);
     const candidates = members.map(({ memberId, processId, topologyEpoch, targetCopies }): Candidate => {
       const isStale = topologyEpoch !== topology.epoch;

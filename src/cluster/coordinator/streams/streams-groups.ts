@@ -30,6 +30,7 @@ import {
   memberRecords,
   sourcesOfMember,
   streamsMemberOf,
+  toleratesGrowth,
   topologyOf,
   topologyRecords,
 } from './members.ts';
@@ -65,7 +66,7 @@ export class StreamsGroups {
     if (!group?.topology) throw new KafkaError('UNKNOWN_MEMBER_ID', `${groupId} has no members`);
     if (updates.length > 0) this.#planner.invalidate(group.topology);
     const topology = topologyOf(group, memberId);
-    const resolved = resolveTopology(topology, image);
+    const resolved = resolveTopology(topology, image, toleratesGrowth(group, memberId));
     const settings = settingsOf(image, groupId);
     if (group.members.size === 0) this.#planner.startDelay(groupId, now.monotonicMs);
     const configuredMs = Number(settings.get('streams.initial.rebalance.delay.ms') ?? 0);

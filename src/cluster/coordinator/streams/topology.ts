@@ -75,14 +75,19 @@ export function topologyProblem(topology: StreamsTopology): string | undefined {
 }
 
 /**
- * Resolves a topology against the existing topics. A repartition topic keeps its partition count when an input grows,
- * because keys still reach their state through it.
+ * Resolves a topology against the existing topics.
+ * @param keepsCounts True if a repartition topic keeps its partition count when an input grows. Keys still reach their
+ * state through it, but the client must hold its watermarks back, and must stop if a table has grown.
  */
-export function resolveTopology(topology: StreamsTopology, topics: Topics): ResolvedTopology {
+export function resolveTopology(
+  topology: StreamsTopology,
+  topics: Topics,
+  keepsCounts = false,
+): ResolvedTopology {
   const fits = ({ status }: ResolvedTopology) =>
     status[0]?.statusCode !== STREAMS_STATUS.incorrectlyPartitionedTopics;
   const derived = resolveAsDeclared(topology, topics);
-  if (fits(derived) || topology.subtopologies.some(usesInputAsChangelog)) return derived;
+  if (fits(derived) || !keepsCounts) return derived;
   const subtopologies = topology.subtopologies.map((subtopology) => ({
     ...subtopology,
     repartitionSourceTopics: subtopology.repartitionSourceTopics.map((topic) => ({
@@ -92,12 +97,6 @@ export function resolveTopology(topology: StreamsTopology, topics: Topics): Reso
   }));
   const kept = resolveAsDeclared({ ...topology, subtopologies }, topics);
   return fits(kept) ? kept : derived;
-}
-
-/** No changelog of such a table of Kafka Streams shows that its keys have moved. */
-function usesInputAsChangelog(subtopology: Subtopology): boolean {
-  const sources = new Set(sourcesOf(subtopology));
-  return subtopology.stateChangelogTopics.some(({ name }) => sources.has(name));
 }
 
 function resolveAsDeclared(topology: StreamsTopology, topics: Topics): ResolvedTopology {

@@ -44,7 +44,8 @@ export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (contex
     statusCode === STREAMS_STATUS.missingInternalTopics;
   const topology = request.topology ?? context.image().groups.get(request.groupId)?.topology;
   if (!topology || !response.status?.some(isMissing)) return response;
-  const { missing } = resolveTopology(topology, context.image());
+  // A member that may not keep the partition counts has received another status.
+  const { missing } = resolveTopology(topology, context.image(), true);
   const problems = await createTopics(context, missing, from);
   return problems.length === 0 ? response : withDetail(response, isMissing, statusDetailOf(problems, '; '));
 });
