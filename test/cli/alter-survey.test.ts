@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { surveyChange, type TopicChange } from '../../src/cli/alter/survey.ts';
+import { validateChange } from '../../src/cli/alter/validate.ts';
 import { SINK_COMMIT } from '../../src/client/sink-commits.ts';
 import { count, json, type StreamsApp } from '../../src/streams/index.ts';
 import { setUp } from '../streams/runtime/support.ts';
@@ -45,6 +46,8 @@ test('each change names exactly those whom it harms', async () => {
   expect(await harmed('view', 1, { 'cleanup.policy': null })).toBe('application keyed, table view');
   expect(await harmed('keyed-n-changelog', 1, { 'cleanup.policy': 'delete' })).toContain('application keyed');
   expect(await harmed('regrouped-n-repartition', 1, { 'retention.ms': null })).toBe('application regrouped');
+  await t.run(t.admin.alterOffsets('regrouped', [{ ...at, offset: 1, metadata: 'streams/1  > @n' }]));
+  expect(await harmed('in', 2)).toContain('application regrouped');
 });
 
 test('what the caller may not see is reported as unchecked', async () => {
@@ -58,4 +61,14 @@ test('what the caller may not see is reported as unchecked', async () => {
     harms: [],
     gaps: [expect.stringContaining('the configs could not be checked')],
   });
+});
+
+test('a dry run fails as the change would, and changes nothing', async () => {
+  const t = await setUp({ in: 2 });
+  const validate = (partitions: number, retention: string) =>
+    t.run(validateChange(t.client, { topic: 'in', partitions, configs: { 'retention.ms': retention } }));
+  await expect(validate(1, '12345')).rejects.toMatchObject({ code: 'INVALID_PARTITIONS' });
+  await expect(validate(3, 'soon')).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
+  for (const partitions of [4, 3]) await validate(partitions, '12345');
+  expect(JSON.stringify(await t.run(t.admin.describeConfigs({ topic: 'in' })))).not.toContain('12345');
 });

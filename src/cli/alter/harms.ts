@@ -15,8 +15,11 @@ export interface Effects {
 export interface Dependent {
   readonly kind: 'application' | 'sink' | 'group';
   readonly name: string;
-  /** `keyed` is a stream whose tasks hold state, so that its keys must stay in their partitions. */
-  readonly use: 'stream' | 'keyed' | 'table' | 'changelog' | 'repartition' | 'output';
+  /**
+   * `keyed` is a stream whose tasks hold state, so that its keys must stay in their partitions. `rigid` is a stream whose
+   * client requires repartition topics to follow the partition count of their input.
+   */
+  readonly use: 'stream' | 'keyed' | 'rigid' | 'table' | 'changelog' | 'repartition' | 'output';
   readonly hasUnread: boolean;
   /** True if the new retention would delete records that it has not read. */
   readonly losesUnread: boolean;
@@ -81,7 +84,11 @@ function ofMovedKeys({ kind, use }: Dependent): string | undefined {
     return 'if it keeps one row per key, an older value of a moved key can overwrite a newer one';
   if (use === 'output') return 'the old row of a moved key stays in its former partition, beside the new one';
   if (use === 'stream') return undefined;
-  return 'it stops, because keys no longer match its state. It then requires a reset, which rebuilds the state only from the records that remain';
+  if (use === 'rigid')
+    return 'it stops, because its repartition topics no longer match its input, unless it sets their partition counts. Kafka Streams then requires a reset. Upgrade an application of odradek/streams first';
+  if (use === 'table')
+    return 'it stops, and a reset alone gives wrong rows, because a moved key has records in two partitions. Write the current rows to a new topic instead, and reset the application to read that';
+  return 'it stops, because keys no longer match its state. It then requires a reset, which rebuilds the state only from the records that remain. If it reads the topic as a table, it requires a new topic too';
 }
 
 function ofRetention({ use, losesUnread }: Dependent): string | undefined {
@@ -96,6 +103,6 @@ function ofRetention({ use, losesUnread }: Dependent): string | undefined {
 function ofCompaction({ use, hasUnread }: Dependent): string | undefined {
   if (use === 'repartition')
     return 'compaction drops records before they are processed, and rejects its watermarks';
-  const readsEachRecord = use === 'stream' || use === 'keyed';
+  const readsEachRecord = use === 'stream' || use === 'keyed' || use === 'rigid';
   return readsEachRecord && hasUnread ? 'compaction can remove records that it has not read yet' : undefined;
 }

@@ -33,6 +33,8 @@ const TAIL_WAIT_MS = 500;
 
 /** A streams task commits this word for an input that it reads as a table. */
 const TABLE_COMMIT = / \+table\d/;
+/** Only a release that tolerates added partitions commits this word about a repartition topic. */
+const SENT_COMMIT = / \^\w+=/;
 
 export const surveyChange = (
   client: OdradekClient,
@@ -161,12 +163,19 @@ class Survey {
     if (type !== 'streams')
       return !isOwner ? 'keyed' : topic.endsWith('-changelog') ? 'changelog' : 'repartition';
     const { subtopologies } = await this.#admin.describeStreamsGroup(groupId);
-    for (const { sourceTopics, changelogTopics, repartitionSourceTopics } of subtopologies) {
+    for (const {
+      sourceTopics,
+      changelogTopics,
+      repartitionSourceTopics,
+      repartitionSinkTopics,
+    } of subtopologies) {
       if (changelogTopics.includes(topic)) return 'changelog';
       if (repartitionSourceTopics.includes(topic)) return 'repartition';
       if (!sourceTopics.includes(topic)) continue;
       if (offsets.some(({ metadata }) => TABLE_COMMIT.test(metadata ?? ''))) return 'table';
-      return changelogTopics.length > 0 ? 'keyed' : 'stream';
+      if (changelogTopics.length > 0) return 'keyed';
+      const toleratesGrowth = offsets.every(({ metadata }) => SENT_COMMIT.test(metadata ?? ''));
+      return repartitionSinkTopics.length === 0 || toleratesGrowth ? 'stream' : 'rigid';
     }
     // The group keeps the offsets of topics that it no longer reads.
     return undefined;

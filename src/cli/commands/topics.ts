@@ -13,6 +13,7 @@ import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
 import { surveyChange } from '../alter/survey.ts';
+import { validateChange } from '../alter/validate.ts';
 import { type Connection, describeNewTopic, explainingTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, commandEdition, example, integer, keyValues, NUMERIC } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
@@ -93,7 +94,8 @@ export function topicsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
             .option('dry-run', {
               type: 'boolean',
               default: false,
-              describe: 'Only list the applications, tables and sinks that the change would harm',
+              describe:
+                'Only validate the change, and list the applications, tables and sinks that it would harm',
             })
             .option('yes', {
               type: 'boolean',
@@ -338,6 +340,7 @@ function alter({ bootstrap, json, name, partitions, config, dryRun, yes }: Alter
       // retrying that error, because they assume that a new topic's metadata has not propagated yet.
       await admin.describeTopics([name]);
       await checkResets(admin, name, configs);
+      if (dryRun) await validateChange(client, { topic: name, partitions, configs });
       const { harms, gaps } = await surveyChange(client, { topic: name, partitions, configs }, Date.now);
       for (const harm of harms) note(`warning: ${harm.kind} ${harm.name}: ${harm.effect}.`);
       for (const gap of gaps) note(gap);
@@ -361,7 +364,7 @@ function alter({ bootstrap, json, name, partitions, config, dryRun, yes }: Alter
 /** Asks in a terminal. A script stops only if it has an edition. */
 async function confirmHarm(topic: string): Promise<void> {
   if (process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY) {
-    process.stderr.write(`Alter ${topic} regardless? [y/N] `);
+    process.stderr.write(`Alter ${topic} anyway? [y/N] `);
     const lines = createInterface({ input: process.stdin });
     const { value = '' } = await lines[Symbol.asyncIterator]().next();
     lines.close();

@@ -43,6 +43,7 @@ export async function alterConfigs(
   of: string | ConfigResource,
   configs: Readonly<Record<string, string | number | boolean | null>>,
   attempt: number,
+  validateOnly = false,
 ): Promise<void> {
   const operations = Object.entries(configs).map(([name, value]) => ({
     name,
@@ -50,7 +51,7 @@ export async function alterConfigs(
     value: configText(value),
   }));
   const resource = { ...resourceOf(typeof of === 'string' ? { topic: of } : of), configs: operations };
-  const request = { resources: [resource], validateOnly: false };
+  const request = { resources: [resource], validateOnly };
   const response = await (resource.resourceType === BROKER_LOGGER_RESOURCE
     ? cluster.send(Number(resource.resourceName), IncrementalAlterConfigs, request)
     : cluster.sendAny(IncrementalAlterConfigs, request, attempt));

@@ -95,9 +95,14 @@ export async function deleteTopic(
 }
 
 /** Raises the number of partitions to `total`. */
-export async function createPartitions(calls: AdminCalls, topic: string, total: number): Promise<void> {
+export async function createPartitions(
+  calls: AdminCalls,
+  topic: string,
+  total: number,
+  validateOnly = false,
+): Promise<void> {
   const topics = [{ name: topic, count: total, assignments: null }];
-  const request = { topics, timeoutMs: calls.timeoutMs, validateOnly: false };
+  const request = { topics, timeoutMs: calls.timeoutMs, validateOnly };
   // The broker returns INVALID_PARTITIONS if the topic already has this many partitions. After a lost
   // response, that means that the first attempt succeeded.
   await calls.change('INVALID_PARTITIONS', async (attempt) => {
