@@ -26,7 +26,7 @@ groups:
         expr: max by (broker, effect, kind) (odradek_controller_failure_impact) > 0 and on () sum(odradek_controller_brokers) > 1
         for: 15m
         annotations:
-          summary: 'If node {{ $labels.broker }} fails, {{ $value }} of kind "{{ $labels.kind }}" will be {{ $labels.effect }}. "odradek cluster describe" names them'
+          summary: 'Node {{ $labels.broker }} is a single point of failure (kind: {{ $labels.kind }}, effect: {{ $labels.effect }}, count: {{ $value }}). Run "odradek cluster describe" for the names'
       - alert: OdradekAssertionFailed
         expr: increase(odradek_failed_assertions_total[1h]) > 0 or (odradek_failed_assertions_total > 0 unless odradek_failed_assertions_total offset 1h)
         annotations:

@@ -72,7 +72,8 @@ function replacements(image: MetadataImage, dead: readonly number[]): RecordOf<'
   for (const { partitions } of topics)
     for (const partition of partitions) {
       for (const id of targetReplicasOf(partition)) loads.set(id, (loads.get(id) ?? 0) + 1);
-      if (isCopying(partition, usable)) moving++;
+      // An operator's moves of healthy partitions must not delay the repair.
+      if (partition.replicas.some((id) => dead.includes(id)) && isCopying(partition, usable)) moving++;
     }
   const records: RecordOf<'Partition'>[] = [];
   for (const topic of topics)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';
 
@@ -88,4 +89,22 @@ test('the default replication factor obeys the topic policy', async () => {
   const h = new Harness({ topicPolicy: { replicationFactorMin: 3 } });
   await h.start(1);
   expect(await setDefault(h, FACTOR, 2)).toBe(ERROR_CODE.POLICY_VIOLATION);
+});
+
+test("an operator's moves do not delay a replacement", async () => {
+  const { h, pass, target } = await five();
+  await pass(6, 3);
+  await h.createTopic('wide', { numPartitions: 40, replicationFactor: 1 });
+  const partitions = Array.from({ length: 40 }, (_, partitionIndex) => ({
+    partitionIndex,
+    replicas: [1, 2],
+  }));
+  await h.call(AlterPartitionReassignments, {
+    timeoutMs: 1000,
+    allowReplicationFactorChange: true,
+    topics: [{ name: 'wide', partitions }],
+  });
+  expect(h.image.topicByName('wide')?.partitions.every(({ reassignment }) => reassignment)).toBe(true);
+  await pass(10, 3);
+  expect(target()).toBeDefined();
 });
