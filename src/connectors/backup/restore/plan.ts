@@ -2,7 +2,7 @@
 
 import type { Admin } from '../../../client/admin/admin.ts';
 import type { Cluster } from '../../../client/cluster/cluster.ts';
-import { ALL_BROKERS } from '../../../cluster/metadata/broker-configs.ts';
+import { ALL_BROKERS, DEFAULT_FACTOR } from '../../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
@@ -81,6 +81,11 @@ export async function planRestore(
   const contents = await contentsOf(target, store, history, facts, options);
   checkGroupKinds(contents, facts);
   const { warnings } = contents;
+  const factor = image.brokerConfigs.get(ALL_BROKERS)?.get(DEFAULT_FACTOR);
+  if (factor && parts.has('configs'))
+    warnings.push(
+      `${DEFAULT_FACTOR}=${factor} is not restored, because it depends on the number of nodes. To set it, run "odradek cluster scale"`,
+    );
   const newUsers = await planAccess(target.admin, image, parts, options, warnings);
   if ((options.untilMs ?? 0) > manifest.timeMs)
     warnings.push(

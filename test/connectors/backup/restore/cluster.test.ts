@@ -98,7 +98,10 @@ test('users, ACLs, quotas and configs are restored, and existing ones are kept',
   await inCluster({ store, config }, async ({ admin, machine, plan, restore, image }) => {
     await admin.setPassword('root', 'new password');
     await admin.alterConfigs({ broker: 'all' }, { 'log.retention.ms': -1 });
-    expect((await plan()).warnings).toEqual(['Existing users keep their passwords: root']);
+    expect((await plan()).warnings).toEqual([
+      expect.stringContaining('default.replication.factor=5 is not restored'),
+      'Existing users keep their passwords: root',
+    ]);
     await restore();
     for (const part of ['acls', 'clientQuotas', 'groupConfigs'] as const)
       expect(image()[part].toJS()).toEqual(before[part].toJS());
