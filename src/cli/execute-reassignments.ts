@@ -2,6 +2,7 @@
 
 import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
 import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
+import type { OngoingReassignment } from '../client/admin/types.ts';
 import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { partitionName } from '../client/topic-partition.ts';
 import { nodeClock } from '../platform/time/clock.ts';
@@ -9,7 +10,7 @@ import { sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import type { Connection } from './connection.ts';
 import { interruption } from './interrupt.ts';
-import { say, sayJson, table } from './output.ts';
+import { noteOnce, say, sayJson, table } from './output.ts';
 import { sizeText } from './partition-table.ts';
 
 export interface ReassignmentOptions {
@@ -17,15 +18,17 @@ export interface ReassignmentOptions {
   readonly 'dry-run': boolean;
   /** The replication rate limit per node, in MiB/s. */
   readonly throttle: number | undefined;
+  /** How long a move may wait for a node that is down. The default is no limit. */
+  readonly downMsMax?: number;
 }
 
 /** The broker config that prevents new replicas from being placed on a broker (KIP-1066). */
 export const CORDONED = 'cordoned.log.dirs';
 /** The broker config that throttles replication to new replicas. */
-const COPY_RATE = 'follower.replication.throttled.rate';
-const MEBIBYTE = 2 ** 20;
+export const COPY_RATE = 'follower.replication.throttled.rate';
+export const MEBIBYTE = 2 ** 20;
 /** The assumed replication rate of an unthrottled node, used for time estimates. */
-const MEBIBYTES_PER_SEC = 100;
+export const MEBIBYTES_PER_SEC = 100;
 const POLL_MS = 500;
 /** The interval between lines of progress if there is no terminal. */
 const PROGRESS_LINE_MS = 10_000;
@@ -51,6 +54,17 @@ const secondsOf = (moves: readonly PlannedReassignment[], rate = MEBIBYTES_PER_S
 export const summaryOf = (moves: readonly PlannedReassignment[], rate = MEBIBYTES_PER_SEC): string =>
   `${partitions(moves.length)}, ${sizeText(copiesOf(moves).bytes)} to copy, about ${secondsOf(moves, rate)} s at ${rate} MiB/s per node`;
 
+export function movesJson(moves: readonly PlannedReassignment[], throttle: number | undefined): object {
+  const shown = moves.map((move) => ({
+    topic: move.topic,
+    partition: move.partition,
+    from: move.currentReplicas,
+    to: move.replicas,
+    copiedBytes: move.bytesToCopy,
+  }));
+  return { moves: shown, copiedBytes: copiesOf(moves).bytes, seconds: secondsOf(moves, throttle) };
+}
+
 /** Executes a plan, or only prints it with `--dry-run`. */
 export async function executePlan(
   connection: Connection,
@@ -60,26 +74,20 @@ export async function executePlan(
   const { json, throttle } = options;
   const { bytes } = copiesOf(moves);
   if (options['dry-run']) {
-    const shown = moves.map((move) => ({
-      topic: move.topic,
-      partition: move.partition,
-      from: move.currentReplicas,
-      to: move.replicas,
-      copiedBytes: move.bytesToCopy,
-    }));
-    if (json) sayJson({ moves: shown, copiedBytes: bytes, seconds: secondsOf(moves, throttle) });
+    if (json) sayJson(movesJson(moves, throttle));
     else if (moves.length === 0) say('Nothing to move.');
     else {
-      const rows = shown.map((each) => [
+      const rows = moves.map((each) => [
         partitionName(each),
-        each.from.join(','),
-        each.to.join(','),
-        sizeText(each.copiedBytes),
+        each.currentReplicas.join(','),
+        each.replicas.join(','),
+        sizeText(each.bytesToCopy),
       ]);
       say(`${table(['partition', 'from', 'to', 'to copy'], rows)}\n${summaryOf(moves, throttle)}`);
     }
     return;
   }
+  await setCopyRate(connection, [...copiesOf(moves).toEach.keys()], throttle);
   if (moves.length > 0 && !(await runMoves(connection, moves, options, interruption()))) return;
   if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
   else say(moves.length === 0 ? 'Nothing to move.' : `Moved ${partitions(moves.length)}.`);
@@ -94,7 +102,6 @@ export async function runMoves(
 ): Promise<boolean> {
   const { json, throttle } = options;
   if (!json) say(`Moving ${summaryOf(moves, throttle)}. Ctrl-C stops waiting, but does not cancel the move.`);
-  await setCopyRate(connection, [...copiesOf(moves).toEach.keys()], throttle);
   const results = await connection.admin.alterPartitionReassignments(moves);
   // Applications may delete topics at any time.
   throwIfRejected(results.filter(({ error }) => error?.code !== 'UNKNOWN_TOPIC_OR_PARTITION'));
@@ -135,7 +142,7 @@ function throwIfRejected(results: readonly ReassignmentResult[]): void {
 }
 
 /** Sets the replication throttle of each broker. If `throttle` is undefined, any earlier throttle is removed. */
-export async function setCopyRate(
+async function setCopyRate(
   { admin }: Connection,
   brokers: readonly number[],
   throttle: number | undefined,
@@ -148,17 +155,27 @@ export async function setCopyRate(
 export async function awaitMoves(
   connection: Connection,
   moves: readonly PlannedReassignment[],
-  { json }: ReassignmentOptions,
+  { json, downMsMax = Number.POSITIVE_INFINITY }: ReassignmentOptions,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { admin } = connection;
   const { bytes } = copiesOf(moves);
   let shownMs = nodeClock.monotonicMs();
+  let unblockedMs = shownMs;
+  const warn = noteOnce();
   const names = new Set(moves.map(partitionName));
   for (;;) {
     const left = (await admin.listPartitionReassignments()).filter((each) => names.has(partitionName(each)));
     if (left.length === 0) break;
     if (signal.aborted) return false;
+    const down = await blockingNodes(connection, left);
+    if (down.length === 0) unblockedMs = nodeClock.monotonicMs();
+    else {
+      const problem = `the move is waiting for node ${down.join(', ')}, which is down: start it, or run "odradek cluster remove ${down.join(' ')}"`;
+      if (nodeClock.monotonicMs() - unblockedMs >= downMsMax)
+        throw new Error(`${problem}. Then repeat this command`);
+      warn(problem);
+    }
     if (process.stderr.isTTY || (!json && nodeClock.monotonicMs() - shownMs >= PROGRESS_LINE_MS)) {
       shownMs = nodeClock.monotonicMs();
       const unfinished = new Set(left.map(partitionName));
@@ -169,13 +186,27 @@ export async function awaitMoves(
           moves.filter((move) => unfinished.has(partitionName(move))),
         ));
       const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
-      if (process.stderr.isTTY) process.stderr.write(`${CLEAR_LINE}${text}`);
-      else say(text);
+      process.stderr.write(process.stderr.isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
     }
     await sleep(nodeTimers, POLL_MS, signal);
   }
   if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
   return true;
+}
+
+/** Returns the nodes that are down, and are a target of a move or its only sources. */
+async function blockingNodes(
+  { admin }: Connection,
+  moves: readonly OngoingReassignment[],
+): Promise<number[]> {
+  const down = (await admin.describeCluster()).brokers.flatMap(({ id, isFenced }) => (isFenced ? id : []));
+  const hasSource = ({ replicas, addingReplicas }: OngoingReassignment): boolean =>
+    replicas.some((id) => !addingReplicas.includes(id) && !down.includes(id));
+  return down.filter((id) =>
+    moves.some(
+      (move) => move.replicas.includes(id) && !(move.removingReplicas.includes(id) && hasSource(move)),
+    ),
+  );
 }
 
 /** Returns the number of bytes that remain to be copied to the new replicas. */

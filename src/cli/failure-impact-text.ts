@@ -1,11 +1,13 @@
+import type { FailureReport } from '../client/admin/health/redundancy.ts';
 import { printable } from '../platform/text/printable.ts';
-import { type FailureImpact, impactTexts } from '../protocol/failure-impact.ts';
+import { impactTexts } from '../protocol/failure-impact.ts';
 import { green, yellow } from './style.ts';
 
 /** Formats what the failure of one node would affect. */
-export function failureImpactText(impacts: readonly FailureImpact[]): string {
-  if (impacts.length === 0) return green('If any one node fails, nothing is lost and nothing stops.');
-  return impactTexts(impacts)
+export function failureImpactText({ impacts, advice }: FailureReport): string {
+  if (advice.length === 0) return green('If any one node fails, nothing is lost and nothing stops.');
+  return impactTexts(impacts ?? [])
     .flatMap(({ title, lines }) => [yellow(`${title}:`), ...lines.map((line) => `  ${printable(line)}`)])
+    .concat(advice.map((line) => printable(line)))
     .join('\n');
 }

@@ -27,6 +27,8 @@ export interface Redundancy {
   /** The nodes that are up. */
   readonly nodes: readonly number[];
   readonly voters: readonly number[];
+  /** The voters that lost their disk. They run, but cannot vote. */
+  readonly lostVoters?: readonly number[];
   readonly topics: readonly {
     readonly name: string;
     readonly queue?: string | undefined;
@@ -40,14 +42,14 @@ const SOURCE_SUFFIX = '.source-state';
 const NAMES_MAX = 5;
 
 /** Returns the impact of each node whose failure would have one, sorted by node id. */
-export function failureImpacts({ nodes, voters, topics, isGroup }: Redundancy): FailureImpact[] {
+export function failureImpacts({ nodes, voters, lostVoters, topics, isGroup }: Redundancy): FailureImpact[] {
   const found = new Map(nodes.map((id) => [id, new Map<string, Affected & { readonly isLost: boolean }>()]));
   const add = (ids: readonly number[], affected: Affected, isLost: boolean): void => {
     const key = `${KINDS.indexOf(affected.kind)}${affected.name}`;
     for (const id of ids)
       if (!found.get(id)?.get(key)?.isLost) found.get(id)?.set(key, { ...affected, isLost });
   };
-  const voting = voters.filter((id) => found.has(id));
+  const voting = voters.filter((id) => found.has(id) && !lostVoters?.includes(id));
   if (voting.length - 1 <= voters.length / 2) add(voting, { kind: 'quorum', name: '' }, voters.length === 1);
   // With a minimum above 1, every acknowledged record is also on a replica that has since left the ISR.
   for (const { name, queue, partitions } of topics)
@@ -98,13 +100,6 @@ export function impactTexts(impacts: readonly FailureImpact[]): { title: string;
     title: `If node ${ids.join(' or ')} fails`,
     lines,
   }));
-}
-
-/** Returns the next step for a cluster in which a failure has an impact. */
-export function impactRemedy(nodes: readonly { readonly isFenced: boolean }[]): string {
-  if (nodes.some(({ isFenced }) => isFenced))
-    return 'To tolerate a failure, restart or replace the nodes that are down.';
-  return `To tolerate a failure, ${nodes.length < 3 ? 'grow to three nodes and ' : ''}run "odradek cluster scale".`;
 }
 
 function listOf(affected: readonly Affected[]): string {

@@ -43,6 +43,10 @@ test('one node grows to three and four, and shrinks to two', async () => {
   );
   expect(await odradek('cluster rebalance --dry-run')).toContain('only one replica');
   expect(await odradek('cluster scale --dry-run')).toContain('Voters: 1 -> 1,2,3');
+  expect(JSON.parse(await odradek('cluster scale --dry-run --json')).moves[0]).toMatchObject({
+    from: [1],
+    copiedBytes: expect.any(Number),
+  });
   expect(await voters()).toEqual([1]);
 
   const slow = start('cluster scale --throttle 0.2');
@@ -52,7 +56,11 @@ test('one node grows to three and four, and shrinks to two', async () => {
     status: 1,
     stderr: expect.stringContaining('Repeat the command'),
   });
-  expect(await odradek('cluster scale')).toMatch(/^Resuming.*nothing is lost and nothing stops/s);
+  expect(await odradek('cluster scale --throttle 50')).toMatch(
+    /^Resuming.*nothing is lost and nothing stops.*keeps its earlier/s,
+  );
+  for (const broker of [1, 2, 3])
+    await admin.alterConfigs({ broker }, { 'follower.replication.throttled.rate': null });
   await admin.createTopic({ name: 'new' });
   expect(await placement(/./)).toEqual(['1,2,3']);
   for (const topic of ['new', 'emails'])

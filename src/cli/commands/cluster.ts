@@ -2,7 +2,6 @@ import type { Argv } from 'yargs';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { type FailureImpact, impactRemedy } from '../../protocol/failure-impact.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { failureImpactText } from '../failure-impact-text.ts';
 import { type CommonOptions, example } from '../options.ts';
@@ -48,25 +47,19 @@ function describe(options: CommonOptions & WatchOptions): Promise<void> {
 async function loadView({ admin, client }: Connection, { bootstrap }: CommonOptions): Promise<View> {
   const { describeSwitches } = await import('../../client/admin/switches.ts');
   const { describeFailureImpacts } = await import('../../client/admin/health/redundancy.ts');
-  const [health, switches, failureImpacts = null] = await Promise.all([
+  const [health, switches, report] = await Promise.all([
     admin.describeHealth(),
     describeSwitches(client.internalCluster()),
-    admin.bestEffort((quick) => describeFailureImpacts(quick, client.internalCluster())),
+    describeFailureImpacts(admin, client.internalCluster()),
   ]);
   const scheme = bootstrap.trim().startsWith('wss:') ? 'wss' : 'ws';
   const notices = switches.map(({ isFinished, text }) =>
     isFinished ? printable(text) : red(printable(text)),
   );
   return {
-    json: { ...asJson(health), failureImpacts, ...(switches.length > 0 && { switches }) },
-    text: [...notices, asText(health, scheme), '', ...impactLines(health, failureImpacts)].join('\n'),
+    json: { ...asJson(health), failureImpacts: report.impacts, ...(switches.length > 0 && { switches }) },
+    text: [...notices, asText(health, scheme), '', failureImpactText(report)].join('\n'),
   };
-}
-
-function impactLines({ brokers }: ClusterHealth, impacts: readonly FailureImpact[] | null): string[] {
-  if (!impacts)
-    return ['The impact of a node failure is unknown: the controller did not describe the cluster.'];
-  return [failureImpactText(impacts), ...(impacts.length > 0 ? [impactRemedy(brokers)] : [])];
 }
 
 function asJson({

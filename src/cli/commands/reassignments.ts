@@ -30,7 +30,7 @@ interface DrainOptions extends Options {
 
 export const REPLICAS_MAX = 100;
 
-export const withPlanOptions = <T>(command: Argv<T>) =>
+export const withPlanOptions = <T>(command: Argv<T>, defaultRate = 'unlimited') =>
   command
     .option('dry-run', {
       type: 'boolean',
@@ -41,7 +41,7 @@ export const withPlanOptions = <T>(command: Argv<T>) =>
       ...NUMERIC,
       nargs: 1,
       coerce: throttleRate,
-      describe: 'Replication rate limit per node, in MiB/s (default: unlimited)',
+      describe: `Replication rate limit per node, in MiB/s (default: ${defaultRate})`,
     });
 
 const withReassignmentOptions = <T>(command: Argv<T>) =>
@@ -197,7 +197,7 @@ function move(options: MoveOptions): Promise<void> {
   if ([to !== undefined, factor !== undefined, options.cancel].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: --to NODES, --replication-factor N, --cancel');
   return withConnection(options.bootstrap, async (connection) => {
-    const { hosts, partitions } = await readPlacement(connection.admin);
+    const { hosts, partitions } = await readPlacement(connection.admin, () => factor !== undefined);
     for (const name of isNamed ? names : [])
       if (!partitions.some(chosenBy([name]))) throw new Error(`no partition matches "${name}"`);
     const isChosen = isNamed ?? chosenBy(await ownedTopics(connection, partitions, options));

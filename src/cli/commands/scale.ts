@@ -2,6 +2,8 @@ import type { Argv } from 'yargs';
 import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
 import { nodeId, REPLICAS_MAX, withPlanOptions } from './reassignments.ts';
 
+const DEFAULT_RATE = "the node's current limit, or 100";
+
 const count = (name: string, describe: string) =>
   ({ ...NUMERIC, nargs: 1, coerce: integer(name, 1, REPLICAS_MAX), describe }) as const;
 
@@ -12,7 +14,7 @@ export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions>
       'scale',
       'After adding nodes: set the voters, replicas and defaults for the new size, and rebalance',
       (command: Argv<CommonOptions>) =>
-        withPlanOptions(command)
+        withPlanOptions(command, DEFAULT_RATE)
           .option(
             'replication-factor',
             count(
@@ -27,7 +29,10 @@ export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions>
               'min.insync.replicas of all topics (default: at least 2 of 3 replicas)',
             ),
           )
-          .option('voters', count('--voters', 'Number of voters (default: 3 from 3 machines, 5 from 5)'))
+          .option(
+            'voters',
+            count('--voters', 'Number of voters (default: 3 with at least 3 machines, 5 with at least 5)'),
+          )
           .example(example('$0 cluster scale --dry-run', 'Preview the plan'))
           .example(example('$0 cluster scale --throttle 50', 'Start or resume, at up to 50 MiB/s per node')),
       async (options) => (await import('../scale/actions.ts')).scaleCluster(options),
@@ -36,7 +41,7 @@ export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions>
       'remove <nodes..>',
       'Remove running or dead nodes: drain them, replace them as voters, and unregister them',
       (command: Argv<CommonOptions>) =>
-        withPlanOptions(command)
+        withPlanOptions(command, DEFAULT_RATE)
           .positional('nodes', {
             type: 'string',
             array: true,

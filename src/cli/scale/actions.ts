@@ -1,7 +1,7 @@
 /** Executes `cluster scale` and `cluster remove`. They keep no state: every run plans from what the cluster reports. */
 
 import { describeFailureImpacts, fetchMinIsrs } from '../../client/admin/health/redundancy.ts';
-import { readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
+import { type Placement, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
 import {
   type ClusterPlan,
   type ClusterState,
@@ -22,7 +22,6 @@ import {
   executePlan,
   type ReassignmentOptions,
   runMoves,
-  setCopyRate,
   summaryOf,
 } from '../execute-reassignments.ts';
 import { failureImpactText } from '../failure-impact-text.ts';
@@ -30,10 +29,14 @@ import { interruption } from '../interrupt.ts';
 import type { CommonOptions } from '../options.ts';
 import { note, say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
-import { planJson, planLines } from './plan-text.ts';
+import { planJson, planLines, planWarnings } from './plan-text.ts';
+import { setDeferredDefaults, tryUnregister } from './removal.ts';
+import { Throttle } from './throttle.ts';
 
 interface Options extends CommonOptions, ReassignmentOptions {
   readonly 'replication-factor': number | undefined;
+  /** The nodes to remove. */
+  readonly nodes?: readonly number[];
 }
 
 interface ScaleOptions extends Options {
@@ -46,39 +49,64 @@ interface RemoveOptions extends Options {
   readonly wait: boolean;
 }
 
+type State = ClusterState & Placement;
 type Planner = (state: ClusterState, isFirst: boolean) => ClusterPlan;
 
 /** Later passes cover the topics that applications have created meanwhile. */
 const PASSES_MAX = 5;
 const POLL_MS = 500;
+/** Long enough for a node to restart during a move. */
+const DOWN_MS_MAX = 300_000;
+const ALTERS_IN_FLIGHT = 50;
+const TOPICS_PER_PROGRESS_LINE = 10 * ALTERS_IN_FLIGHT;
 
 export function scaleCluster(options: ScaleOptions): Promise<void> {
   const { 'replication-factor': factor, 'min-insync-replicas': minIsr, voters } = options;
   // Sizes keep changing, so only the first pass balances.
   const planner: Planner = (state, isFirst) => planScale(state, { factor, minIsr, voters }, isFirst);
   return withConnection(options.bootstrap, async (connection) => {
-    const change = new ClusterChange(connection, options);
     const state = await readState(connection);
     const plan = planner(state, true);
+    const change = new ClusterChange(
+      connection,
+      options,
+      await Throttle.read(connection.admin, state.hosts, options.throttle),
+    );
+    const warnings = planWarnings(state, plan, state.logs);
+    for (const warning of warnings) note(warning);
     if (options['dry-run']) return await change.preview(state, plan);
-    await change.reach(state, planner);
-    await change.report('The cluster is at its target.', {});
+    await change.reach(state, planner, plan);
+    await change.report(
+      `The cluster is at its target${warnings.length > 0 ? ', except for the warnings above' : ''}.`,
+      { warnings },
+    );
   });
 }
 
 export function removeNodes(options: RemoveOptions): Promise<void> {
   const { nodes, 'replication-factor': factor } = options;
   return withConnection(options.bootstrap, async (connection) => {
-    const change = new ClusterChange(connection, options);
-    const state = await readState(connection);
+    const state = await readState(connection, nodes);
     const registered = nodes.filter((node) => state.hosts.some(({ id }) => id === node));
     const unknown = nodes.filter((node) => !registered.includes(node) && !state.voters.includes(node));
     if (unknown.length > 0) throw new UsageError(`there is no node ${unknown.join(', ')}`);
     const plan = planRemoval(state, nodes, factor);
+    const staying = state.hosts.filter(({ id }) => !nodes.includes(id));
+    const change = new ClusterChange(
+      connection,
+      options,
+      await Throttle.read(connection.admin, staying, options.throttle),
+    );
+    const logs = new Map([...state.logs].filter(([id]) => nodes.includes(id)));
+    for (const warning of planWarnings(state, plan, logs)) note(warning);
     if (options['dry-run']) return await change.preview(state, plan);
     for (const broker of registered) await connection.admin.alterConfigs({ broker }, { [CORDONED]: '*' });
-    await change.reach(state, (now) => planRemoval(now, nodes, factor));
+    // A leaving node may be what holds the feature level below the one that the defaults require.
+    const defers = (await connection.admin.describeQuorum()).catalogueLevel < FEATURE_LEVEL.scaling;
+    const allowed = (whole: ClusterPlan): ClusterPlan => (defers ? { ...whole, defaults: {} } : whole);
+    await change.reach(state, (now) => allowed(planRemoval(now, nodes, factor)), allowed(plan));
     const isRemoved = await change.unregister(registered, options.wait);
+    if (isRemoved && defers) await setDeferredDefaults(connection.admin, plan.defaults);
     const text = isRemoved
       ? `Removed node ${nodes.join(', ')} from the cluster.`
       : 'Then repeat this command.';
@@ -86,9 +114,9 @@ export function removeNodes(options: RemoveOptions): Promise<void> {
   });
 }
 
-async function readState({ admin, client }: Connection): Promise<ClusterState> {
-  const [{ hosts, partitions }, { currentVoters }] = await Promise.all([
-    readPlacement(admin),
+async function readState({ admin, client }: Connection, leaving: readonly number[] = []): Promise<State> {
+  const [{ hosts, partitions, logs }, { currentVoters }] = await Promise.all([
+    readPlacement(admin, (id) => !leaving.includes(id)),
     admin.describeQuorum(),
   ]);
   const defaults = await Promise.all(
@@ -105,36 +133,39 @@ async function readState({ admin, client }: Connection): Promise<ClusterState> {
     ...new Set(partitions.map(({ topic }) => topic)),
   ]);
   const voters = currentVoters.map(({ replicaId }) => replicaId).sort((a, b) => a - b);
-  return { hosts, partitions, voters, minIsrs, defaults };
+  return { hosts, partitions, logs, voters, minIsrs, defaults };
 }
 
 class ClusterChange {
   readonly #connection: Connection;
   readonly #options: Options;
+  readonly #throttle: Throttle;
   readonly #signal = interruption();
   #moved = 0;
 
-  constructor(connection: Connection, options: Options) {
+  constructor(connection: Connection, options: Options, throttle: Throttle) {
     this.#connection = connection;
-    this.#options = options;
+    this.#options = { ...options, throttle: throttle.rate, downMsMax: DOWN_MS_MAX };
+    this.#throttle = throttle;
   }
 
   async preview(state: ClusterState, plan: ClusterPlan): Promise<void> {
     const moving = (await this.#connection.admin.listPartitionReassignments()).length;
-    if (this.#options.json) return sayJson({ ...planJson(state, plan), moving });
+    if (this.#options.json) return sayJson({ ...planJson(state, plan, this.#options.throttle), moving });
     if (moving > 0) say(`Partitions that are still moving, which this plan counts as moved: ${moving}`);
     for (const line of planLines(state, plan)) say(line);
     await executePlan(this.#connection, plan.moves.map(toReassignment), this.#options);
   }
 
   /** Plans and executes until nothing is left to do. */
-  async reach(initial: ClusterState, planner: Planner): Promise<void> {
-    await this.#resume(initial);
+  async reach(initial: ClusterState, planner: Planner, first: ClusterPlan): Promise<void> {
+    const hasWaited = await this.#resume(initial);
     for (let pass = 0; pass < PASSES_MAX; pass++) {
-      const state = await readState(this.#connection);
-      const plan = planner(state, pass === 0);
+      const isCurrent = pass === 0 && !hasWaited;
+      const state = isCurrent ? initial : await readState(this.#connection, this.#options.nodes);
+      const plan = isCurrent ? first : planner(state, pass === 0);
       const lines = planLines(state, plan);
-      if (lines.length === 0) return await this.#unthrottle(state);
+      if (lines.length === 0) return await this.#throttle.restore();
       this.#say(lines.join('\n'));
       await this.#execute(state, plan);
       // The node that responds next may not have applied the last change yet.
@@ -152,7 +183,8 @@ class ClusterChange {
       (await admin.describeCluster()).brokers.flatMap(({ id, isFenced }) =>
         nodes.includes(id) && !isFenced ? id : [],
       );
-    const ids = await running();
+    const ids: number[] = [];
+    for (const id of await running()) if (!(await tryUnregister(admin, id))) ids.push(id);
     if (ids.length > 0) {
       (this.#options.json ? note : say)(
         `Stop node ${ids.join(', ')} now: no replica and no vote is left there.`,
@@ -163,19 +195,21 @@ class ClusterChange {
       await sleep(nodeTimers, POLL_MS, this.#signal);
       this.#checkInterrupt();
     }
-    for (const id of nodes) await admin.unregisterBroker(id);
+    for (const id of nodes)
+      if (!(await tryUnregister(admin, id)))
+        throw new Error(`node ${id} is running again: stop it, and run "odradek cluster remove ${id}"`);
     return true;
   }
 
   async report(text: string, json: object): Promise<void> {
     const { admin, client } = this.#connection;
-    const failureImpacts = await describeFailureImpacts(admin, client.internalCluster());
-    if (this.#options.json) sayJson({ ...json, moved: this.#moved, failureImpacts });
-    else say(`${text}\n${failureImpactText(failureImpacts)}`);
+    const report = await describeFailureImpacts(admin, client.internalCluster());
+    if (this.#options.json) sayJson({ ...json, moved: this.#moved, failureImpacts: report.impacts });
+    else say(`${text}\n${failureImpactText(report)}`);
   }
 
-  /** Waits for the moves of an earlier run, whose copies a new plan could discard. Stuck moves are left to the plan. */
-  async #resume({ hosts, partitions }: ClusterState): Promise<void> {
+  /** Waits for the moves of an earlier run, whose copies a new plan could discard. Returns false if none can proceed. */
+  async #resume({ hosts, partitions }: ClusterState): Promise<boolean> {
     const listed = await this.#connection.admin.listPartitionReassignments();
     const ongoing = new Map(listed.map((each) => [partitionName(each), each]));
     const moves = partitions.flatMap((placed) => {
@@ -185,17 +219,14 @@ class ClusterChange {
       const original = move.replicas.filter((id) => !move.addingReplicas.includes(id));
       return toReassignment({ from: { ...placed, replicas: original }, replicas: placed.replicas });
     });
-    if (moves.length === 0) return;
+    if (moves.length === 0) return false;
     const { throttle } = this.#options;
     this.#say(`Resuming the move of ${summaryOf(moves, throttle)}.`);
-    await setCopyRate(
-      this.#connection,
-      [...new Set(listed.flatMap(({ addingReplicas }) => addingReplicas))],
-      throttle,
-    );
+    await this.#throttle.apply();
     await awaitMoves(this.#connection, moves, this.#options, this.#signal);
     this.#checkInterrupt();
     this.#moved += moves.length;
+    return true;
   }
 
   async #execute(state: ClusterState, plan: ClusterPlan): Promise<void> {
@@ -214,7 +245,10 @@ class ClusterChange {
     // A minimum falls before its replicas go, and rises after they have come, so that it never blocks writes.
     await this.#setMinIsrs(plan.minIsrs.filter(({ from, to }) => to < from));
     const moves = plan.moves.map(toReassignment);
-    if (moves.length > 0) await runMoves(this.#connection, moves, this.#options, this.#signal);
+    if (moves.length > 0) {
+      await this.#throttle.apply();
+      await runMoves(this.#connection, moves, this.#options, this.#signal);
+    }
     this.#checkInterrupt();
     this.#moved += moves.length;
     await this.#setMinIsrs(plan.minIsrs.filter(({ from, to }) => to > from));
@@ -231,22 +265,18 @@ class ClusterChange {
   }
 
   async #setMinIsrs(changes: ClusterPlan['minIsrs']): Promise<void> {
-    for (const { topic, to } of changes) {
+    for (let at = 0; at < changes.length; at += ALTERS_IN_FLIGHT) {
       this.#checkInterrupt();
-      await this.#connection.admin.alterConfigs(topic, { [MIN_ISR]: to }).catch((error: unknown) => {
-        if (!(error instanceof KafkaError) || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
-      });
-    }
-  }
-
-  /** A throttle that stayed would slow down the replacement of a dead node, perhaps months later. */
-  async #unthrottle({ hosts }: ClusterState): Promise<void> {
-    if (this.#options.throttle !== undefined)
-      await setCopyRate(
-        this.#connection,
-        hosts.map(({ id }) => id),
-        undefined,
+      if (at > 0 && at % TOPICS_PER_PROGRESS_LINE === 0)
+        note(`set ${MIN_ISR} in ${at} of ${changes.length} topics`);
+      await Promise.all(
+        changes.slice(at, at + ALTERS_IN_FLIGHT).map(({ topic, to }) =>
+          this.#connection.admin.alterConfigs(topic, { [MIN_ISR]: to }).catch((error: unknown) => {
+            if (!(error instanceof KafkaError) || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
+          }),
+        ),
       );
+    }
   }
 
   #checkInterrupt(): void {

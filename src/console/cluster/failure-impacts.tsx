@@ -1,5 +1,5 @@
 import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
-import { impactRemedy, impactTexts } from '../../protocol/failure-impact.ts';
+import { impactTexts } from '../../protocol/failure-impact.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { nodes, topics } from '../feeds.ts';
 import { admin, theClient } from '../session.ts';
@@ -8,7 +8,7 @@ import { admin, theClient } from '../session.ts';
 const TOPIC_COST = 10;
 
 const impacts = new Feed(
-  () => admin().bestEffort((quick) => describeFailureImpacts(quick, theClient().internalCluster())),
+  () => describeFailureImpacts(admin(), theClient().internalCluster()),
   () =>
     3 *
     pollIntervalFor(
@@ -19,15 +19,16 @@ const impacts = new Feed(
 /** Shows what would be lost or stop if one node failed. */
 export function FailureImpacts() {
   useFeeds(impacts);
-  const found = impacts.value.value;
+  const found = impacts.value.value?.impacts;
+  const advice = impacts.value.value?.advice.join(' ');
   const brokers = nodes.value.value?.brokers ?? [];
   if (!found) return null;
   if (found.length === 0)
-    return <p class="verdict neutral">If any one node fails, nothing is lost and nothing stops.</p>;
-  if (brokers.length === 1)
     return (
-      <p class="verdict neutral">The only node holds the only copy of everything. {impactRemedy(brokers)}</p>
+      <p class="verdict neutral">{advice || 'If any one node fails, nothing is lost and nothing stops.'}</p>
     );
+  if (brokers.length === 1)
+    return <p class="verdict neutral">The only node holds the only copy of everything. {advice}</p>;
   return (
     <ul class="problems impacts" aria-label="If one node fails">
       {impactTexts(found).map(({ title, lines }, at, all) => (
@@ -36,7 +37,7 @@ export function FailureImpacts() {
           {lines.map((line) => (
             <span key={line}>{line}</span>
           ))}
-          {at === all.length - 1 && <span>{impactRemedy(brokers)}</span>}
+          {at === all.length - 1 && <span>{advice}</span>}
         </li>
       ))}
     </ul>

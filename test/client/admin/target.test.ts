@@ -7,6 +7,7 @@ import {
   type ClusterState,
   planRemoval,
   planScale,
+  topicsWithoutSpare,
 } from '../../../src/client/admin/rebalance/target.ts';
 
 const MIB = 2 ** 20;
@@ -178,4 +179,41 @@ test('a plan that could not complete is rejected', () => {
   expect(() => planRemoval(stateOf([placed('a', { replicas: [1], isOffline: true })], hosts), [1])).toThrow(
     'no leader',
   );
+});
+
+const withDown = (count: number, down: number) =>
+  hostsOf(count).map((host) => ({ ...host, isDown: host.id === down, acceptsReplicas: host.id !== down }));
+
+test('a node is not removed while the move of its replica is stuck', () => {
+  const state = stateOf([placed('a', { replicas: [4], removing: [3] })], withDown(4, 4));
+  expect(() => planRemoval(state, [3])).toThrow('while node 4 is down');
+  expect(planRemoval(state, [3, 4]).moves).toMatchObject([{ replicas: [1] }]);
+});
+
+test.each([
+  ['rack', 'abcaa', 3, [1, 2, 3]],
+  ['rack', 'abcab', 3, upTo(5)],
+  ['machine', 'aaabc', 3, [1, 4, 5]],
+  ['machine', 'aaabc', 5, [1, 4, 5]],
+])('no %s of %s keeps the majority of %i voters', (kind, names, count, voters) => {
+  const hosts = hostsOf(5).map((host, i) => ({ ...host, [kind]: names[i] }));
+  const state = scaled(stateOf([], hosts, upTo(count)));
+  expect([state.voters, scaled(state).voters]).toEqual([voters, voters]);
+});
+
+test('too few nodes do not lower the default factor', () => {
+  const state = { ...stateOf([], hostsOf(2)), defaults: [{ factor: 3, minIsr: 2 }] };
+  expect(planScale(state, {}).defaults).toEqual({});
+});
+
+test('a removed voter is replaced, and a majority remains', () => {
+  for (const hosts of [withDown(4, 2), hostsOf(4).map((host) => ({ ...host, machine: 'a' }))])
+    expect(planRemoval(stateOf([], hosts, upTo(3)), [3]).voters).toEqual([1, 2, 4]);
+  expect(() => planRemoval(stateOf([], withDown(3, 2), upTo(3)), [3])).toThrow('no majority');
+});
+
+test('a minimum that the factor no longer caps is reported', () => {
+  const state = { ...stateOf([placed('a', { replicas: [1] })], hostsOf(3)), minIsrs: new Map([['a', 3]]) };
+  expect(topicsWithoutSpare(state, planScale(state, {}))).toEqual(['a']);
+  expect(topicsWithoutSpare(state, planScale(state, { minIsr: 2 }))).toEqual([]);
 });

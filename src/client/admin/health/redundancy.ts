@@ -1,5 +1,6 @@
 /** Reads the state from which `failure-impact.ts` derives what the failure of one node would affect. */
 
+import { ERROR_CODE } from '../../../protocol/errors.ts';
 import { type FailureImpact, failureImpacts } from '../../../protocol/failure-impact.ts';
 import { INTERNAL_SUFFIX } from '../../../protocol/internal-topics.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
@@ -8,18 +9,40 @@ import { partitionName } from '../../topic-partition.ts';
 import type { Admin } from '../admin.ts';
 import { AdminCalls } from '../calls.ts';
 import { TOPIC_RESOURCE } from '../configs.ts';
-import { fetchReassignments } from './cluster-health.ts';
+import { check } from '../retry.ts';
+import { votersLost } from './cluster-health.ts';
 
 const TOPICS_PER_REQUEST = 500;
 
-/** Covers the topics that the caller may describe. */
-export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Promise<FailureImpact[]> {
-  const [{ brokers }, { currentVoters }, described, moving] = await Promise.all([
+export interface FailureReport {
+  readonly impacts: readonly FailureImpact[] | null;
+  /** What is wrong apart from the impacts, and the next steps. It is empty only if the cluster tolerates a failure. */
+  readonly advice: readonly string[];
+}
+
+/** Covers the topics that the caller may describe. If a request fails, `impacts` is null and `advice` has the cause. */
+export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Promise<FailureReport> {
+  const unknown = (cause: string): FailureReport => ({
+    impacts: null,
+    advice: [`The impact of a node failure is unknown: ${cause}`],
+  });
+  // Only this request has a short timeout: an outage must not delay the report, but a large cluster may.
+  const quorum = await admin.bestEffort((quick) => quick.describeQuorum());
+  if (!quorum) return unknown('the controller did not describe the cluster.');
+  return readReport(admin, cluster, quorum).catch((error: Error) => unknown(error.message));
+}
+
+async function readReport(
+  admin: Admin,
+  cluster: Cluster,
+  quorum: Parameters<typeof votersLost>[0],
+): Promise<FailureReport> {
+  const [{ brokers }, described, ongoing] = await Promise.all([
     admin.describeCluster(),
-    admin.describeQuorum(),
     admin.describeTopics(),
-    fetchReassignments(admin),
+    admin.listPartitionReassignments(),
   ]);
+  const moving = new Map(ongoing.map((each) => [partitionName(each), each]));
   const topics = described.filter(({ isInternal }) => !isInternal);
   const names = topics.map(({ name }) => name);
   const [minIsrs, groups] = await Promise.all([
@@ -27,23 +50,51 @@ export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Pr
     names.some((name) => INTERNAL_SUFFIX.test(name)) ? admin.listGroups() : [],
   ]);
   const groupIds = new Set(groups.map(({ groupId }) => groupId));
-  return failureImpacts({
+  const lostVoters = votersLost(quorum);
+  const impacts = failureImpacts({
+    lostVoters,
     nodes: brokers.flatMap(({ id, isFenced }) => (isFenced ? [] : id)),
-    voters: currentVoters.map(({ replicaId }) => replicaId),
-    topics: topics.map(({ name, queue, partitions }) => ({
-      name,
-      queue,
-      partitions: partitions.map(({ partition, replicas, isr }) => {
-        const adding = moving.get(partitionName({ topic: name, partition }))?.addingReplicas ?? [];
-        const factor = Math.max(1, replicas.filter((id) => !adding.includes(id)).length);
-        return { isr, minIsr: Math.min(minIsrs.get(name) ?? 1, factor) };
-      }),
-    })),
+    voters: quorum.currentVoters.map(({ replicaId }) => replicaId),
+    topics: topics
+      .filter(({ name }) => minIsrs.has(name))
+      .map(({ name, queue, partitions }) => ({
+        name,
+        queue,
+        partitions: partitions.map(({ partition, replicas, isr }) => {
+          const adding = moving.get(partitionName({ topic: name, partition }))?.addingReplicas ?? [];
+          const factor = Math.max(1, replicas.filter((id) => !adding.includes(id)).length);
+          return { isr, minIsr: Math.min(minIsrs.get(name) ?? 1, factor) };
+        }),
+      })),
     isGroup: (id) => groupIds.has(id),
   });
+  const offline = topics.flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === undefined));
+  const advice = offline.length > 0 ? [`Partitions that are already offline: ${offline.length}.`] : [];
+  if (impacts.length === 0) return { impacts, advice };
+  // More replicas help a topic with fewer than three, but "cluster scale" adds none beyond that.
+  const strict = topics.find(({ name, partitions }) =>
+    partitions.some(({ replicas }) => replicas.length >= 3 && (minIsrs.get(name) ?? 1) >= replicas.length),
+  );
+  return {
+    impacts,
+    advice: [...advice, `To tolerate a failure, ${remedy(brokers, lostVoters, strict?.name)}.`],
+  };
 }
 
-/** Returns the `min.insync.replicas` of those topics that still exist and whose configs the caller may read. */
+function remedy(
+  nodes: readonly { readonly isFenced: boolean }[],
+  lostVoters: readonly number[],
+  strictTopic: string | undefined,
+): string {
+  if (nodes.some(({ isFenced }) => isFenced)) return 'restart or replace the nodes that are down';
+  if (lostVoters.length > 0)
+    return `remove voter ${lostVoters.join(', ')}, which lost its disk, and add it again with "odradek quorum"`;
+  if (strictTopic)
+    return `lower min.insync.replicas below the replication factor in topics such as ${strictTopic}`;
+  return `${nodes.length < 3 ? 'grow to three nodes and ' : ''}run "odradek cluster scale"`;
+}
+
+/** Returns the `min.insync.replicas` of those topics that still exist. @throws KafkaError if one cannot be read */
 export async function fetchMinIsrs(
   cluster: Cluster,
   topics: readonly string[],
@@ -59,8 +110,14 @@ export async function fetchMinIsrs(
     const { results } = await new AdminCalls(cluster, {}).retry(() =>
       cluster.sendHedged(DescribeConfigs, request),
     );
-    for (const { resourceName, configs } of results)
+    for (const { resourceName, configs, errorCode, errorMessage } of results) {
+      if (errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION) continue;
+      check({
+        errorCode,
+        errorMessage: `cannot read the configs of topic ${resourceName}${errorMessage ? `: ${errorMessage}` : ''}`,
+      });
       if (configs[0]) found.set(resourceName, Number(configs[0].value));
+    }
   }
   return found;
 }

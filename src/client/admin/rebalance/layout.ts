@@ -22,6 +22,8 @@ export interface PlacedPartition {
   /** The queue whose jobs of high or low priority the topic holds. */
   readonly priorityOf?: string | undefined;
   readonly isOffline?: boolean;
+  /** The further replicas that remain until a move in progress completes. */
+  readonly removing?: readonly number[] | undefined;
 }
 
 /** A partition whose replicas are being planned. */
@@ -40,7 +42,7 @@ interface FailureDomain {
 /** The penalty for sharing a machine. It outweighs any number of replicas that share a rack. */
 const SAME_MACHINE = 1000;
 
-function domainOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): FailureDomain {
+export function domainOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): FailureDomain {
   return { rack, machine: JSON.stringify(machine === null ? id : [rack, machine]) };
 }
 

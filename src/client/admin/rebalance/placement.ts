@@ -3,7 +3,7 @@
 import { ClientError } from '../../errors.ts';
 import { partitionName } from '../../topic-partition.ts';
 import { fetchBrokerLogs } from '../health/cluster-health.ts';
-import { ReplicaLogs } from '../health/partition-health.ts';
+import { type BrokerLogs, ReplicaLogs } from '../health/partition-health.ts';
 import type { PlannedReassignment } from '../operation-types.ts';
 import type { AdminRequests } from '../requests.ts';
 import type { OngoingReassignment } from '../types.ts';
@@ -13,6 +13,7 @@ import { drain, type Move, rebalance } from './plan.ts';
 export interface Placement {
   readonly hosts: readonly Host[];
   readonly partitions: readonly PlacedPartition[];
+  readonly logs: BrokerLogs;
 }
 
 export async function planRebalance(admin: AdminRequests): Promise<PlannedReassignment[]> {
@@ -21,7 +22,7 @@ export async function planRebalance(admin: AdminRequests): Promise<PlannedReassi
 }
 
 export async function planDrain(admin: AdminRequests, broker: number): Promise<PlannedReassignment[]> {
-  const { hosts, partitions } = await readPlacement(admin);
+  const { hosts, partitions } = await readPlacement(admin, (id) => id !== broker);
   if (!hosts.some(({ id }) => id === broker))
     throw new ClientError('INVALID_CONFIG', `planDrain: there is no broker ${JSON.stringify(broker)}`);
   return drain(partitions, hosts, broker).map(toReassignment);
@@ -36,8 +37,12 @@ export function toReassignment({ from, replicas }: Move): PlannedReassignment {
 /**
  * Reads the brokers and the replicas of every partition. Reassignments in progress are treated as complete,
  * so that a plan does not move the same partition twice.
+ * @param mustRespond selects the running brokers without whose sizes and drain state the plan would be wrong
  */
-export async function readPlacement(admin: AdminRequests): Promise<Placement> {
+export async function readPlacement(
+  admin: AdminRequests,
+  mustRespond: (id: number) => boolean = () => true,
+): Promise<Placement> {
   const [cluster, listed, ongoing] = await Promise.all([
     admin.describeCluster(),
     admin.describeTopics(null),
@@ -45,11 +50,14 @@ export async function readPlacement(admin: AdminRequests): Promise<Placement> {
   ]);
   const topics = listed.filter(({ isInternal }) => !isInternal).sort((a, b) => (a.name < b.name ? -1 : 1));
   const tracked = new Set(topics.flatMap(({ name, queue }) => (name === `${queue}.status` ? queue : [])));
-  const sizes = await fetchBrokerLogs(admin, cluster);
+  const sizes = new Map(await fetchBrokerLogs(admin, cluster));
+  for (const { id, isFenced } of cluster.brokers)
+    if (!isFenced && !sizes.has(id) && mustRespond(id)) sizes.set(id, await admin.describeLogDirs(id, null));
   const logs = new ReplicaLogs(sizes);
   const isCordoned = (id: number) => sizes.get(id)?.some((dir) => dir.isCordoned) ?? false;
   const inProgress = new Map(ongoing.map((each) => [partitionName(each), each]));
   return {
+    logs: sizes,
     hosts: cluster.brokers.map(({ id, rack, machine, isFenced }) => ({
       id,
       rack,
@@ -65,7 +73,10 @@ export async function readPlacement(admin: AdminRequests): Promise<Placement> {
         ownsQueue: partition === 0 && topic === (tracked.has(queue) ? `${queue}.status` : queue),
         priorityOf: topic === `${queue}.high` || topic === `${queue}.low` ? queue : undefined,
         isOffline: leader === undefined,
-        sizeBytes: logs.find(topic, partition, leader)?.sizeBytes ?? 0,
+        sizeBytes:
+          logs.find(topic, partition, leader)?.sizeBytes ??
+          Math.max(...replicas.map((id) => logs.find(topic, partition, id)?.sizeBytes ?? 0)),
+        removing: inProgress.get(partitionName({ topic, partition }))?.removingReplicas,
         replicas: withoutLeaving(replicas, inProgress.get(partitionName({ topic, partition }))),
       })),
     ),

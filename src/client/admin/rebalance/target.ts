@@ -6,6 +6,7 @@
 import { KafkaError } from '../../../protocol/errors.ts';
 import { type Host, machineCount, type PlacedPartition } from './layout.ts';
 import { afterMoves, changeFactor, drain, type Move, movesBetween, rebalance } from './plan.ts';
+import { resizeVoters, targetVoters } from './voters.ts';
 
 export const DEFAULT_FACTOR = 'default.replication.factor';
 export const MIN_ISR = 'min.insync.replicas';
@@ -59,10 +60,10 @@ export function planScale(state: ClusterState, target: Target, balances = true):
   const moves = movesBetween(partitions, balances ? afterMoves(copied, rebalance(copied, hosts)) : copied);
   const minIsrOf: MinIsrRule = (value, isLowered) =>
     target.minIsr ?? Math.max(usualMinIsr(factor), isLowered ? withSpare(value, factor) : value);
-  const voters = target.voters ?? Math.max(state.voters.length, machines >= 5 ? 5 : machines >= 3 ? 3 : 1);
+  const defaultFactor = target.factor ?? Math.max(factor, ...state.defaults.map((each) => each.factor));
   return {
-    voters: chooseVoters(state.voters, hosts, voters),
-    defaults: changedDefaults(state, factor, minIsrOf),
+    voters: targetVoters(state.voters, hosts, target.voters),
+    defaults: changedDefaults(state, defaultFactor, minIsrOf),
     moves: possible(moves, hosts),
     minIsrs: changedMinIsrs(state, moves, minIsrOf),
   };
@@ -95,14 +96,27 @@ export function planRemoval(
 
   const isAbove = ({ replicas }: PlacedPartition): boolean => replicas.length > factorMax;
   const lowered = afterMoves(partitions, changeFactor(partitions, hosts, isAbove, factorMax));
-  const moves = movesBetween(partitions, afterMoves(lowered, drain(lowered, hosts, ...leaving)));
+  const drained = afterMoves(lowered, drain(lowered, hosts, ...leaving));
+  const moves = movesBetween(partitions, drained);
+  // A node keeps its replica until the move that removes it completes, so that move must be possible too.
+  const ongoing = drained.filter(({ removing }) => removing?.some((id) => leaving.includes(id)));
+  possible(
+    ongoing.map((from) => ({ from, replicas: from.replicas })),
+    hosts,
+  );
   const minIsrOf: MinIsrRule = (value, isLowered) => (isLowered ? withSpare(value, factorMax) : value);
   const staying = state.voters.filter((id) => !leaving.includes(id));
-  const seats = Math.min(state.voters.length, machineCount(usable));
+  const candidates = new Set([...staying, ...usable.map(({ id }) => id)]);
+  const seats = Math.min(state.voters.length, candidates.size);
   // A voter that makes the number even would tolerate no further failure.
-  const voters = Math.max(staying.length, seats % 2 === 0 ? seats - 1 : seats);
+  const voters = resizeVoters(staying, hosts, Math.max(staying.length, seats % 2 === 0 ? seats - 1 : seats));
+  const down = voters.filter((voter) => !hosts.some(({ id, isDown }) => id === voter && !isDown));
+  if (down.length >= voters.length / 2)
+    throw impossible(
+      `the voters ${voters.join(', ')} would have no majority while node ${down.join(', ')} is down: start that node, or remove it too`,
+    );
   return {
-    voters: chooseVoters(staying, hosts, voters),
+    voters,
     defaults: defaultFactor > factorMax ? changedDefaults(state, factorMax, minIsrOf) : {},
     moves: possible(moves, hosts),
     minIsrs: changedMinIsrs(state, moves, minIsrOf),
@@ -117,10 +131,14 @@ const usualMinIsr = (factor: number): number => (factor >= USUAL_FACTOR ? 2 : 1)
 const withSpare = (minIsr: number, factor: number): number => Math.max(1, Math.min(minIsr, factor - 1));
 const impossible = (reason: string): KafkaError => new KafkaError('INVALID_REPLICA_ASSIGNMENT', reason);
 
-/** Voters are spread over racks and machines like the replicas of a partition. */
-function chooseVoters(voters: readonly number[], hosts: readonly Host[], count: number): number[] {
-  const quorum = { topic: '__cluster_metadata', partition: 0, replicas: voters, sizeBytes: 0 };
-  return (changeFactor([quorum], hosts, () => true, count)[0] ?? quorum).replicas.toSorted((a, b) => a - b);
+/** Returns the topics that gain replicas, but whose minimum then requires all of them. The old factor had capped it. */
+export function topicsWithoutSpare(state: ClusterState, { moves, minIsrs }: ClusterPlan): string[] {
+  const planned = new Map([...state.minIsrs, ...minIsrs.map(({ topic, to }) => [topic, to] as const)]);
+  const strict = moves.filter(
+    ({ from, replicas }) =>
+      replicas.length > from.replicas.length && (planned.get(from.topic) ?? 1) >= replicas.length,
+  );
+  return [...new Set(strict.map(({ from }) => from.topic))];
 }
 
 function changedDefaults(
@@ -158,7 +176,7 @@ function possible(moves: readonly Move[], hosts: readonly Host[]): readonly Move
     const name = `${from.topic}-${from.partition}`;
     if (from.isOffline)
       throw impossible(
-        `${name} has no leader from which to copy it: start node ${from.replicas.join(' or ')}, or delete the topic`,
+        `${name} has no leader from which to copy it: start node ${[...(from.removing ?? []), ...from.replicas].join(' or ')}, or delete the topic`,
       );
     const down = hosts.find(({ id, isDown }) => isDown && replicas.includes(id));
     if (down)

@@ -1,0 +1,94 @@
+/** The steps of `cluster scale` and `cluster remove`, and the report on failures. */
+import { afterEach, expect, test, vi } from 'vitest';
+import type { Connection } from '../../src/cli/connection.ts';
+import { awaitMoves, COPY_RATE, MEBIBYTE } from '../../src/cli/execute-reassignments.ts';
+import { tryUnregister } from '../../src/cli/scale/removal.ts';
+import { Throttle } from '../../src/cli/scale/throttle.ts';
+import { describeFailureImpacts } from '../../src/client/admin/health/redundancy.ts';
+import { readPlacement, toReassignment } from '../../src/client/admin/rebalance/placement.ts';
+import { ERROR_CODE, KafkaError } from '../../src/protocol/errors.ts';
+import { startCluster } from '../../src/testing/index.ts';
+import { addNodes } from '../testing/added-nodes.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+test('a cluster that has gained a node', async () => {
+  await using cluster = await startCluster({ topics: ['a'] });
+  const [second] = await addNodes(cluster, 2);
+  const admin = cluster.client().admin();
+
+  // Both operands of the alert OdradekSinglePointOfFailure have their firing values.
+  const sum = async (name: string) =>
+    (await (await fetch(`${cluster.node(1).url.replace('ws', 'http')}/metrics`)).text())
+      .split('\n')
+      .filter((line) => line.startsWith(`odradek_controller_${name}{`))
+      .reduce((total, line) => total + Number(line.split(' ').at(-1)), 0);
+  expect([await sum('failure_impact'), await sum('brokers')]).toEqual([2, 2]);
+
+  await expect(tryUnregister(admin, 1)).rejects.toThrow(/still needed.*replica of a/);
+  expect(await tryUnregister(admin, 2)).toBe(false);
+  vi.spyOn(admin, 'unregisterBroker').mockRejectedValueOnce(
+    new KafkaError('INVALID_REQUEST', 'broker 2 has a replica of ~deleted.a; run'),
+  );
+  await expect(tryUnregister(admin, 2)).rejects.toThrow('~deleted.a cannot be moved');
+
+  const { hosts, partitions } = await readPlacement(admin);
+  const rates = () =>
+    Promise.all(hosts.map(async (host) => (await Throttle.read(admin, [host], undefined)).rate));
+  await admin.alterConfigs({ broker: 1 }, { [COPY_RATE]: 7 * MEBIBYTE });
+  for (const wanted of [undefined, 5]) {
+    const throttle = await Throttle.read(admin, hosts, wanted);
+    await throttle.apply();
+    await expect.poll(rates).toEqual([wanted ?? 7, wanted ?? 100]);
+    await throttle.restore();
+    await expect.poll(rates).toEqual([7, 100]);
+  }
+
+  // A node that misses the short timeout is still seen as drained.
+  await admin.alterConfigs({ broker: 1 }, { 'cordoned.log.dirs': '*' });
+  vi.spyOn(admin, 'bestEffort').mockResolvedValue(undefined);
+  expect((await readPlacement(admin)).hosts).toContainEqual(
+    expect.objectContaining({ id: 1, acceptsReplicas: false }),
+  );
+
+  await second.stop();
+  const moves = [toReassignment({ from: partitions[0], replicas: [1, 2] })];
+  expect((await admin.alterPartitionReassignments(moves))[0].error).toBeUndefined();
+  const options = { json: true, 'dry-run': false, throttle: undefined, downMsMax: 0 };
+  await expect(
+    awaitMoves({ admin } as Connection, moves, options, new AbortController().signal),
+  ).rejects.toThrow('node 2, which is down');
+});
+
+test('the report is green only if the cluster tolerates a failure', async () => {
+  await using cluster = await startCluster({ nodes: 3, topics: ['a'] });
+  const client = cluster.client();
+  const admin = client.admin();
+  const advice = async () => (await describeFailureImpacts(admin, client.internalCluster())).advice.join();
+  await expect.poll(advice).toBe('');
+
+  const [topic] = await admin.describeTopics(['a']);
+  vi.spyOn(admin, 'describeTopics').mockResolvedValueOnce([
+    { ...topic, partitions: [{ ...topic.partitions[0], leader: undefined, isr: [] }] },
+  ]);
+  expect(await advice()).toContain('already offline: 1');
+
+  const quorum = await admin.describeQuorum();
+  vi.spyOn(admin, 'bestEffort').mockResolvedValueOnce({
+    ...quorum,
+    observers: quorum.currentVoters.slice(2),
+  });
+  expect(await advice()).toContain('lost its disk');
+
+  await admin.alterConfigs('a', { 'min.insync.replicas': 3 });
+  await expect.poll(advice).toContain('lower min.insync.replicas');
+
+  const denied = cluster.client().internalCluster();
+  vi.spyOn(denied, 'sendHedged').mockResolvedValue({
+    results: [{ resourceName: 'a', configs: [], errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED }],
+  });
+  expect(await describeFailureImpacts(admin, denied)).toEqual({
+    impacts: null,
+    advice: [expect.stringContaining('configs of topic a')],
+  });
+});
