@@ -111,7 +111,10 @@ test('users, ACLs, quotas and configs are restored, and existing ones are kept',
     await machine.client({ username: 'root', password: 'new password' }).admin().describeCluster();
   });
   await inCluster({ store }, async ({ plan, restore }) => {
-    expect((await plan()).warnings).toEqual([expect.stringContaining('The ACLs are not restored')]);
+    expect((await plan()).warnings).toEqual([
+      expect.stringContaining('default.replication.factor'),
+      expect.stringContaining('The ACLs are not restored'),
+    ]);
     await restore();
   });
 });
