@@ -10,7 +10,7 @@ const KINDS = ['quorum', 'schemas', 'queue', 'application', 'source', 'http', 't
 type Kind = (typeof KINDS)[number];
 
 /** Something that a user knows, which may consist of several topics. The name is empty if a cluster has only one. */
-export interface Affected {
+interface Affected {
   readonly kind: Kind;
   readonly name: string;
 }
