@@ -60,6 +60,7 @@ export function changePartition(
     after.reassignment === before.reassignment &&
     sameSet(after.isr, before.isr) &&
     sameSet(after.elr, before.elr) &&
+    after.replicas.length === before.replicas.length &&
     after.replicas.every((id, i) => id === before.replicas[i]);
   return isSame ? undefined : partitionRecord(before, after);
 }

@@ -70,6 +70,14 @@ describe('a reassignment', () => {
     expect(h.partition()).toMatchObject({ replicas: [3, 1], leader: 1, leaderEpoch: 1 });
   });
 
+  test('removes a last replica that is out of sync', async () => {
+    const { h, brokers } = await four();
+    const [a, b] = brokers;
+    await h.alterIsr(a, [a, b]);
+    await move(h, [1, 2]);
+    expect(h.partition()).toMatchObject({ replicas: [1, 2], reassignment: null });
+  });
+
   test('restores the original replicas and their order when it is cancelled', async () => {
     const { h, brokers } = await four([3, 1]);
     const [a, , c, d] = brokers;
