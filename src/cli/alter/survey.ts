@@ -186,7 +186,7 @@ class Survey {
     const partition = this.#ends.findIndex((end, each) => end > this.#starts[each]);
     if (partition < 0) return [];
     const { topic } = this.#change;
-    const consumer = this.#client.consumer({ from: 'earliest' });
+    const consumer = this.#client.consumer({ from: 'earliest', isolationLevel: 'read_uncommitted' });
     try {
       await consumer.assign([{ topic, partition }], { timeoutMs: REQUEST_TIMEOUT_MS });
       consumer.seek({

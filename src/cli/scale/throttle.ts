@@ -59,7 +59,9 @@ export class Throttle {
     for (const { broker, own, isChanged } of this.#limits) {
       if (this.#isApplied && isChanged) await this.#admin.alterConfigs({ broker }, { [COPY_RATE]: own });
       if (own !== null)
-        note(`node ${broker} keeps its earlier ${COPY_RATE}=${own}; "odradek cluster configs" can delete it`);
+        note(
+          `node ${broker} keeps its earlier ${COPY_RATE}=${own}; to delete it, run "odradek cluster configs --node ${broker} ${COPY_RATE}="`,
+        );
     }
   }
 }

@@ -200,7 +200,7 @@ export class Instance {
         case STREAMS_STATUS.incorrectlyPartitionedTopics: {
           const hasTables = this.#context.topology.subtopologies.some(({ tables }) => tables.length > 0);
           const caveat = hasTables ? `. If the topic of a table has grown, ${GROWN_TABLE_ADVICE}` : '';
-          const message = `a partition count has changed (${statusDetail}), so keys no longer match their state; ${resetAdvice(settings.applicationId)}${caveat}`;
+          const message = `a partition count has changed, so keys no longer match their state; ${resetAdvice(settings.applicationId)}${caveat}. Do not alter the internal topics (${statusDetail})`;
           this.#fail(new StreamsError('INCORRECT_PARTITIONS', message));
           break;
         }

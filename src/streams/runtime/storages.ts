@@ -105,7 +105,7 @@ export async function openStorage({
     if (usage) telemetry.info({ directory: usage.directory, bytes: usage.bytes }, 'The state is on disk');
     for (const problem of opened?.problems ?? [])
       telemetry.warn(
-        { reason: reasonOf(problem) },
+        { directory: usage?.directory, reason: reasonOf(problem) },
         'The files of a store are unusable, so it is restored from its changelog',
       );
     return opened;

@@ -86,7 +86,8 @@ function remedy(
   lostVoters: readonly number[],
   strictTopic: string | undefined,
 ): string {
-  if (nodes.some(({ isFenced }) => isFenced)) return 'restart or replace the nodes that are down';
+  if (nodes.some(({ isFenced }) => isFenced))
+    return 'restart or replace the nodes that are down, and then run "odradek cluster scale"';
   if (lostVoters.length > 0)
     return `remove voter ${lostVoters.join(', ')}, which lost its disk, and add it again with "odradek quorum"`;
   if (strictTopic)

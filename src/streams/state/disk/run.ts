@@ -197,7 +197,9 @@ export class Run {
   #read([position, length, checksum]: Pointer): Uint8Array {
     const bytes = this.file.read(position, length);
     if (crc32c(bytes) === checksum) return bytes;
-    throw new CorruptionError(`run ${this.info.id} has a wrong checksum at position ${position}`);
+    throw new CorruptionError(
+      `the state file ${this.info.id}.run has a wrong checksum at position ${position}`,
+    );
   }
 }
 

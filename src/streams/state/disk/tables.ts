@@ -1,5 +1,6 @@
 /** The tables in the state directory of an instance. Start reading here; docs/internals/streams.md has the design. */
 
+import { asError } from '../../../platform/as-error.ts';
 import type { CacheFiles } from '../../../platform/disk/cache-files.ts';
 import { inflateText } from '../../../platform/text/deflated-text.ts';
 import { ReadCache } from './read-cache.ts';
@@ -76,8 +77,7 @@ export class DiskTables {
     let table: Table | undefined;
     try {
       const manifest: Manifest = JSON.parse(inflateText(this.#host.files.readAll(file)));
-      if (manifest.version !== FORMAT_VERSION)
-        throw new Error(`${file} has format version ${manifest.version}`);
+      if (manifest.version !== FORMAT_VERSION) throw new Error(`it has format version ${manifest.version}`);
       // A power failure can undo the removal of a file.
       if (this.#tables.has(manifest.name)) return [];
       table = new Table(this.#host, manifest.name, file);
@@ -86,7 +86,7 @@ export class DiskTables {
       return [file, ...manifest.runs.map(({ id }) => runFileOf(id))];
     } catch (error) {
       table?.close();
-      this.problems.push(error);
+      this.problems.push(new Error(`${file}: ${asError(error).message}`));
       return [];
     }
   }
