@@ -53,7 +53,11 @@ test.skipIf(!chromium || !hasPostgres)(
     const page = await (await browser.newContext({ ignoreHTTPSErrors: true })).newPage();
     const errors: Error[] = [];
     page.on('pageerror', (error) => errors.push(error));
-    const open = () => expect.poll(() => page.goto(shop).then(() => true, String)).toBe(true);
+    const open = async () => {
+      // A navigation that has failed can interrupt the next one, so the browser waits until the server is up.
+      await expect.poll(() => fetch(shop).then(({ ok }) => ok, String)).toBe(true);
+      await page.goto(shop);
+    };
     const shown = () => page.locator('main').textContent();
     async function order(id: number, total: string): Promise<void> {
       // The progress bar shows for under a second, so polling could miss it.
