@@ -1,7 +1,7 @@
 /** The growth of logs, of the cluster's metadata, and of what reads them. */
 import assert from 'node:assert/strict';
 import { string } from '../../../src/client/node.ts';
-import { last, streams, sum } from '../../../src/streams/index.ts';
+import { inMemory, last, streams, sum } from '../../../src/streams/index.ts';
 import { type Case, concurrently, countOf, inBatches, range, type Trial, until, VALUE } from './trial.ts';
 
 const COMPACTED = { 'cleanup.policy': 'compact' };
@@ -159,7 +159,7 @@ export const LOG_CASES: Readonly<Record<string, Case>> = {
       }));
       /** Starts without local state, and commits each update of the keys by itself. */
       const update = async (times: number) => {
-        const app = streams(client, { applicationId: 'app', commitIntervalMs: 20 });
+        const app = streams(client, { applicationId: 'app', commitIntervalMs: 20, storage: inMemory() });
         app.stream('events').groupByKey().aggregate('newest', last());
         const running = app.run();
         for (const n of range(times, 1)) {
