@@ -3,16 +3,41 @@
  * `protocol/` and `platform/`.
  */
 
-/** The identity of a caller, written as `User:alice` in Kafka. */
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+
+/** What a caller authenticated with. Its sessions end with it. */
+export interface Credential {
+  /** Such as `password`, `token` or `certificate`. */
+  readonly kind: string;
+  /** Distinguishes the passwords of a user. It is no secret. */
+  readonly id?: string;
+  /** The wall-clock time at which it was issued. If set, ending the principal's sessions later also revokes it. */
+  readonly issuedAtMs?: number;
+  /** Returns why it is no longer valid. It is called for every request, so it must be cheap. */
+  endedBy?(image: MetadataImage): string | undefined;
+}
+
+/**
+ * The identity of a caller, written as `User:alice` in Kafka. The name of a token issuer is part of the type, as in
+ * `User@staff:alice`. No caller chooses its type, so no name can reach into another namespace.
+ */
 export interface Principal {
   readonly type: string;
   readonly name: string;
   /** The claims of the caller's token, for ACLs with key patterns. They must not be logged. */
   readonly claims?: ReadonlyMap<string, unknown>;
+  /** The groups of the caller's token, such as `Group@staff:support`. */
+  readonly groups?: readonly string[];
+  /** True if the issuer is limited to end users, to whom only grants with a key pattern apply. */
+  readonly isEndUser?: true;
+  readonly credential?: Credential;
 }
 
 /** The principal type of users, including anonymous clients. */
 export const USER = 'User';
+export const GROUP = 'Group';
+/** The name that `security.oauthBearer` has as an issuer in the edition. */
+export const DEFAULT_ISSUER = 'oauth';
 /** The principal type of nodes, and of any caller that knows the cluster secret. It has full access. */
 export const NODE = 'Node';
 /**
@@ -25,3 +50,39 @@ export const CLUSTER_SECRET = 'ODRADEK-CLUSTER-SECRET';
 export const ANONYMOUS: Principal = { type: USER, name: 'ANONYMOUS' };
 
 export const principalText = ({ type, name }: Principal): string => `${type}:${name}`;
+
+/** Returns the type of the users or groups of an issuer. */
+export const typeAt = (type: string, issuer: string | undefined): string =>
+  issuer === undefined ? type : `${type}@${issuer}`;
+
+/** Returns the wildcards that cover a principal. The last one is `User:*`. */
+export const wildcardsOf = ({ type }: Principal): string[] =>
+  type === USER ? ['User:*'] : [`${type}:*`, 'User:*'];
+
+/** True for `User:*`, and for the wildcard of an issuer. */
+export const isWildcard = (text: string): boolean => /^User(@[^:]+)?:\*$/.test(text);
+
+/** Whether the key patterns of `User:*` apply. Two issuers can give the same `sub` to different people. */
+export const sharesKeysOfUsers = ({ type }: Principal): boolean =>
+  type === USER || type === typeAt(USER, DEFAULT_ISSUER);
+
+/** Returns the user name under which quotas apply: `alice`, or `User@staff:alice`, which no plain user can have. */
+export const quotaUserOf = (principal: Principal): string =>
+  principal.type.includes('@') || /^(User:)*User@[^:]+:/.test(principal.name)
+    ? principalText(principal)
+    : principal.name;
+
+/** Returns a text from which `parsePrincipal` restores all that ACLs without key patterns depend on. */
+export function storedPrincipal(principal: Principal): string {
+  const { type, name, groups, isEndUser } = principal;
+  return groups?.length || isEndUser
+    ? JSON.stringify({ type, name, groups, isEndUser })
+    : principalText(principal);
+}
+
+/** Parses the result of `principalText` or `storedPrincipal`. */
+export function parsePrincipal(text: string): Principal {
+  if (text.startsWith('{')) return JSON.parse(text);
+  const [type = '', name = ''] = text.split(/:(.*)/s);
+  return { type, name };
+}
