@@ -33,20 +33,12 @@ export class Draft {
   pushAll(records: readonly MetadataRecord[]): void {
     if (records.length === 0) return;
     for (const record of records) this.records.push(record);
-    this.image = withRecords(this.image, records, this.base.index + 1);
+    this.image = this.image.applyPart(records, this.base.index + 1);
   }
 
   note(fields: object, message: string, level: Note['level'] = 'info'): void {
     this.notes.push({ fields, message, level });
   }
-}
-
-/**
- * Applies records to the image as part of log entry `index`. The image may already be at that index from
- * earlier records of the same entry, so its index is set back by one first.
- */
-function withRecords(image: MetadataImage, records: readonly MetadataRecord[], index: number): MetadataImage {
-  return image.at(index - 1).apply(records, index);
 }
 
 /**

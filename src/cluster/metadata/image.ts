@@ -122,11 +122,17 @@ export class MetadataImage extends WithFields {
    */
   apply(records: readonly MetadataRecord[], index: number): MetadataImage {
     assert(index > this.index, 'metadata entries are applied in order', { index, imageIndex: this.index });
+    return this.applyPart(records, index);
+  }
+
+  /** Applies some records of entry `index`. The image may already have the earlier records of that entry. */
+  applyPart(records: readonly MetadataRecord[], index: number): MetadataImage {
     const entry = new Entry(index);
-    const state = { ...this, index };
+    // A copy costs kilobytes, and a request can apply 100,000 records one by one, so this is the only copy.
+    const next = Object.assign(new MetadataImage(this), { index });
     for (const record of records)
-      for (const apply of APPLY.get(record.type) ?? []) Object.assign(state, apply(state, record, entry));
-    return new MetadataImage(state);
+      for (const apply of APPLY.get(record.type) ?? []) Object.assign(next, apply(next, record, entry));
+    return next;
   }
 }
 
