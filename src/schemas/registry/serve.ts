@@ -6,6 +6,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Dialer, HttpRequest, HttpResponse, Listener, Platform } from '../../platform/ports.ts';
 import { addressText } from '../../platform/text/address.ts';
+import { registryActionOf } from '../../protocol/actions.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
 import type { HttpRouter } from '../../transport/http/http-router.ts';
 import type { HttpListenOptions } from '../../transport/rpc/rpc-server.ts';
@@ -118,7 +119,8 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   const handleRequest = inCluster(node, async (sent) => {
     const request = { ...sent, url: withoutLastSlash(sent.url) };
     const execute = async () => (await registry()).handleRequest(request);
-    if (!isRead(request)) return node.httpAccess.change(request, WRITE, execute, asRegistryError);
+    if (registryActionOf(request) !== 'view')
+      return node.httpAccess.change(request, WRITE, execute, asRegistryError);
     const rejection = await node.httpAccess.rejection(request, 'read', 'topic', TOPIC);
     return rejection ? asRegistryError(rejection) : execute();
   });
@@ -204,12 +206,6 @@ function selfDialer(network: Dialer, advertised: string, bound: string, certifie
  * Confluent's registry ignores it.
  */
 const withoutLastSlash = (url: string): string => url.replace(/(?<=.)\/(?=\?|$)/, '');
-
-/** Schema lookups and compatibility checks are the only read-only POST requests. */
-const READ_ONLY_POSTS = /^(\/contexts\/[^/]+)?\/(subjects\/[^/]+|compatibility\/.+)$/;
-
-const isRead = ({ method, url }: HttpRequest): boolean =>
-  /^(GET|HEAD)$/.test(method) || (method === 'POST' && READ_ONLY_POSTS.test(url.split('?', 1)[0] ?? ''));
 
 /** Replaces a wildcard listen address with the loopback address. */
 const reachable = (host: string) => ({ '0.0.0.0': '127.0.0.1', '::': '::1' })[host] ?? host;

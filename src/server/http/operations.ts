@@ -1,6 +1,7 @@
 /** The operations of the HTTP API. Routing, the check of query parameters and the OpenAPI document use this list. */
 
 import type { HttpResponse } from '../../platform/ports.ts';
+import type { CallAction } from '../../protocol/actions.ts';
 import { BYTES_TYPE, JSON_TYPE, LINES_TYPES } from './body.ts';
 import { EVENTS_TYPE, followEvents } from './events.ts';
 import type { Call } from './host.ts';
@@ -20,6 +21,8 @@ export interface Operation {
   readonly id: string;
   readonly method: 'GET' | 'POST';
   readonly path: string;
+  /** An operation with another action would need an audit line. */
+  readonly action: Extract<CallAction, 'add' | 'view'>;
   /**
    * The permission that the caller needs on the topic or queue in the path, for at least some keys. It is checked
    * before `handle` runs. The keys, schemas and further topics that a request names are checked as they are read.
@@ -43,6 +46,7 @@ const LOOKUP = ['key', 'keyBase64', 'format', 'isolation'] as const;
 const READING = ['from', 'last', 'partition', 'offset', 'cursor', 'keyPrefix', ...LOOKUP] as const;
 const V2 = {
   method: 'POST',
+  action: 'add',
   access: 'write',
   request: forTypes(V2_REQUEST_TYPES, ref('V2Request')),
   response: forTypes([V2_TYPE, JSON_TYPE], ref('V2Response')),
@@ -54,6 +58,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'produceRecords',
     method: 'POST',
     path: '/v1/topics/{topic}/records',
+    action: 'add',
     access: 'write',
     summary: 'Produce records with keys, values and headers',
     query: SCHEMAS,
@@ -65,6 +70,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'produceValues',
     method: 'POST',
     path: '/v1/topics/{topic}/values',
+    action: 'add',
     access: 'write',
     summary: 'Produce the body as one value, or each line as a value',
     query: ['key', 'keyField', 'partition', ...SCHEMAS],
@@ -76,6 +82,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'produceWebhook',
     method: 'POST',
     path: '/v1/topics/{topic}/webhook',
+    action: 'add',
     access: 'write',
     summary: 'Produce the exact bytes of the body, with some of the request headers',
     query: ['key', 'keyHeader', 'header', 'partition', 'credentials'],
@@ -87,6 +94,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'getLatest',
     method: 'GET',
     path: '/v1/topics/{topic}/latest',
+    action: 'view',
     access: 'read',
     summary: 'Get the latest record of a key',
     query: LOOKUP,
@@ -97,6 +105,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'getHistory',
     method: 'GET',
     path: '/v1/topics/{topic}/history',
+    action: 'view',
     access: 'read',
     summary: 'Get the last records of a key, oldest first',
     query: [...LOOKUP, 'last'],
@@ -107,6 +116,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'readRecords',
     method: 'GET',
     path: '/v1/topics/{topic}/records',
+    action: 'view',
     access: 'read',
     summary: 'Read a range of records, or wait for new ones',
     query: [...READING, 'endOffset', 'limit', 'waitMs'],
@@ -117,6 +127,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'followEvents',
     method: 'GET',
     path: '/v1/topics/{topic}/events',
+    action: 'view',
     access: 'read',
     summary: 'Follow a topic with Server-Sent Events',
     query: [...READING, 'positions'],
@@ -133,6 +144,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'addJobs',
     method: 'POST',
     path: '/v1/queues/{queue}/jobs',
+    action: 'add',
     access: 'write',
     summary: 'Add jobs to a queue',
     query: VALUE_SCHEMA,
@@ -151,6 +163,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'listClustersV3',
     method: 'GET',
     path: '/v3/clusters',
+    action: 'view',
     access: 'authenticated',
     summary: 'REST Proxy v3: get the cluster id',
     response: { [JSON_TYPE]: ref('V3Clusters') },
@@ -160,6 +173,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'produceV3',
     method: 'POST',
     path: '/v3/clusters/{cluster}/topics/{topic}/records',
+    action: 'add',
     access: 'write',
     summary: 'REST Proxy v3: produce one record, or a stream of concatenated records',
     request: { [JSON_TYPE]: ref('V3Record') },
@@ -170,6 +184,7 @@ export const OPERATIONS: readonly Operation[] = [
     id: 'produceBatchV3',
     method: 'POST',
     path: '/v3/clusters/{cluster}/topics/{topic}/records:batch',
+    action: 'add',
     access: 'write',
     summary: 'REST Proxy v3: produce a batch of records',
     request: { [JSON_TYPE]: ref('V3Batch') },
