@@ -315,6 +315,12 @@ export const configSchema = z
       .describe(
         "If false, deleting a topic or a queue, and restoring over a topic, fail with TOPIC_DELETION_DISABLED. Set the same value on every node. Equivalent to Kafka's `delete.topic.enable`.",
       ),
+    erasureDeadlineMs: ms(0, 365 * 24 * 3600 * 1000)
+      .refine((value) => value === 0 || value >= 1000, 'must be 0 (no deadline) or at least 1000')
+      .optional()
+      .describe(
+        'The time after which deleted, purged or replaced data is [in no file of this node](retention.md#when-records-are-erased). With edition 2027, the default is seven days. Otherwise it is 0, which sets no deadline. Set the same value on every node, and on a standby.',
+      ),
     autoLeaderRebalance: flag
       .default(true)
       .describe(

@@ -37,6 +37,12 @@ export const SERVER_METRICS = {
     help: '1 if the node is ready to serve requests, otherwise 0; /readyz reports what it is waiting for',
     worry: 'it stays 0',
   },
+  erasureOverdue: {
+    name: 'odradek_erasure_overdue',
+    type: 'gauge',
+    help: 'Partitions and other stores of this node that may hold deleted data after erasureDeadlineMs; the log names them, with the reason',
+    worry: 'it is above 0',
+  },
   memoryBudget: {
     name: 'odradek_memory_budget_bytes',
     type: 'gauge',

@@ -13,6 +13,7 @@ import { frozenAppendError } from '../cluster/metadata/sections/freezes.ts';
 import { tooOld } from '../cluster/raft/errors.ts';
 import { RaftNode } from '../cluster/raft/raft-node.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
+import type { Erasure } from '../platform/erasure.ts';
 import { type LoggerName, LogLevels } from '../platform/logging/log-levels.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -46,6 +47,7 @@ import { brokerContext } from './broker-context.ts';
 import { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import { ControllerLink } from './controller-link.ts';
+import { ErasureMonitor } from './erasure.ts';
 import { DiskHealth } from './health/disk-health.ts';
 import { PeerProber } from './health/peer-prober.ts';
 import { type Health, healthRoutes } from './health/routes.ts';
@@ -91,6 +93,8 @@ export class OdradekNode {
   readonly subscribers: Subscribers;
   readonly raft: RaftNode;
   readonly logs: LogDirectory;
+  /** The deadline for deleted data, if the node has one. */
+  readonly erasure: Erasure | undefined;
   readonly controller: Controller;
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
@@ -176,6 +180,8 @@ export class OdradekNode {
       logger: platform.logger,
       image: () => this.store.image,
     });
+    const erasureMonitor = new ErasureMonitor(config, this.#ports('storage'));
+    this.erasure = erasureMonitor.erasure;
     this.placeholderSecret = this.#createPlaceholderSecret();
     this.#peers = this.#createPeers();
     this.raft = this.#createRaft();
@@ -292,6 +298,7 @@ export class OdradekNode {
       context.compressor,
       this.#tiering,
       hangingTransactions,
+      erasureMonitor,
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },
       { onApplied: (before, after) => this.#reconfigure(before, after) },
       this.#prober,

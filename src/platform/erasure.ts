@@ -1,0 +1,49 @@
+/** Divides the erasure deadline between the layers that a deletion passes, and describes what has missed it. */
+
+export interface ErasureSchedule {
+  /** After this time, deleted or replaced data must be in no file. */
+  readonly deadlineMs: number;
+  /** The time in which a layer above the log writes its tombstones or advances the log start. */
+  readonly upperLayerMs: number;
+  /** The time in which a deletion reaches the log of a standby. */
+  readonly standbyMs: number;
+  /** The time for which a log collects changes, so that one rewrite erases them all. */
+  readonly batchMs: number;
+  /** The longest time for which a default, such as that of `delete.retention.ms`, keeps data. */
+  readonly holdMs: number;
+  /** The interval at which a layer looks for work. */
+  readonly checkMs: number;
+}
+
+/** Something that may still hold deleted data after the deadline. Both texts are logged, so they name no user data. */
+export interface OverdueErasure {
+  /** For example, `partition orders-3`. */
+  readonly what: string;
+  /** The cause and its remedy. */
+  readonly reason: string;
+}
+
+/** The erasure deadline of a node, for its components. */
+export interface Erasure extends ErasureSchedule {
+  /** Adds to the node's report. `overdue` is called at every check, and returns what is overdue at that time. */
+  watch(overdue: (nowWallMs: number) => Iterable<OverdueErasure>): void;
+}
+
+const CHECK_MS_MAX = 15_000;
+
+/**
+ * The log has five eighths of the deadline. Its longest path is a tombstone's: one batch, a hold for the next backup,
+ * a hold for consumers, half a batch, and a check before each. With seven days, a hold exceeds a day, so that daily
+ * backups and Kafka's default for tombstones are unaffected.
+ */
+export function erasureScheduleOf(deadlineMs: number): ErasureSchedule {
+  const part = (divisor: number): number => Math.floor(deadlineMs / divisor);
+  return {
+    deadlineMs,
+    upperLayerMs: part(4),
+    standbyMs: part(8),
+    batchMs: part(8),
+    holdMs: part(6),
+    checkMs: Math.min(part(64), CHECK_MS_MAX),
+  };
+}
