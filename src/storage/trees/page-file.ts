@@ -9,7 +9,7 @@ import type { Clock, DiskFile } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { PAGE_BYTES, type Page } from './page.ts';
 import type { PageCache } from './page-cache.ts';
-import { PageNumbers } from './page-numbers.ts';
+import { isUsedIn, PageNumbers } from './page-numbers.ts';
 
 /** A read that takes longer than this has missed the operating system's cache. */
 const CACHED_READ_MS_MAX = 0.1;
@@ -17,6 +17,8 @@ const READ_AHEAD_PAGES = 64;
 const WRITE_PAGES_MAX = 256;
 /** A write completes only between two turns of a busy event loop, so scattered pages are written side by side. */
 const WRITES_MAX = 64;
+/** The next checkpoint waits for these writes. */
+const CLEARED_PAGES_MAX = 512;
 /** Spare numbers of dirty pages. Returning each to the bitmap would make it search from there again. */
 const SPARE_NUMBERS_MAX = 64;
 
@@ -221,6 +223,26 @@ export class PageFile {
       this.#readingAhead = undefined;
     });
   }
+}
+
+/**
+ * Overwrites some of the pages from a number on that the durable checkpoint does not use. No other checkpoint may run.
+ * Returns the number at which to continue, or undefined at the end of the file.
+ */
+export async function clearFreePages(
+  file: DiskFile,
+  bitmap: Uint8Array,
+  start: number,
+): Promise<number | undefined> {
+  const end = Math.ceil((await file.size()) / PAGE_BYTES);
+  const free: { number: number }[] = [];
+  let number = start;
+  for (; number < end && free.length < CLEARED_PAGES_MAX; number++)
+    if (!isUsedIn(bitmap, number)) free.push({ number });
+  for (const run of runsOf(free, WRITE_PAGES_MAX))
+    await file.write((run[0]?.number ?? 0) * PAGE_BYTES, [new Uint8Array(run.length * PAGE_BYTES)]);
+  await file.sync();
+  return number < end ? number : undefined;
 }
 
 /** Groups pages that are consecutive in the file. */

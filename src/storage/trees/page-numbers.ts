@@ -47,6 +47,9 @@ export class PageNumbers {
   }
 }
 
+export const isUsedIn = (bits: Uint8Array, number: number): boolean =>
+  ((bits[number >>> 3] ?? 0) & (1 << (number & 7))) !== 0;
+
 function clear(bits: Uint8Array, number: number): void {
   const byte = bits[number >>> 3] ?? 0;
   assert(byte & (1 << (number & 7)), 'a page is freed once');

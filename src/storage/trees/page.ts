@@ -60,9 +60,15 @@ export class Page {
     this.#cellsStart = other.#cellsStart;
   }
 
-  /** Writes the header. */
+  /** True if the remains of removed or replaced cells lie between the others. */
+  get hasHoles(): boolean {
+    return PAGE_BYTES - this.#cellsStart > this.usedBytes - SLOT_BYTES * this.count;
+  }
+
+  /** Writes the header, and clears every byte that belongs to no cell. */
   seal(): void {
     const { view, bytes } = this;
+    if (this.hasHoles) this.#defragment();
     view.setUint32(AT.number, this.number);
     view.setUint32(AT.generation, this.generation);
     view.setUint16(AT.isLeaf, Number(this.isLeaf));
@@ -89,6 +95,10 @@ export class Page {
 
   cellAt(index: number): number {
     return this.view.getUint16(HEADER_BYTES + SLOT_BYTES * index);
+  }
+
+  keyAt(index: number): Uint8Array {
+    return this.bytes.subarray(this.cellAt(index) + CELL_HEADER_BYTES, this.valueAt(index));
   }
 
   valueAt(index: number): number {

@@ -11,7 +11,7 @@ import { crc32c } from '../../protocol/crc32c.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
 import { readChecked, writeAtomically } from '../log/file-helpers.ts';
 import { type Link, PAGE_BYTES } from './page.ts';
-import { PageFile, type PageFileHost } from './page-file.ts';
+import { clearFreePages, PageFile, type PageFileHost } from './page-file.ts';
 import { PageNumbers } from './page-numbers.ts';
 import { Tree } from './tree.ts';
 
@@ -20,6 +20,7 @@ const HEADER_BYTES = 8;
 /** A file is vacuumed if it has this many times the pages that it needs, and this many more. */
 const SPARSE = { factor: 4, pages: 512 };
 const VACUUMED_LEAVES = 256;
+const ERASED_LEAVES = 64;
 
 export interface TreeStoreOptions extends PageFileHost {
   readonly disk: Disk;
@@ -52,6 +53,8 @@ export class TreeStore<Position> {
   readonly #chunks: Tree;
   #running: Promise<unknown> | undefined;
   #vacuum: Iterator<undefined> | undefined;
+  /** Set while an erasure needs checkpoints: the page from which the next one overwrites free pages. */
+  #clearFrom: number | undefined;
 
   /** The store is empty until `open`. */
   constructor(options: TreeStoreOptions) {
@@ -79,6 +82,10 @@ export class TreeStore<Position> {
   /** True if most of the page file is free. */
   get isSparse(): boolean {
     return this.fileBytes > SPARSE.factor * this.usedBytes + SPARSE.pages * PAGE_BYTES;
+  }
+
+  get awaitsCheckpoint(): boolean {
+    return this.#clearFrom !== undefined;
   }
 
   tree(name: string): Tree {
@@ -135,6 +142,7 @@ export class TreeStore<Position> {
       const pages = this.#pages;
       pages.begin();
       const { bitmap, onDurable } = pages.freeze();
+      const clearFrom = this.#clearFrom;
       const roots = Object.fromEntries(Array.from(this.#trees, ([each, { root }]) => [each, root]));
       const bytes = encode({ version, position, roots, totals: this.totals }, bitmap);
       pages.file ??= await disk.open(this.#path('pages'), { create: true });
@@ -147,7 +155,20 @@ export class TreeStore<Position> {
       const isOversized = this.fileBytes > 2 * neededBytes;
       if (isOversized) await pages.file.truncate(neededBytes);
       if (isOversized || neededBytes > this.fileBytes) this.fileBytes = neededBytes;
+      if (clearFrom !== undefined) this.#clearFrom = await clearFreePages(pages.file, bitmap, clearFrom);
     });
+  }
+
+  /**
+   * Removes from the page file every trace of the entries that have been deleted or replaced so far, in short steps.
+   * The trees may change between them. The last steps wait for checkpoints.
+   */
+  *erase(): Generator<undefined> {
+    let count = 0;
+    for (const tree of this.#trees.values())
+      for (const _ of tree.erase()) if (++count % ERASED_LEAVES === 0) yield;
+    if (this.#pages.file || this.#running) this.#clearFrom = 0;
+    while (this.awaitsCheckpoint) yield;
   }
 
   /** Moves some pages of a mostly empty file to its start, so that a checkpoint can truncate it. */

@@ -22,6 +22,7 @@ const CHUNK_BYTES = CELL_BYTES_MAX - CELL_HEADER_BYTES - 18;
 /** A leaf below the first fill is merged with a neighbour if both together stay below the second. */
 const MERGE_BYTES = { below: PAGE_CAPACITY / 4, together: (PAGE_CAPACITY * 3) / 4 };
 const WALK_ENTRIES_MAX = 256;
+const NO_BOUND = new Uint8Array(0);
 
 // The cell and the path of the current operation. Operations are synchronous, so all trees share them.
 const cell = new Uint8Array(5 * CELL_BYTES_MAX);
@@ -191,6 +192,38 @@ export class Tree {
     return index + this.#editPath(0).count - (indexes[depth] as number);
   }
 
+  /** Changes every page that has remains of deleted entries. It yields after each leaf, and the tree may change then. */
+  *erase(): Generator<undefined> {
+    for (let index = 0; index < this.size; ) {
+      const leaf = this.#seekIndex(index);
+      const last = leaf.count - 1;
+      const lastKey = readKey(leaf.view, leaf.cellAt(last) + CELL_HEADER_BYTES, leaf.valueAt(last));
+      // An earlier release has written its pages with their holes.
+      if (path.some((page, level) => level <= depth && page.hasHoles)) this.#editPath(0);
+      this.#renewBounds();
+      yield;
+      index = this.rank([...lastKey, Number.NEGATIVE_INFINITY]);
+    }
+  }
+
+  /** The lower bounds of the path's leaf are copies of a key that may have been deleted since. */
+  #renewBounds(): void {
+    for (let level = depth - 1; level >= 0; level--) {
+      const index = indexes[level] as number;
+      const bound = index === 0 ? NO_BOUND : (path[depth] as Page).keyAt(0);
+      if (Buffer.compare(bound, (path[level] as Page).keyAt(index)) !== 0) {
+        this.#editPath(0);
+        const branch = path[level] as Page;
+        const length = fillLink(path[level + 1] as Page, bound);
+        if (!branch.overwrite(index, cell, length)) {
+          branch.remove(index);
+          this.#insertCell(level, index, length);
+        }
+      }
+      if (index > 0) return;
+    }
+  }
+
   /** Sets the path to the place of the current cell's key, and returns true if that exists. */
   #seek(keyLength: number): boolean {
     const pages = this.#pages;
@@ -354,10 +387,11 @@ function chunksAt(leaf: Page, index: number): Chunks | undefined {
   return { id: leaf.view.getFloat64(at), length: leaf.view.getUint32(at + 8) };
 }
 
-/** Makes the current cell a link to a page under its first key, and returns its length. */
-function fillLink(page: Page): number {
-  const start = page.valueAt(0) - page.cellAt(0);
-  cell.set(page.bytes.subarray(page.cellAt(0), page.valueAt(0)));
+/** Makes the current cell a link to a page, and returns its length. */
+function fillLink(page: Page, bound = page.keyAt(0)): number {
+  const start = CELL_HEADER_BYTES + bound.length;
+  keyBytes.set(bound);
+  cellView.setUint16(0, bound.length);
   cellView.setUint16(2, LINK_BYTES);
   cellView.setUint32(start, page.number);
   cellView.setUint32(start + 4, page.generation);

@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
 import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
 import { DiskError } from '../../../src/platform/ports.ts';
-import { PAGE_BYTES } from '../../../src/storage/trees/page.ts';
+import { PAGE_BYTES, Page } from '../../../src/storage/trees/page.ts';
 import { PageCache } from '../../../src/storage/trees/page-cache.ts';
 import { StoreClosedError } from '../../../src/storage/trees/page-file.ts';
 import { newTrees } from './support.ts';
@@ -162,4 +162,42 @@ test.each([
   using read = vi.spyOn(methods, 'read');
   store.tree('t').at(0);
   expect(read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0)).toBe(pages * PAGE_BYTES);
+});
+
+test.each(SEEDS)('seed %i: an erasure leaves no deleted key or replaced value in the file', async (seed) => {
+  const random = new Prng(`${seed}`);
+  const { disk, store, file } = await filled(0);
+  const tree = store.tree('people');
+  const keyOf = (n: number, name: string) => [n, name, ...Array(seed % 3).fill('€'.repeat((n * 37) % 257))];
+  const textOf = (word: string) => word.repeat(random.pick([1, 20, 600]));
+  const names = Array.from({ length: 900 }, () => random.pick(['GONE', 'GONE', 'kept']));
+  for (const [n, name] of names.entries()) tree.set(keyOf(n, name), textOf('SECRET'));
+  await store.checkpoint(2, now);
+  const model = new Map<number, string>();
+  const keep = (n: number) => tree.set(keyOf(n, 'kept'), model.set(n, textOf('new')).get(n) as string);
+  for (const [n, name] of names.entries())
+    if (name === 'kept') keep(n);
+    else tree.delete(keyOf(n, name));
+  {
+    using _earlierRelease = vi.spyOn(Page.prototype, 'hasHoles', 'get').mockReturnValue(false);
+    await store.checkpoint(3, now);
+  }
+  const traces = async () => {
+    const bytes = Buffer.from(await file.read(0, await file.size()));
+    // A key stores the successor of each character.
+    return ['SECRET', 'HPOF'].filter((text) => bytes.includes(text));
+  };
+  expect(await traces()).toHaveLength(2);
+  for (const _ of store.erase()) {
+    const written = store.awaitsCheckpoint && store.checkpoint(4, now);
+    for (let count = 0; count < 5; count++) keep(random.between(0, 900));
+    await written;
+  }
+  expect(await traces()).toEqual([]);
+  await store.checkpoint(5, now);
+  const reopened = newTrees({ disk });
+  await reopened.open(accept);
+  const copy = reopened.tree('people');
+  const sorted = [...model].sort(([a], [b]) => a - b);
+  expect(sorted.filter(([n, text], at) => copy.get(keyOf(n, 'kept')) !== text || copy.rank([n]) !== at)).toEqual([]);
 });
