@@ -66,6 +66,8 @@ export const FEATURE_LEVEL = {
   segmentCheckpoints: 13, // An older node would truncate a log without removing its checkpoint.
   /** Retention on a full disk moves records within the file of their segment. */
   segmentShifts: 24, // An older node would not recover such a file.
+  /** Single jobs and dead letters are erased in the middle of their log. */
+  erasedBatches: 24, // An older leader would count too few dead letters.
   /** Lookups by key, and the topic config `key.index.enable`. */
   keyLookups: 14,
   /** A producer id is usable only by the principal that received it. */

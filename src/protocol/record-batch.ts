@@ -56,6 +56,8 @@ export const ATTRIBUTE = {
   control: 0x20,
   /** If set, `baseTimestamp` is the time after which compaction may drop the batch's tombstones (KIP-534). */
   deleteHorizon: 0x40,
+  /** Odradek only: each offset of the batch had a record, and the missing ones were erased. Readers ignore it. */
+  erased: 0x4000,
 } as const;
 
 export interface RecordBatchHeader {

@@ -22,6 +22,7 @@ import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import type { AccessControl } from './apis/auth/access-control.ts';
 import type { NodeConfig } from './config.ts';
+import { erasureOf } from './erasure.ts';
 import { VoterChanges } from './quorum.ts';
 
 export interface ActiveControllerOptions {
@@ -82,6 +83,7 @@ export class ActiveController {
       resign: (reason) => raft.resign(reason),
       config: {
         nodeId: options.config.nodeId,
+        deleteDelayMsMax: erasureOf(options.config)?.upperLayerMs,
         slowSyncMsMin: limits.slowSyncMsMin,
         brokerSessionTimeoutMs: limits.brokerSessionTimeoutMs,
         defaultPartitions: topicDefaults.partitions,

@@ -1,5 +1,6 @@
 /** Assembles the server side of queues: the scheduler of delayed records, job tracking, and the share partitions. */
 
+import type { Erasure } from '../platform/erasure.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Platform } from '../platform/ports.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
@@ -19,6 +20,7 @@ import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
 import type { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';
+import { CopyEraser } from './copies/copy-eraser.ts';
 import type { MetadataStore } from './metadata-store.ts';
 import type { NodeSender } from './node-sender.ts';
 import type { NodeService } from './node-service.ts';
@@ -29,6 +31,7 @@ const PEER_TIMEOUT_MS = 3000;
 interface Node {
   readonly config: NodeConfig;
   readonly platform: Pick<Platform, 'disk' | 'limitHeapGrowth'>;
+  readonly erasure: Erasure | undefined;
   readonly store: MetadataStore;
   readonly logs: LogDirectory;
   readonly replicas: ReplicaManager;
@@ -46,7 +49,7 @@ interface Parts {
 }
 
 export function createQueues(
-  { config, store, logs, replicas, platform }: Node,
+  { config, store, logs, replicas, platform, erasure }: Node,
   { ports, sender, link, lifecycle, catchUp }: Parts,
 ): {
   readonly scheduler: Scheduler;
@@ -99,6 +102,7 @@ export function createQueues(
     replicas,
     slabs: logs.slabs,
     bytesMax: config.limits.trackedJobsBytesMax,
+    erasure,
     disk: platform.disk,
     limitHeapGrowth: platform.limitHeapGrowth,
     spareDiskBytes: () => logs.spareBytes,
@@ -114,7 +118,8 @@ export function createQueues(
     image,
     replicas,
     logs,
-    intervalMs: config.limits.retentionCheckMs,
+    erasure,
+    intervalMs: Math.min(config.limits.retentionCheckMs, (erasure?.batchMs ?? Number.POSITIVE_INFINITY) / 4),
   });
   const services: NodeService[] = [
     // Share partitions write through the scheduler, so it closes after them.
@@ -126,5 +131,9 @@ export function createQueues(
     shares,
     { start: () => retention.start(), close: () => retention.stop() },
   ];
+  if (erasure) {
+    const leaders = sender.leaders('produce', PEER_TIMEOUT_MS);
+    services.push(new CopyEraser({ ...ports, erasure, image, replicas, logs, leaders }));
+  }
   return { scheduler, jobs, shares, services };
 }

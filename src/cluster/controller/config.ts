@@ -10,6 +10,8 @@ export interface ControllerConfig {
    * was paused or overloaded does not count, because it could not read heartbeats.
    */
   readonly brokerSessionTimeoutMs: number;
+  /** The longest time for which the erasure deadline lets a standby keep the copy of a deleted topic. */
+  readonly deleteDelayMsMax?: number | undefined;
   /** A disk whose syncs take less than this is never considered slow. */
   readonly slowSyncMsMin: number;
   /** The interval at which the controller checks for expired broker sessions. */

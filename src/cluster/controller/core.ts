@@ -134,7 +134,9 @@ export class ControllerCore {
       decider(RestoreState, (image, request, { wallMs }) => restoreState(image, request, wallMs, config)),
       decider(EndRestore, endRestore),
       decider(DescribeRestores, describeRestores),
-      decider(MirrorHeartbeat, (image, request, { wallMs }) => mirrorHeartbeat(image, request, wallMs)),
+      decider(MirrorHeartbeat, (image, request, { wallMs }) =>
+        mirrorHeartbeat(image, request, wallMs, config.deleteDelayMsMax),
+      ),
       decider(MirrorTopics, (image, request, entropy) =>
         mirrorTopics(image, request, entropy, topics, config),
       ),

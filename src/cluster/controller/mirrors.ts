@@ -55,6 +55,7 @@ export function mirrorHeartbeat(
   image: MetadataImage,
   { mirror: name, epoch, holder, release, topics, standby, ...report }: RequestOf<typeof MirrorHeartbeat>,
   wallMs: number,
+  deleteDelayMsMax = Number.POSITIVE_INFINITY,
 ): Decision<MirrorsDescription> {
   requireLevel(image, FEATURE_LEVEL.mirrors, 'a mirror requires');
   checkMirrorName(name);
@@ -98,7 +99,12 @@ export function mirrorHeartbeat(
       );
   }
   draft.pushAll(records);
-  noteHeartbeat(draft, name, standby, wallMs);
+  noteHeartbeat(
+    draft,
+    name,
+    standby && { deleteDelayMs: Math.min(standby.deleteDelayMs, deleteDelayMsMax) },
+    wallMs,
+  );
   return decision;
 }
 

@@ -24,7 +24,7 @@ import {
 } from '../../protocol/record-batch.ts';
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import { encodeMarker } from '../../protocol/transaction-marker.ts';
-import { BatchPacker } from '../../storage/log/compaction/batch-packer.ts';
+import { BatchPacker, isErased } from '../../storage/log/compaction/batch-packer.ts';
 import { addView } from '../backup/restore/partition-restorer.ts';
 
 /** The source's log can no longer be continued in the copy, so the topic stops. */
@@ -113,7 +113,7 @@ export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Mirror
     cover(chunk, Math.min(baseOffset, fromOffset + SPAN_MAX));
     if (baseOffset >= fromOffset + SPAN_MAX) break;
     // An empty batch only preserves the state of its producer. It must not open a transaction in the copy.
-    if (recordCount === 0) cover(chunk, endOffset);
+    if (recordCount === 0 && !isErased(header)) cover(chunk, endOffset);
     else if (baseOffset < chunk.endOffset) addPart(chunk, batch, header, endOffset);
     else {
       if (header.producerId >= 0) setProducer(batch, header);
@@ -222,11 +222,14 @@ function cover(chunk: MirrorChunk, endOffset: number): void {
 /** Adds a batch from the end of the chunk to `toOffset`. The log start, or the end of the copy, can be inside a batch. */
 function addPart(chunk: MirrorChunk, batch: Uint8Array, header: RecordBatchHeader, toOffset: number): void {
   const packer = new BatchPacker(chunk.endOffset, 64 * 1024, (packed) => {
-    if (readBatchHeader(packed).recordCount > 0) setProducer(packed, header);
+    if (readBatchHeader(packed).recordCount > 0 || isErased(header)) setProducer(packed, header);
     chunk.records.push(packed);
   });
-  for (const cursor = new RecordCursor(batch, header); cursor.next(); )
-    if (cursor.offset >= chunk.endOffset && cursor.offset < toOffset) packer.add(cursor, -1);
+  const cursor = new RecordCursor(batch, header);
+  if (isErased(header)) packer.addErased(cursor, chunk.endOffset, toOffset);
+  else
+    while (cursor.next())
+      if (cursor.offset >= chunk.endOffset && cursor.offset < toOffset) packer.add(cursor, -1);
   chunk.endOffset = toOffset;
   packer.coverTo(chunk.endOffset);
 }

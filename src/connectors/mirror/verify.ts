@@ -1,6 +1,7 @@
 /** Reads mirrored partitions from both clusters, and compares their records and the outcomes of their transactions. */
 
 import { asError } from '../../platform/as-error.ts';
+import { firstIndex } from '../../platform/binary-search.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { AbortedBatches } from '../../protocol/aborted-batches.ts';
@@ -108,7 +109,7 @@ async function compare(
         return `the transaction of offset ${offset} is aborted only ${copy.isAborted ? 'in the copy' : 'on the source'}`;
       if (++result.records % PROGRESS_RECORDS === 0) onRecords?.(PROGRESS_RECORDS);
       if (!other.step()) await other.advance();
-    } else if (offset >= other.startOffset) {
+    } else if (offset >= other.startOffset && !other.hasErased(offset)) {
       if (!isCompacted)
         return `only the ${first === copy ? 'copy' : 'source'} has a record at offset ${offset}`;
       first.remember();
@@ -154,6 +155,8 @@ class LogReader {
   #fetchedFrom = 0;
   #nextOffset = 0;
   #stableOffset = 0;
+  /** The offsets of the batches with erased records, from the batch of the previous record on. */
+  #erased: { readonly from: number; readonly to: number }[] = [];
   /** The offsets of live records that the other side lacks, by the hash of their key. */
   readonly unmatched = new Map<string, number>();
   startOffset = 0;
@@ -184,14 +187,23 @@ class LogReader {
 
   /** Moves to the first record of the next batch. */
   async advance(): Promise<void> {
+    this.#erased = this.#erased.slice(-1);
     while (this.#batches.length > 0 || (await this.#cluster.retry(() => this.#fetch()))) {
       const next = this.#batches.pop();
       if (!next) continue;
+      if (next.header.attributes & ATTRIBUTE.erased)
+        this.#erased.push({ from: next.header.baseOffset, to: lastOffsetOf(next.header) + 1 });
       this.isAborted = this.#aborted.has(next.header);
       if (next.header.attributes & ATTRIBUTE.control || next.header.recordCount === 0) continue;
       this.#cursor = await cursorOf(next);
       if (this.step()) return;
     }
+  }
+
+  /** The two sides erase removed jobs at different times. */
+  hasErased(offset: number): boolean {
+    const range = this.#erased[firstIndex(this.#erased, ({ to }) => to > offset)];
+    return range !== undefined && range.from <= offset;
   }
 
   equals(other: LogReader): boolean {

@@ -2,6 +2,7 @@
 
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import type { OwnerWriter } from '../../cluster/metadata/share-grants.ts';
+import type { Erasure } from '../../platform/erasure.ts';
 import type { Isolation } from '../../platform/isolation.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
@@ -15,6 +16,7 @@ export interface JobPorts extends RelayHost, FollowerHost {
   readonly nodeId: number;
   readonly random: Random;
   readonly disk: Disk;
+  readonly erasure: Erasure | undefined;
   readonly stateWriter: OwnerWriter;
   readonly leaders: Pick<LeaderClient, 'produce' | 'retry' | 'lookupKeys'>;
   /** False if this broker's session may have expired, so that another node may lead the partition. */

@@ -31,7 +31,7 @@ export class JobTable {
   readonly #tickets: TicketCommands;
   /** The responses to recent requests that the store does not recognize, for their retries and late copies. */
   readonly #responses: RecentMap<JobResult>;
-  readonly #expiries: readonly Scan[];
+  readonly #expiries: readonly { readonly scan: Scan; readonly isRemoved: boolean }[];
 
   constructor(trees: Trees, rules: JobRules) {
     this.#rules = rules;
@@ -41,12 +41,20 @@ export class JobTable {
     this.store = this.#machine.store;
     this.#responses = new RecentMap(trees, 'responses');
     const { discarded, cancelled, completed } = this.store.indexes;
-    this.#expiries = [discarded, cancelled, completed].map((list) => new Scan(list));
+    this.#expiries = [discarded, cancelled, completed].map((list) => ({
+      scan: new Scan(list),
+      isRemoved: list !== completed,
+    }));
   }
 
   /** The number of waiting jobs that have no ticket. */
   get heldCount(): number {
     return this.#machine.line.size + this.store.indexes.behind.size;
+  }
+
+  /** What recognizes retries. It has the ids and errors of removed jobs. */
+  get recentMaps(): RecentMap<unknown>[] {
+    return [this.#responses, ...this.store.recentMaps];
   }
 
   takeOver(): void {
@@ -164,16 +172,34 @@ export class JobTable {
     this.#machine.step(() => this.#machine.save(job));
   }
 
-  /** Deletes up to `countMax` of the jobs that finished before `beforeMs`, and returns their number. */
-  expire(beforeMs: number, countMax: number): number {
+  /** Replaces a ticket that has content from before an update, unless later jobs of its key would overtake the new one. */
+  renewTicket(job: TrackedJob): void {
+    const machine = this.#machine;
+    if (!job.isUpdated || !machine.hasTicket(job) || job.unsent || job.isLeaseOpen) return;
+    const isAside = job.offset < 0 && (job.dueAt ?? 0) > this.#rules.nowMs();
+    const isQueued = job.offset >= 0 && this.#rules.configOf(job.queue).orderBy !== 'key';
+    if (isAside || isQueued) machine.step(() => machine.reissue(job));
+  }
+
+  /**
+   * Deletes up to `countMax` of the jobs that finished before `beforeMs`, and returns their number.
+   * @param erasedBeforeMs also deletes the cancelled and purged jobs that finished before this time
+   */
+  expire(beforeMs: number, countMax: number, erasedBeforeMs?: number): number {
     const { store } = this;
     let count = 0;
-    for (const scan of this.#expiries)
+    for (const { scan, isRemoved } of this.#expiries)
       scan.run(countMax - count, (entry) => {
-        if ((entry.key[0] as number) >= beforeMs) return [END];
+        const finishedMs = entry.key[0] as number;
+        const erases = isRemoved && erasedBeforeMs !== undefined;
+        if (finishedMs >= beforeMs && !(erases && finishedMs < erasedBeforeMs)) return [END];
         if (store.isNeeded({ token: entry.value })) return undefined;
         store.beginGroup();
-        store.remove(store.jobOf(entry));
+        const job = store.jobOf(entry);
+        // A failover may have kept the ticket in the delay topic, where it could stay for months.
+        if (erases && job.state === 'cancelled' && job.offset < 0 && job.turn > 0)
+          this.#machine.withdraw(job);
+        store.remove(job);
         count++;
         return undefined;
       });

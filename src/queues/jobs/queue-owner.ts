@@ -21,6 +21,7 @@ import type { JobHost } from './host.ts';
 import { Placements } from './placements.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { RELAY_WAIT_MS, Relay } from './relay.ts';
+import { renewStaleTickets } from './stale-tickets.ts';
 import { StatusWriter } from './status-writer.ts';
 import type { JobStore } from './store/job-store.ts';
 import type { StatusReplica } from './store/status-replica.ts';
@@ -57,6 +58,7 @@ export class QueueOwner {
   /** The log end offset at the last tick. */
   #tickOffset = 0;
   #hasNextSlice = false;
+  #staleTickets: Iterator<undefined> | undefined;
 
   constructor(host: JobHost, partition: Partition, replica: StatusReplica) {
     this.replica = replica;
@@ -214,13 +216,23 @@ export class QueueOwner {
     const { writer } = this;
     const { tracked, claimable, inbox, rules, topic } = this.#jobs;
     if (!writer.isWritable || this.#jobs.hasCascade) return;
-    const hasSweepsLeft = claimable.sweep();
+    const { erasure } = this.#host;
+    const erasedBeforeMs = erasure && rules.nowMs() - erasure.holdMs;
+    const hasSweepsLeft = claimable.sweep(erasedBeforeMs);
     writer.add(claimable.store.takeRecords());
-    const expired = tracked.expire(rules.nowMs() - (topic.config.jobs?.retentionMs ?? 0), EXPIRED_MAX);
+    const expired = tracked.expire(
+      rules.nowMs() - (topic.config.jobs?.retentionMs ?? 0),
+      EXPIRED_MAX,
+      erasedBeforeMs,
+    );
     this.onImage();
     // A move writes its command before it finishes the ticket, so that command must have been read.
     const hasChangesLeft =
       this.catchUp.isCurrent && this.#watch?.tick(this.#host.image(), this.#targets, inbox.movingTokens());
+    if (erasure && this.catchUp.isCurrent && !hasChangesLeft && !this.#jobs.hasCascade) {
+      this.#staleTickets ??= renewStaleTickets(tracked, rules.nowMs, erasure.batchMs);
+      this.#staleTickets.next();
+    }
     void writer.flush(writer.hasUnconfirmed);
     this.replica.maintain();
     const hasMore = hasSweepsLeft || hasChangesLeft || expired > EXPIRED_MAX / 10;

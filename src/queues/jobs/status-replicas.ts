@@ -13,6 +13,10 @@ import { StatusReplica } from './store/status-replica.ts';
 const FOLLOW_MS = 250;
 /** If the stores grow by this much between two ticks, jobs are being added in bulk for about this many more. */
 const BULK = { bytes: 2 ** 20, ticks: 40 };
+/** The stores whose erasure may read pages in one tick. */
+const ERASING_MAX = 4;
+const UNERASED =
+  'its file still has removed jobs; check the log for failed checkpoints, or raise erasureDeadlineMs';
 
 export interface ReplicaOptions {
   readonly replicas: Pick<ReplicaManager, 'partition'>;
@@ -34,6 +38,11 @@ export class StatusReplicas {
 
   constructor(host: JobHost & ReplicaOptions) {
     this.#host = host;
+    host.erasure?.watch(() =>
+      this.#open.flatMap(({ isErasureOverdue, jobs }) =>
+        isErasureOverdue ? { what: `job store ${jobs.queue}`, reason: UNERASED } : [],
+      ),
+    );
   }
 
   get(topicId: string): StatusReplica | undefined {
@@ -131,9 +140,13 @@ export class StatusReplicas {
 
   #tick(): void {
     this.#timer = undefined;
+    let erasing = 0;
     for (const topicId of this.#replicas.keys()) {
       const replica = this.sync(topicId);
-      replica?.quietly(() => replica.maintain(true));
+      replica?.quietly(() => {
+        if (erasing < ERASING_MAX && replica.erase()) erasing++;
+        replica.maintain(true);
+      });
     }
     const usedBytes = this.#open.reduce((sum, { trees }) => sum + trees.usedBytes, 0);
     const wasBulk = this.#bulkTicksLeft-- > 0;

@@ -64,6 +64,10 @@ export class TrackedStore {
     this.#hasRecords = hasRecords;
   }
 
+  get recentMaps(): RecentMap<unknown>[] {
+    return [this.requests, this.#removed];
+  }
+
   get finishedCount(): number {
     const { completed, failed, cancelled } = this.indexes;
     return completed.size + failed.size + cancelled.size;

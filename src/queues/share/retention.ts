@@ -17,6 +17,7 @@ import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
 import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
 import { lagOf } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
+import type { ErasureSchedule } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';
@@ -39,6 +40,7 @@ interface ShareRetentionOptions extends Pick<Platform, 'clock' | 'timers' | 'log
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   readonly logs: Pick<LogDirectory, 'all'>;
   readonly intervalMs: number;
+  readonly erasure: ErasureSchedule | undefined;
   image(): MetadataImage;
 }
 
@@ -165,7 +167,8 @@ export class ShareRetention {
     if (retentionMs !== undefined) return retentionMs > 0 ? nowMs - retentionMs : undefined;
     if (!log.hasRoom || log.sizeBytes >= KEPT_FOR_BACKUP_BYTES_MAX) return undefined;
     const backupMs = nextBackupStartMs(image, nowMs);
-    return backupMs === undefined ? undefined : backupMs - BACKUP_MARGIN_MS;
+    const keptMsMax = this.#options.erasure?.upperLayerMs ?? Number.POSITIVE_INFINITY;
+    return backupMs === undefined ? undefined : Math.max(backupMs - BACKUP_MARGIN_MS, nowMs - keptMsMax);
   }
 
   /** Finds the first offset that is kept, in each led log that keeps finished jobs. */
@@ -262,7 +265,7 @@ const expiresDeadLetters = ({ config }: TopicImage): boolean =>
   config.holdsDeadLetters === true && config.retentionMs >= 0 && !config.tiering && !config.isCompacted;
 
 /** Returns the share groups that have state in each topic, by topic id. */
-function groupsByTopic({ shareStates }: MetadataImage): Map<string, string[]> {
+export function groupsByTopic({ shareStates }: MetadataImage): Map<string, string[]> {
   const byTopic = new Map<string, string[]>();
   for (const [groupId, topics] of inStableOrder(shareStates)) {
     for (const topicId of topics.keys()) {

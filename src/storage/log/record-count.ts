@@ -108,7 +108,8 @@ async function readSpan(log: CountedLog, from: number, limit: number): Promise<S
       abortedUntil.set(next.producerId, next.lastOffset);
     if ((attributes & ATTRIBUTE.control) !== 0 || baseOffset < (abortedUntil.get(producerId) ?? 0)) continue;
     // In a restored log, empty batches take the place of markers and aborted records.
-    if (header.recordCount === 0) continue;
+    // Erased records count, because callers subtract the removed offsets themselves.
+    if (header.recordCount === 0 && (attributes & ATTRIBUTE.erased) === 0) continue;
     count += Math.max(0, Math.min(lastOffsetOf(header) + 1, to) - Math.max(baseOffset, from));
   }
   return { from, to, count };

@@ -199,5 +199,7 @@ test.each(SEEDS)('seed %i: an erasure leaves no deleted key or replaced value in
   await reopened.open(accept);
   const copy = reopened.tree('people');
   const sorted = [...model].sort(([a], [b]) => a - b);
-  expect(sorted.filter(([n, text], at) => copy.get(keyOf(n, 'kept')) !== text || copy.rank([n]) !== at)).toEqual([]);
+  expect(
+    sorted.filter(([n, text], at) => copy.get(keyOf(n, 'kept')) !== text || copy.rank([n]) !== at),
+  ).toEqual([]);
 });

@@ -1,5 +1,5 @@
 /**
- * Stores which dead letters of a queue are removed. A record cannot be deleted from the middle of a log, so the
+ * Stores which dead letters of a queue are removed. A client cannot delete from the middle of a log, so the
  * topic `dlq.<queue>.removed` holds the removed offsets. Its last committed record is the whole state, and it is
  * written in the same transaction as the redriven jobs.
  */
@@ -9,6 +9,7 @@ import { backoffMs, retry } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { continuedEnd } from '../../../protocol/lineage.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
+import { parseRemovals, RemovedOffsets } from '../../../protocol/removed-offsets.ts';
 import { lineageOf } from '../../cluster/lineage.ts';
 import { ClientError } from '../../errors.ts';
 import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';
@@ -29,7 +30,6 @@ import {
   partitionsOf,
   readCommitted,
 } from './partition-reads.ts';
-import { RemovedOffsets } from './removed-offsets.ts';
 
 /** The open transaction of a crashed redrive holds back the queue's newer jobs for this long. */
 const TRANSACTION_TIMEOUT_MS = 15_000;
@@ -243,11 +243,7 @@ export class RemovalLog {
     const { name: topic, topicId, partitions } = this.#dead;
     let [stored, storedId]: [RemovedOffsets[], string] = [[], topicId];
     try {
-      if (record !== undefined) {
-        const state = JSON.parse(new TextDecoder().decode(record.value ?? undefined));
-        if (state?.version !== 1) throw new Error('its version is unknown');
-        [stored, storedId] = [state.partitions.map(RemovedOffsets.parse), state.topicId];
-      }
+      if (record !== undefined) ({ partitions: stored, topicId: storedId } = parseRemovals(record.value));
     } catch (error) {
       throw this.#unreadable(asError(error).message, false);
     }

@@ -24,7 +24,7 @@ import {
 } from '../../../protocol/record-batch.ts';
 import { RecordCursor } from '../../../protocol/record-cursor.ts';
 import { encodeMarker } from '../../../protocol/transaction-marker.ts';
-import { BatchPacker } from '../../../storage/log/compaction/batch-packer.ts';
+import { BatchPacker, isErased } from '../../../storage/log/compaction/batch-packer.ts';
 import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
@@ -122,8 +122,16 @@ export class BatchRewriter {
     const endOffset = isTransactional ? this.#selection.endOffset : this.#selection.plainEndOffset;
     const firstOffset = Math.max(baseOffset, this.#fromOffset);
     if (firstOffset > lastOffset || firstOffset >= endOffset) return;
-    if ((attributes & ATTRIBUTE.control) !== 0 || header.recordCount === 0) return;
+    if ((attributes & ATTRIBUTE.control) !== 0 || (header.recordCount === 0 && !isErased(header))) return;
     if (isTransactional && (aborted.has(header) || this.#omitted.has(header))) return;
+    if (isErased(header) && (baseOffset < firstOffset || lastOffset >= endOffset)) {
+      this.#packer.addErased(
+        new RecordCursor(batch, header),
+        firstOffset,
+        Math.min(lastOffset + 1, endOffset),
+      );
+      return;
+    }
     if (baseOffset < this.#fromOffset || lastOffset >= endOffset) {
       this.#packer.coverTo(firstOffset);
       for (const cursor = new RecordCursor(batch, header); cursor.next(); )

@@ -55,6 +55,7 @@ import { Outbox } from './outbox.ts';
 import { RankedList } from './ranked-list.ts';
 import { STORED_KEY_PREFIX, StoredMap, StoredMaps } from './stored-maps.ts';
 
+export const STAMPS_PER_MS = 1_000;
 const EVENTS_MAX = 10_000;
 /** A request ends with the call that brings its cost to this, and a call on many jobs returns early. */
 const COST_MAX = 2 * 2 ** 20;
@@ -310,7 +311,7 @@ export class ClaimStore {
 
   /** Reserves consecutive numbers, and returns the first. They follow the clock, so they also grow after a restore. */
   stamp(number: number): number {
-    const first = Math.max(this.counters.stamp + 1, 1_000 * this.rules.nowMs());
+    const first = Math.max(this.counters.stamp + 1, STAMPS_PER_MS * this.rules.nowMs());
     this.counters.stamp = first + number - 1;
     return first;
   }

@@ -20,7 +20,7 @@ import { StoreClosedError } from '../../../storage/trees/page-file.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';
 import { parseJson } from '../job-format.ts';
 import { CHANGES, type CheckQueue } from './changes.ts';
-import { type ClaimRules, ClaimStore, JobConflict } from './claim-store.ts';
+import { type ClaimRules, ClaimStore, JobConflict, STAMPS_PER_MS } from './claim-store.ts';
 import { settle } from './flows.ts';
 import { QUERIES, type StoreQuery } from './queries.ts';
 import { StoredMap } from './stored-maps.ts';
@@ -124,8 +124,11 @@ export class ClaimTable {
     this.#keptUntilMs = this.store.rules.nowMs() + SESSION_MS;
   }
 
-  /** Deletes expired sessions, messages and deduplication ids, and what removed jobs have left. Returns true if more may be due. */
-  sweep(): boolean {
+  /**
+   * Deletes expired sessions, messages and deduplication ids, and what removed jobs have left. Returns true if more may be due.
+   * @param erasedBeforeMs also deletes earlier events, which have the ids and results of removed jobs
+   */
+  sweep(erasedBeforeMs?: number): boolean {
     const { store } = this;
     const nowMs = store.rules.nowMs();
     const expire = (map: Pick<StoredMap<unknown>, 'keys' | 'delete'>, untilMs: number) => {
@@ -139,6 +142,8 @@ export class ClaimTable {
     store.outbox.expire(() => store.isSpent);
     if (this.#keptUntilMs <= nowMs) expire(this.#sessions, nowMs - SESSION_MS);
     expire(store.deduplications, nowMs);
+    if (erasedBeforeMs !== undefined)
+      store.events.expire(STAMPS_PER_MS * erasedBeforeMs, () => store.isSpent);
     return store.sweep() || store.isSpent;
   }
 

@@ -70,6 +70,14 @@ export class EventLog {
     return before - this.count;
   }
 
+  /** Deletes the events before an id until `isSpent`. */
+  expire(beforeId: number, isSpent: () => boolean): void {
+    for (const key of this.#chunks.keys([], [beforeId])) {
+      if (isSpent()) return;
+      this.#chunks.delete(key);
+    }
+  }
+
   read(afterId: number): [id: number, event: QueueEvent][] {
     const found: [number, QueueEvent][] = [];
     let chars = 0;

@@ -78,6 +78,9 @@ export class Checkpointer {
     const ageMs = this.#host.clock.monotonicMs() - this.#lastAtMs;
     if (this.hasFailed) return ageMs >= RETRY_MS;
     if (this.#exceeds(1) || this.tailBytes >= 2 * this.#host.memory.checkpointBytes) return true;
+    if (this.#trees.awaitsCheckpoint) return true;
+    const { erasure } = this.#host;
+    if (erasure && this.stored && this.tailBytes > 0 && ageMs >= erasure.batchMs / 4) return true;
     if (this.tailBytes >= TAIL_BYTES_MIN || this.#trees.isSparse) return ageMs >= INTERVAL_MS.longTail;
     return this.stored !== undefined && this.tailBytes > 0 && ageMs >= INTERVAL_MS.shortTail;
   }

@@ -27,6 +27,7 @@ import {
   whyStale,
 } from './checkpointer.ts';
 import { JobStore, STORE_VERSION } from './job-store.ts';
+import { StoreEraser } from './store-eraser.ts';
 
 /** A replica whose store lacks more committed records than this is not ready to become the owner. */
 const READY_LAG_MAX = 50_000;
@@ -46,6 +47,7 @@ export class StatusReplica {
   readonly #partition: Partition;
   readonly #follower: LogFollower;
   readonly #checkpoints: Checkpointer;
+  readonly #eraser: StoreEraser | undefined;
   /** The owner's appends that the follower has yet to pass, oldest first. */
   readonly #appends: { readonly start: number; readonly end: number }[] = [];
   readonly #predecessor: Promise<unknown> | undefined;
@@ -88,6 +90,8 @@ export class StatusReplica {
     this.#partition = partition;
     this.#follower = new LogFollower(host, log, (batch, fromOffset) => this.#apply(batch, fromOffset));
     this.#checkpoints = new Checkpointer(host, topic.name, log, this.trees);
+    this.#eraser =
+      host.erasure && new StoreEraser(host.erasure, clock, this.trees, this.jobs.tracked.recentMaps);
     this.#predecessor = previous?.closing;
     this.#distrust = previous ? previous.#distrust : undefined;
     this.#failedAssertions = previous ? previous.#failedAssertions : 0;
@@ -193,6 +197,16 @@ export class StatusReplica {
     this.#checkpointOffset = Math.max(nextOffset, this.#jobsOffset);
     if (this.#hasDiverged) this.close();
     else checkpoints.start(this.#checkpointOffset, nextOffset);
+  }
+
+  get isErasureOverdue(): boolean {
+    return this.#eraser?.isOverdue === true;
+  }
+
+  /** Runs a step of the erasure, if one is due. Returns true if it has read pages. */
+  erase(): boolean {
+    if (this.closing || !this.#isOpen || !this.#eraser) return false;
+    return this.#eraser.step(!this.jobs.hasChanges && !this.isBusy && !this.#checkpoints.hasFailed);
   }
 
   /** Returns a promise if the caller must wait for a checkpoint before it causes more changes. */

@@ -39,6 +39,8 @@ interface Shape {
 
 const EMPTY: Shape = { attributes: 0, appendMs: -1, horizonMs: -1 };
 
+export const isErased = ({ attributes }: RecordBatchHeader): boolean => (attributes & ATTRIBUTE.erased) !== 0;
+
 export class BatchPacker {
   /** The first offset that the emitted batches do not cover yet. */
   #nextOffset: number;
@@ -103,6 +105,17 @@ export class BatchPacker {
     this.#shape = { attributes, appendMs: isAppendTime ? header.maxTimestamp : -1, horizonMs };
     while (source.next()) if (keeps()) this.#write(source, header.baseOffset);
     this.#finish(header.baseOffset, lastOffsetOf(header), header);
+  }
+
+  /** Emits the offsets `[from, to)` of a batch with erased records, which must all stay marked. It drops the producer. */
+  addErased(source: RecordCursor, from: number, to: number): void {
+    if (from >= to) return;
+    const { attributes, maxTimestamp } = source.header;
+    this.coverTo(from);
+    const appendMs = (attributes & ATTRIBUTE.logAppendTime) === 0 ? -1 : maxTimestamp;
+    this.#shape = { attributes: attributes & ~ATTRIBUTE.transactional, appendMs, horizonMs: -1 };
+    while (source.next()) if (source.offset >= from && source.offset < to) this.#write(source, from);
+    this.#finish(from, to - 1, NO_PRODUCER);
   }
 
   /** Emits a batch unchanged. */

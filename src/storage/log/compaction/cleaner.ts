@@ -86,6 +86,8 @@ export class Cleaner implements CleanerHost {
   async run(nowWallMs: number): Promise<void> {
     try {
       await this.#run(nowWallMs);
+      for (const log of [...this.#options.logs()])
+        if (log.cleaner.unwanted.request) await this.#erase(log, nowWallMs);
     } finally {
       this.#hasThreadFailed = false;
     }
@@ -114,6 +116,27 @@ export class Cleaner implements CleanerHost {
       }
     }
     this.#pause(undefined);
+  }
+
+  /** Erases the single records that a higher layer has asked for. That layer repeats a request that fails. */
+  async #erase(log: PartitionLog, nowWallMs: number): Promise<void> {
+    const { hasRoom, logger } = this.#options;
+    const { name, cleaner } = log;
+    const { request } = cleaner.unwanted;
+    const segments = cleaner.unwanted.segmentsOf(request);
+    if (!request || segments.length === 0 || !segments.every(({ sizeBytes }) => hasRoom(sizeBytes))) return;
+    try {
+      // The cut of a running backup may precede the removal of these records.
+      if (!(await this.#options.confirm(log.topicId)) || this.isStopping()) return;
+      await log.rollIfIdle(nowWallMs);
+      const records = await cleaner.erase(request, nowWallMs, this);
+      if (records) logger.info({ name, records }, 'Erased single records of a log');
+    } catch (error) {
+      if (!(isDiskFull(error) || error instanceof KafkaError || error instanceof RecordBatchError))
+        throw error;
+      cleaner.unwanted.request = undefined;
+      logger.warn({ name, reason: asError(error).message }, 'Could not erase single records of a log');
+    }
   }
 
   after(bytes: number): Promise<void> {

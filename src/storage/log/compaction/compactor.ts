@@ -21,6 +21,8 @@ import type { OffsetMap } from './offset-map.ts';
 
 export interface CompactionRules {
   readonly newest: OffsetMap;
+  /** If set, only these records and aborted ones are removed, and no other rule applies. */
+  readonly erases?: ((record: RecordCursor) => boolean) | undefined;
   /** Set if superseded commit markers are removed at once. */
   readonly commits?: CommitRuns | undefined;
   /**
@@ -85,6 +87,10 @@ export class Compactor {
   /** Adds the retained records of a batch to `packer`. */
   add(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {
     packer.enter(header);
+    if (this.#rules.erases) {
+      this.#erase(header, batch, packer, this.#rules.erases);
+      return;
+    }
     this.recordsRead += header.recordCount;
     const keptBefore = this.recordsKept;
     const endOffset = lastOffsetOf(header) + 1;
@@ -115,6 +121,26 @@ export class Compactor {
     let left = header.recordCount;
     this.#rebuild(cursor, batch, packer, () => --left === 0 || this.#keeps(cursor));
     this.recordsKept++;
+  }
+
+  #erase(
+    header: RecordBatchHeader,
+    batch: Uint8Array,
+    packer: BatchPacker,
+    erases: (record: RecordCursor) => boolean,
+  ): void {
+    const isAborted = this.#aborted.has(header);
+    const unwanted = new Set<number>();
+    for (const cursor = new RecordCursor(batch, header); !isControl(header) && cursor.next(); )
+      if (isAborted || erases(cursor)) unwanted.add(cursor.offset);
+    this.changes += unwanted.size;
+    if (unwanted.size === 0) {
+      packer.copy(batch, indexedBatch(header, batch, this.#rules.nowWallMs));
+      return;
+    }
+    const cursor = new RecordCursor(batch, header);
+    const attributes = (header.attributes & ~ATTRIBUTE.deleteHorizon) | ATTRIBUTE.erased;
+    packer.rebuild(cursor, attributes, -1, () => !unwanted.has(cursor.offset));
   }
 
   #addRecords(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {

@@ -30,7 +30,8 @@ import {
 } from './dirty-part.ts';
 import type { WrittenSegment } from './segment-rewrite.ts';
 import { SegmentSwap } from './segment-swap.ts';
-import type { CompactionRun, CompactionWork } from './work.ts';
+import { type ErasureRequest, UnwantedRecords } from './unwanted-records.ts';
+import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
 /** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
 const MAP_BYTES_MAX = 16 * 2 ** 20;
@@ -66,6 +67,7 @@ export interface CleaningReport {
 }
 
 export class LogCleaner {
+  readonly unwanted: UnwantedRecords;
   readonly #state: LogState;
   readonly #files: LogFiles;
   readonly #reader: LogReader;
@@ -95,6 +97,7 @@ export class LogCleaner {
     isClosed: () => boolean,
     holdsState: () => boolean,
   ) {
+    this.unwanted = new UnwantedRecords(state);
     this.#state = state;
     this.#files = files;
     this.#reader = reader;
@@ -162,6 +165,7 @@ export class LogCleaner {
    */
   wantsActiveSegment(): boolean {
     const { segments, active, cleanedOffset } = this.#state;
+    if (this.unwanted.request) return this.unwanted.segmentsOf(this.unwanted.request).includes(active);
     const { dirtyBytes } = dirtySizeOf(segments, cleanedOffset);
     return active.sizeBytes > 0 && 2 * active.sizeBytes >= dirtyBytes && this.#mayBeHalfDead(segments);
   }
@@ -177,8 +181,17 @@ export class LogCleaner {
   clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport | undefined> {
     if (this.#isCancelled(this.#surveyedGeneration) || part.segments.some(({ removed }) => removed))
       return Promise.resolve(undefined);
+    return this.#interruptible(this.#clean(part, nowWallMs, host));
+  }
+
+  /** Erases single records of a log without compaction, and its aborted records, which may be copies of them. */
+  erase(request: ErasureRequest, nowWallMs: number, host: CleanerHost): Promise<number | undefined> {
+    return this.#interruptible(this.#erase(request, nowWallMs, host));
+  }
+
+  #interruptible<T>(work: Promise<T>): Promise<T | undefined> {
     const { generation } = this.#state;
-    const run = this.#clean(part, nowWallMs, host).catch((error) => {
+    const run = work.catch((error) => {
       if (error instanceof Interrupted) return undefined;
       // A reset replaces the log's directory without waiting for the compaction.
       if (error instanceof DiskError && error.code === 'ENOENT' && this.#isCancelled(generation))
@@ -295,6 +308,48 @@ export class LogCleaner {
     this.#deadShare.onCompacted(part.dirtyBytes, sum);
     state.cleanedOffset = endOffset;
     return { fromOffset, endOffset, ...sum };
+  }
+
+  /** Returns the number of erased records. It runs on this thread, because a request is not plain data. */
+  async #erase(request: ErasureRequest, nowWallMs: number, host: CleanerHost): Promise<number> {
+    const { generation, segments, active, rolled, lastStableOffset, durableOffset } = this.#state;
+    const isCancelled = () =>
+      host.isStopping() || !host.hasRoom() || this.#isCancelled(generation) || !request.isCurrent();
+    const walk = new Walk(this.#reader, host, isCancelled);
+    const endOffset = Math.min(lastStableOffset, durableOffset, (rolled[0]?.segment ?? active).baseOffset);
+    const closed = segments.filter((segment) => segment !== active && segment.endOffset <= endOffset);
+    const wanted = new Set(this.unwanted.segmentsOf(request));
+    walk.check([]);
+    await this.#writer.releaseJournal();
+    let count = 0;
+    for (const segment of closed.filter((each) => wanted.has(each) || !this.unwanted.wasExamined(each))) {
+      walk.check([segment]);
+      const aborted = await this.#reader.abortedBetween(segment.baseOffset, segment.endOffset);
+      if (wanted.has(segment) || aborted.length > 0) {
+        const { directory } = this.#files;
+        const work = new LocalWork(this.#context.disk, {
+          directory,
+          aborted,
+          mapBytesMax: 0,
+          secret: host.secret(),
+        });
+        try {
+          await work.decide({
+            erases: (record) => record.offset < request.endOffset && request.records.has(record),
+            endOffset,
+            nowWallMs,
+            deleteRetentionMs: 0,
+            isOnAllReplicas: false,
+            producers: [],
+          });
+          count += (await this.#cleanGroup([segment], work, walk, host)).changes;
+        } finally {
+          await work.end().catch(() => {});
+        }
+      }
+      this.unwanted.onErased(segment.baseOffset, request);
+    }
+    return count;
   }
 
   /**

@@ -1,4 +1,4 @@
-import { firstIndex } from '../../../platform/binary-search.ts';
+import { firstIndex } from '../platform/binary-search.ts';
 
 /** An immutable set of the offsets in one dead-letter partition whose records were redriven or purged. */
 export class RemovedOffsets {
@@ -85,6 +85,13 @@ export class RemovedOffsets {
       this.#ranges.filter(({ from }) => from > floor),
     );
   }
+}
+
+/** Parses a record of the topic `dlq.<queue>.removed`. @throws Error if the value has another form */
+export function parseRemovals(value: Uint8Array | null): { topicId: string; partitions: RemovedOffsets[] } {
+  const state = JSON.parse(new TextDecoder().decode(value ?? undefined));
+  if (state?.version !== 1) throw new Error('its version is unknown');
+  return { topicId: state.topicId, partitions: state.partitions.map(RemovedOffsets.parse) };
 }
 
 /** The offsets from `from` up to, but excluding, `to`. */

@@ -1,0 +1,238 @@
+/**
+ * Erases by the deadline the copies that queues, sources and streams applications leave in topics without compaction.
+ * It needs no client and stores nothing: every replica derives what to erase from committed state.
+ */
+
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import { isHeldForBackup } from '../../cluster/metadata/sections/backups.ts';
+import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
+import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
+import { type TopicConfig, topicConfigOf } from '../../cluster/metadata/topic-config.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { Erasure, OverdueErasure } from '../../platform/erasure.ts';
+import type { Platform, Timer } from '../../platform/ports.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { appOfTopic } from '../../protocol/internal-topics.ts';
+import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
+import { groupsByTopic } from '../../queues/share/retention.ts';
+import type { ErasureRequest } from '../../storage/log/compaction/unwanted-records.ts';
+import type { LogDirectory } from '../../storage/log/log-directory.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import { RpcError } from '../../transport/rpc/rpc-error.ts';
+import type { NodeService } from '../node-service.ts';
+import { finishedJobs, isSourceLetters, type Removal, rejectedRows, removedLetters } from './removals.ts';
+
+const CHECKS_PER_RUN = 2;
+
+const REASONS = {
+  level: `erasing single jobs requires feature level ${FEATURE_LEVEL.erasedBatches}; complete the upgrade`,
+  layout: 'single jobs cannot be erased in a tiered or compacted topic; finish or purge the older ones too',
+  standby: 'the standby has no recent cut; start its mirror, or run "odradek mirror retire"',
+  unreadable:
+    'the partition or its list of removed dead letters cannot be read; check that both have a leader',
+  cleaner:
+    'removed jobs have not been erased yet; check for a running backup, an open transaction or a full disk',
+  retention: 'queue.finished.retention.ms keeps removed jobs too; lower it to half of erasureDeadlineMs',
+  diverged: 'no deletion reaches the records that a failover has saved; export them, and delete the topic',
+};
+
+interface Options extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'> {
+  readonly erasure: Erasure;
+  readonly replicas: Pick<ReplicaManager, 'partition'>;
+  readonly logs: Pick<LogDirectory, 'all'>;
+  readonly leaders: LeaderClient;
+  image(): MetadataImage;
+}
+
+type DueRemoval = Removal & ErasureRequest;
+
+/** One erasure in one log. The next begins `batchMs` after it, which bounds how often a segment is rewritten. */
+interface Pass {
+  readonly startedMs: number;
+  removal?: DueRemoval | undefined;
+  /** Why the pass is incomplete. */
+  obstacle: string | undefined;
+  /** Why the log keeps deleted data even after the pass. */
+  remainder?: string | undefined;
+}
+
+export class CopyEraser implements NodeService {
+  readonly #options: Options;
+  readonly #passes = new WeakMap<PartitionLog, Pass>();
+  #overdue: readonly OverdueErasure[] = [];
+  #readers: { readonly of?: MetadataImage['shareStates']; readonly byTopic?: Map<string, string[]> } = {};
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: Options) {
+    this.#options = options;
+    options.erasure.watch((nowWallMs) => [...this.#overdue, ...this.#staleStandbys(nowWallMs)]);
+  }
+
+  start(): void {
+    const { timers, erasure, crash } = this.#options;
+    if (this.#isClosed) return;
+    this.#timer = timers.set(CHECKS_PER_RUN * erasure.checkMs, () => {
+      this.#run().then(
+        () => this.start(),
+        (error: unknown) => crash(asError(error)),
+      );
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer) this.#options.timers.clear(this.#timer);
+  }
+
+  async #run(): Promise<void> {
+    const { logs, image, clock, erasure, logger } = this.#options;
+    const overdue: OverdueErasure[] = [];
+    for (const log of [...logs.all()]) {
+      const topic = image().topics.get(log.topicId);
+      if (this.#isClosed) return;
+      if (!topic) continue;
+      const pass = this.#passOf(log);
+      try {
+        if (pass.obstacle) pass.obstacle = await this.#advance(pass, log, topic);
+      } catch (error) {
+        if (!(error instanceof KafkaError || error instanceof RpcError)) throw error;
+        pass.obstacle = REASONS.unreadable;
+        logger.debug({ name: log.name, reason: error.message }, 'Postponed the erasure of single records');
+      }
+      const isLate = clock.monotonicMs() - pass.startedMs > erasure.deadlineMs / 2;
+      const reason = (isLate && pass.obstacle) || pass.remainder;
+      if (reason) overdue.push({ what: `partition ${topic.name}-${log.partition}`, reason });
+    }
+    this.#overdue = overdue;
+  }
+
+  #passOf(log: PartitionLog): Pass {
+    const { clock, erasure } = this.#options;
+    const [last, nowMs] = [this.#passes.get(log), clock.monotonicMs()];
+    if (last && (last.obstacle || nowMs - last.startedMs < erasure.batchMs)) return last;
+    const pass = { startedMs: nowMs, obstacle: REASONS.cleaner };
+    this.#passes.set(log, pass);
+    return pass;
+  }
+
+  /** Returns the obstacle, unless the pass is complete. */
+  async #advance(pass: Pass, log: PartitionLog, topic: TopicImage): Promise<string | undefined> {
+    const { unwanted } = log.cleaner;
+    unwanted.request = undefined;
+    if (log.logStartOffset === log.logEndOffset) return undefined;
+    if (!pass.removal?.isCurrent()) {
+      if (topic.name.endsWith('-repartition')) await this.#purgeProcessed(log, topic);
+      pass.remainder = await this.#remainderOf(log, topic);
+      pass.removal = await this.#dueRemoval(log, topic);
+    }
+    const { removal } = pass;
+    if (!removal) return undefined;
+    const { tiering, isCompacted } = topic.config;
+    const fromOffset = Math.max(removal.fromOffset, log.logStartOffset);
+    if (fromOffset >= removal.endOffset || removal.records.weigh(fromOffset, removal.endOffset) === 0)
+      return undefined;
+    if (tiering || isCompacted) return REASONS.layout;
+    if (unwanted.segmentsOf(removal).length === 0) return undefined;
+    const image = this.#options.image();
+    if (image.featureLevel < FEATURE_LEVEL.erasedBatches) return REASONS.level;
+    if (!removal.isFinal(image)) return REASONS.standby;
+    unwanted.request = removal;
+    return REASONS.cleaner;
+  }
+
+  async #dueRemoval(log: PartitionLog, topic: TopicImage): Promise<DueRemoval | undefined> {
+    const { image, erasure } = this.#options;
+    const { generation } = log.cleaner.unwanted;
+    const stableOffset = Math.min(log.lastStableOffset, neededByHeldCut(image(), topic.id, log.partition));
+    const removal = await this.#removalOf(log, topic);
+    if (!removal) return undefined;
+    // The log start passes most younger records without a rewrite, and a restore to a point in time needs them.
+    const ageMs = Math.max(erasure.upperLayerMs, finishedRetentionOf(image(), topic));
+    return {
+      ...removal,
+      endOffset: Math.min(removal.endOffset, stableOffset, await this.#endOfOlder(log, ageMs)),
+      // After a truncation, the offsets may name other records. A promotion or a reversal can undo removals.
+      isCurrent: () =>
+        log.cleaner.unwanted.generation === generation &&
+        image().topics.get(topic.id)?.isMirrored === topic.isMirrored,
+    };
+  }
+
+  async #removalOf(log: PartitionLog, topic: TopicImage): Promise<Removal | undefined> {
+    const { image, leaders } = this.#options;
+    const { standbyCuts, mirrorTopics, shareStates } = image();
+    const cut = standbyCuts.get(mirrorTopics.get(topic.id)?.mirror ?? '');
+    // Only in a cut does the state of a queue match the copies of its records.
+    if (topic.isMirrored && !(cut?.isWhole && cut.topics.has(topic.id))) return undefined;
+    const { queueGroup, holdsDeadLetters } = ownConfigOf(topic);
+    if (holdsDeadLetters) return await removedLetters(image(), leaders, topic, log);
+    if (queueGroup === undefined) return isSourceLetters(image(), topic) ? rejectedRows(log) : undefined;
+    if (this.#readers.of !== shareStates)
+      this.#readers = { of: shareStates, byTopic: groupsByTopic(image()) };
+    return finishedJobs(image, log, [...new Set(this.#readers.byTopic?.get(topic.id)).add(queueGroup)]);
+  }
+
+  /** A streams application purges its repartition topics itself, but not its last records before it stops. */
+  async #purgeProcessed(log: PartitionLog, { id, name, isMirrored, config }: TopicImage): Promise<void> {
+    const { replicas, clock } = this.#options;
+    const image = this.#options.image();
+    if (
+      isMirrored ||
+      config.isCompacted ||
+      isHeldForBackup(image, id) ||
+      !replicas.partition(id, log.partition)?.led
+    )
+      return;
+    const declaresIt = (groupId: string) =>
+      image.groups
+        .get(groupId)
+        ?.topology?.subtopologies.some((each) =>
+          each.repartitionSourceTopics.some((own) => own.name === name),
+        ) ?? false;
+    const commit = image.groups
+      .get(appOfTopic(name, declaresIt) ?? '')
+      ?.offsets.get(id)
+      ?.get(log.partition);
+    if (!commit || commit.offset > log.highWatermark) return;
+    const offset = Math.min(commit.offset, neededByStandbys(image, log, clock.wallMs()));
+    if (offset > log.logStartOffset) await log.advanceLogStartOffset(offset);
+  }
+
+  /** These records stay, because an operator has asked for them, or may have no other copy of them. */
+  async #remainderOf(log: PartitionLog, topic: TopicImage): Promise<string | undefined> {
+    const { image, erasure } = this.#options;
+    if (finishedRetentionOf(image(), topic) > erasure.deadlineMs / 2) return REASONS.retention;
+    if (!topic.name.startsWith(DIVERGED_PREFIX)) return undefined;
+    return (await this.#endOfOlder(log, erasure.deadlineMs)) > log.logStartOffset
+      ? REASONS.diverged
+      : undefined;
+  }
+
+  async #endOfOlder(log: PartitionLog, ageMs: number): Promise<number> {
+    const { logEndOffset } = log;
+    const found = await log.offsetForTimestamp(Math.max(0, this.#options.clock.wallMs() - ageMs));
+    return found?.offset ?? logEndOffset;
+  }
+
+  /** Both clusters report a standby that deletions do not reach. */
+  *#staleStandbys(nowWallMs: number): Generator<OverdueErasure> {
+    const { image, erasure } = this.#options;
+    for (const [name, { timeMs }] of [...image().standbys, ...image().standbyCuts])
+      if (timeMs >= 0 && nowWallMs - timeMs > erasure.deadlineMs / 2)
+        yield { what: `standby ${name}`, reason: REASONS.standby };
+  }
+}
+
+/** A mirror suspends the configs that mark a queue. */
+const ownConfigOf = ({ isMirrored, config, configs }: TopicImage): TopicConfig =>
+  isMirrored && configs.has('queue.group') ? topicConfigOf(configs) : config;
+
+function finishedRetentionOf(image: MetadataImage, topic: TopicImage): number {
+  const { queueGroup, finishedRetentionMs } = ownConfigOf(topic);
+  if (queueGroup === undefined) return 0;
+  return finishedRetentionMs ?? image.topicByName(queueGroup)?.config.finishedRetentionMs ?? 0;
+}

@@ -1,0 +1,181 @@
+/** Finds the records in the middle of a log that nobody needs any more: finished jobs, and removed dead letters. */
+
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import { queueOf } from '../../cluster/metadata/queue-topics.ts';
+import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
+import { lineageOf } from '../../cluster/metadata/sections/topic-origins.ts';
+import { isFinished, lagOf } from '../../cluster/metadata/share-ranges.ts';
+import { asError } from '../../platform/as-error.ts';
+import { AbortedBatches } from '../../protocol/aborted-batches.ts';
+import { loadCodec } from '../../protocol/compression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { continuedEnd } from '../../protocol/lineage.ts';
+import {
+  ATTRIBUTE,
+  compressionOf,
+  lastOffsetOf,
+  readBatchHeader,
+  splitBatches,
+} from '../../protocol/record-batch.ts';
+import type { RecordCursor } from '../../protocol/record-cursor.ts';
+import { decodeRecords } from '../../protocol/record-decoder.ts';
+import { parseRemovals, RemovedOffsets } from '../../protocol/removed-offsets.ts';
+import { readUtf8 } from '../../protocol/utf8.ts';
+import { verifyFetched } from '../../protocol/verify-fetched.ts';
+import type { ErasureRequest } from '../../storage/log/compaction/unwanted-records.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
+
+const READ_COMMITTED = 1;
+const TIMESTAMP = { latest: -1, earliest: -2 };
+const FETCH = { isolationLevel: READ_COMMITTED, maxWaitMs: 0, maxBytes: 2 ** 20, partitionMaxBytes: 2 ** 20 };
+/** The start of a source's dead letter for a row. */
+const ROW_LETTER = { pattern: /^\{"table":"(?:[^"\\]|\\.)*","op":"[cdru]"/, bytes: 1024 };
+
+export interface Removal extends Omit<ErasureRequest, 'isCurrent'> {
+  /** False while the promotion of a standby could still undo the removal. */
+  isFinal(image: MetadataImage): boolean;
+}
+
+/** Returns the jobs that all of the groups have finished, although an earlier one is unfinished. */
+export function finishedJobs(
+  image: () => MetadataImage,
+  log: PartitionLog,
+  groups: readonly string[],
+): Removal | undefined {
+  const { topicId, partition } = log;
+  const { index } = image();
+  const statesNow = () =>
+    groups.flatMap((group) => sharePartitionOf(image(), group, topicId, partition) ?? []);
+  const states = statesNow();
+  if (states.length < groups.length || states.every(({ ranges }) => ranges.length === 0)) return undefined;
+  // After an unclean leader election, new jobs can reuse offsets that were finished under an earlier leader.
+  const ends = states.map(({ leaderEpoch }) =>
+    leaderEpoch >= 0 && leaderEpoch < log.latestEpoch
+      ? log.endOffsetForEpoch(leaderEpoch).endOffset
+      : log.logEndOffset,
+  );
+  return {
+    fromOffset: Math.min(...states.map(({ startOffset }) => startOffset)),
+    endOffset: Math.min(...ends),
+    records: {
+      // An offset reset may have revived a job since.
+      has: ({ offset }) =>
+        states.every((state) => isFinished(state, offset)) &&
+        statesNow().every((state) => isFinished(state, offset)),
+      weigh(from, to) {
+        const counts = states.map((state) => to - from - lagOf(state, from, to));
+        return counts.includes(0) ? 0 : counts.reduce((sum, count) => sum + count);
+      },
+    },
+    // A lapsed hold counts too: after a failover, this log continues as a copy of the standby's.
+    isFinal: ({ standbys }) =>
+      standbys.every((each) => !each.topics.has(topicId) || each.metadataIndex >= index),
+  };
+}
+
+/** Returns the purged and redriven dead letters. @throws KafkaError */
+export async function removedLetters(
+  image: MetadataImage,
+  leaders: LeaderClient,
+  topic: TopicImage,
+  { partition, logEndOffset }: PartitionLog,
+): Promise<Removal | undefined> {
+  const list = image.topicByName(`${topic.name}.removed`);
+  if (!list || list.isMirrored !== topic.isMirrored || `dlq.${queueOf(image, list)}` !== topic.name)
+    return undefined;
+  const batch = await lastCommittedBatch(leaders, list);
+  if (!batch) return undefined;
+  const listOffset = lastOffsetOf(readBatchHeader(batch));
+  const { topicId, partitions } = await removalsIn(batch);
+  const removed = partitions[partition] ?? RemovedOffsets.NONE;
+  const { floor } = removed;
+  const countFrom = (offset: number) =>
+    Math.max(0, floor - offset) + removed.countFrom(Math.max(floor, offset));
+  const { origins } = lineageOf(image, topic.id);
+  const isCopy = topic.isMirrored && topicId === image.mirrorTopics.get(topic.id)?.sourceTopicId;
+  return {
+    fromOffset: 0,
+    // The list may be that of a deleted topic of this name.
+    endOffset:
+      topicId === topic.id || isCopy ? logEndOffset : (continuedEnd(origins, topicId, partition) ?? 0),
+    records: {
+      has: ({ offset }) => removed.has(offset),
+      weigh: (from, to) => countFrom(from) - countFrom(to),
+    },
+    isFinal: (now) =>
+      neededByHeldCut(now, list.id, 0) > listOffset &&
+      now.standbys.every(
+        ({ topics }) =>
+          !topics.has(topic.id) || (topics.get(list.id)?.get(0)?.stableOffset ?? 0) > listOffset,
+      ),
+  };
+}
+
+/** True for the dead-letter topic of a source, if it has the default name. */
+export const isSourceLetters = (image: MetadataImage, { name }: TopicImage): boolean =>
+  name.endsWith('.dead-letters') && image.topicIds.has(name.replace(/dead-letters$/, 'source-state'));
+
+/** Returns a source's dead letters of rows, whose original is in the database. That of an outbox message has no other copy. */
+export function rejectedRows({ logEndOffset }: PartitionLog): Removal {
+  const has = ({ hasValue, bytes, valueStart, valueEnd }: RecordCursor) =>
+    hasValue &&
+    ROW_LETTER.pattern.test(readUtf8(bytes, valueStart, Math.min(valueEnd, valueStart + ROW_LETTER.bytes)));
+  return {
+    fromOffset: 0,
+    endOffset: logEndOffset,
+    records: { has, weigh: (from, to) => to - from },
+    isFinal: () => true,
+  };
+}
+
+async function removalsIn(batch: Uint8Array): Promise<ReturnType<typeof parseRemovals>> {
+  try {
+    await loadCodec(compressionOf(batch));
+    return parseRemovals(decodeRecords(batch).at(-1)?.value ?? null);
+  } catch (cause) {
+    throw new KafkaError(
+      'INVALID_RECORD',
+      `the list of removed dead letters is invalid: ${asError(cause).name}`,
+      { cause },
+    );
+  }
+}
+
+/** Searches backwards. The batch normally precedes the final marker. */
+async function lastCommittedBatch(
+  leaders: LeaderClient,
+  { id: topicId, name }: TopicImage,
+): Promise<Uint8Array | undefined> {
+  const offsetOf = async (timestamp: number) =>
+    checked(await leaders.listOffset(topicId, 0, timestamp, READ_COMMITTED)).offset;
+  const [start, end] = [await offsetOf(TIMESTAMP.earliest), await offsetOf(TIMESTAMP.latest)];
+  let last: Uint8Array | undefined;
+  for (let from = end, step = 2; !last && from > start; step *= 4) {
+    from = Math.max(start, end - step);
+    for (let offset = from; offset < end; ) {
+      const read = { topicId, partition: 0, offset, lastFetchedEpoch: -1 };
+      const { responses } = await leaders.fetch(leaders.leaderOf(topicId, 0), [read], FETCH);
+      const { records, abortedTransactions } = checked(responses[0]?.partitions[0]);
+      verifyFetched(records ?? [], `${name}-0`);
+      const aborted = new AbortedBatches(
+        (abortedTransactions ?? []).toSorted((a, b) => a.firstOffset - b.firstOffset),
+      );
+      for (const batch of (records ?? []).flatMap(splitBatches)) {
+        const header = readBatchHeader(batch);
+        if (!aborted.has(header) && header.recordCount > 0 && (header.attributes & ATTRIBUTE.control) === 0)
+          last = new Uint8Array(batch);
+        offset = lastOffsetOf(header) + 1;
+      }
+      if (offset <= read.offset) throw new KafkaError('OFFSET_NOT_AVAILABLE');
+    }
+  }
+  return last;
+}
+
+function checked<Result extends { readonly errorCode: number }>(result: Result | undefined): Result {
+  if (result?.errorCode !== ERROR_CODE.NONE)
+    throw errorFor(result?.errorCode ?? ERROR_CODE.UNKNOWN_SERVER_ERROR);
+  return result;
+}
