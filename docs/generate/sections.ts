@@ -6,6 +6,7 @@ import { SOURCE_ADVICE } from '../../src/connectors/sources/errors.ts';
 import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
 import { outboxKeys, sourceKeys, tableKeys } from '../../src/connectors/sources/settings.ts';
 import { accessTable } from './access-table.ts';
+import { actionTable, auditLimitTable } from './audit-tables.ts';
 import { brokerConfigTable } from './broker-config-table.ts';
 import { commandHelp } from './command-help.ts';
 import { configTable } from './config-table.ts';
@@ -27,6 +28,8 @@ export const sections: Readonly<Record<string, () => string | Promise<string>>> 
   'idle-topic-configs': idleConfigTable,
   commands: commandHelp,
   access: accessTable,
+  actions: actionTable,
+  'audit-limits': auditLimitTable,
   'feature-levels': featureLevelTable,
   metrics: () => metricTable(),
   'client-errors': clientErrorTable,

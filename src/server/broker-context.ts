@@ -19,8 +19,8 @@ import type { BrokerContext } from './apis/context.ts';
 import { FetchSessionCache } from './apis/fetch-sessions/cache.ts';
 import { KeyLookups } from './apis/key-lookups.ts';
 import { KeyedWrites } from './apis/keyed-writes.ts';
-import { Audit, type EndUserLines } from './apis/logging/audit.ts';
-import { Rejections } from './apis/logging/rejections.ts';
+import { Audit } from './apis/logging/audit.ts';
+import { type EndUserLines, Rejections } from './apis/logging/rejections.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
 import { NodeAnnouncements } from './apis/node-announcements.ts';
 import { OffsetsLog } from './apis/offsets-topic/log.ts';
@@ -37,7 +37,8 @@ import type { MetadataStore } from './metadata-store.ts';
 import type { NodeSender } from './node-sender.ts';
 import { quorumResponse } from './quorum.ts';
 import type { StoredAddresses } from './relocation.ts';
-import { authenticationOptions } from './security-settings.ts';
+import { authenticationOptions, mustNodesAuthenticate } from './security-settings.ts';
+import { EndUserStatuses } from './subscriptions/end-user-statuses.ts';
 import { SubscriptionService } from './subscriptions/service.ts';
 
 const LEADER_TIMEOUT_MS = 5000;
@@ -93,11 +94,21 @@ export function brokerContext(
     limits: node.config.limits,
     threadLoad: node.platform.threadLoad,
   });
-  const endUserLines: EndUserLines = (from, message, marks) => {
+  const endUserLines: EndUserLines = (from, message) => {
     const user = access.endUserOf(from);
-    return user === undefined ? undefined : endUsers.lines.admit(user, message, marks);
+    return user === undefined ? undefined : endUsers.lines.admit(user, message);
   };
-  const audit = new Audit({ ...ports, logger: logLevels.logger('audit'), endUserLines });
+  const audit = new Audit({
+    ...ports,
+    logger: logLevels.logger('audit'),
+    mustNodesAuthenticate: mustNodesAuthenticate(node.config),
+    endUserOf: (from) => access.endUserOf(from),
+  });
+  const { jobErrorsForEndUsers, edition } = node.config;
+  const statuses = new EndUserStatuses(
+    jobErrorsForEndUsers ?? (edition === undefined ? undefined : 'public'),
+    ports.logger,
+  );
   const authenticator = new Authenticator({
     ...ports,
     ...authenticationOptions(node.config, node.platform),
@@ -138,6 +149,7 @@ export function brokerContext(
       access,
       authenticator,
       audit,
+      statuses,
       quota,
       endUsers,
       catchUp: parts.catchUp,
@@ -153,6 +165,7 @@ export function brokerContext(
       catchUp: parts.catchUp,
       access,
       endUsers,
+      statuses,
       quota,
       limits: node.config.limits,
       image: () => node.store.image,

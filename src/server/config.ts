@@ -299,6 +299,18 @@ export const configSchema = z
       .describe(
         'The minimum severity of the messages that are logged. `odradek cluster log-levels` changes it at run time.',
       ),
+    auditLog: z
+      .enum(['always', 'byLevel'])
+      .optional()
+      .describe(
+        'With `always`, the default of edition 2027, no log level stops the [audit log](logs.md#audit-lines). With `byLevel`, it is written like other `info` lines. Otherwise only `logLevel: silent` and a level of the logger `audit` stop it.',
+      ),
+    jobErrorsForEndUsers: z
+      .enum(['public', 'all'])
+      .optional()
+      .describe(
+        'The errors of jobs that a reader with a key pattern sees. With `public`, the default of edition 2027, it sees only [those that a handler marks](../guides/tracked-jobs.md#what-end-users-see). Otherwise the default is `all`, with a warning.',
+      ),
     logPretty: flag.default(false).describe('Writes human-readable log lines instead of JSON.'),
     autoCreateTopics: flag
       .default(true)
@@ -415,3 +427,6 @@ export interface Placeholders {
 
 /** The configuration as a caller writes it: keys with a default may be left out. */
 export type NodeConfigInput = z.input<typeof configSchema>;
+
+export const auditModeOf = ({ auditLog, edition }: NodeConfig): NodeConfig['auditLog'] =>
+  auditLog ?? (edition === undefined ? undefined : 'always');

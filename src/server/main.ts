@@ -14,7 +14,7 @@ import { nodeClock } from '../platform/time/clock.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { setCodecLoader } from '../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../protocol/crc32c.ts';
-import type { NodeConfig } from './config.ts';
+import { auditModeOf, type NodeConfig } from './config.ts';
 import { consoleRoutes } from './console.ts';
 import { memoryBudget } from './memory-budget.ts';
 import { SERVER_METRICS } from './metrics.ts';
@@ -48,7 +48,7 @@ export async function createNode(
     fields: { nodeId: config.nodeId },
     ...(stream && { stream }),
   });
-  const logLevels = new LogLevels(output, LOG_LEVELS[config.logLevel]);
+  const logLevels = new LogLevels(output, LOG_LEVELS[config.logLevel], auditModeOf(config));
   const logger = logLevels.logger('root');
   await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
   setCodecLoader(nodeCodecs(logger));

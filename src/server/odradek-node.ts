@@ -45,7 +45,7 @@ import type { SchemaValidator } from './apis/validation/schema-validator.ts';
 import { assignmentDelta, copyRateOf, removeStrayLogs } from './assignments.ts';
 import { brokerContext } from './broker-context.ts';
 import { BrokerLifecycle } from './broker-lifecycle.ts';
-import type { NodeConfig } from './config.ts';
+import { auditModeOf, type NodeConfig } from './config.ts';
 import { ControllerLink } from './controller-link.ts';
 import { ErasureMonitor } from './erasure.ts';
 import { DiskHealth } from './health/disk-health.ts';
@@ -136,7 +136,8 @@ export class OdradekNode {
    * @throws IdentityError, DiskError
    */
   static async open(config: NodeConfig, given: Platform | NodePlatform): Promise<OdradekNode> {
-    const logLevels = 'logLevels' in given ? given.logLevels : new LogLevels(given.logger, 'DEBUG');
+    const logLevels =
+      'logLevels' in given ? given.logLevels : new LogLevels(given.logger, 'DEBUG', auditModeOf(config));
     const platform = { ...given, logLevels, logger: logLevels.logger('root') };
     const { disk, random } = platform;
     await makeDataDirectory(disk, config.dataDir);
@@ -288,6 +289,7 @@ export class OdradekNode {
     this.#listeners = new Listeners(this.#server, config, platform);
     // Each service may rely on those above it: they see new metadata before it, and they close after it.
     this.#services = [
+      context.audit,
       this.#active,
       { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
       // These use the replicas, which must have their new roles first.

@@ -56,7 +56,7 @@ const hasNodeCredentials = ({ security }: NodeConfig): boolean =>
 /**
  * Returns whether a caller must authenticate to be treated as a node. Otherwise a node's client id is enough.
  */
-const mustNodesAuthenticate = (config: NodeConfig): boolean =>
+export const mustNodesAuthenticate = (config: NodeConfig): boolean =>
   hasNodeCredentials(config) && !config.security.acceptUnprovenNodes;
 
 /**

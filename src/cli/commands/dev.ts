@@ -25,6 +25,7 @@ const DEFAULTS = [
   // `*` would let any website that the developer visits read and write the data.
   'allowedOrigins=http://localhost:*,http://127.0.0.1:*,http://[::1]:*',
   'logLevel=warn',
+  'auditLog=byLevel',
   'logPretty=true',
 ];
 

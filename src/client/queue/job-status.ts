@@ -28,7 +28,7 @@ export interface JobStatus<R = unknown, P = unknown> {
   readonly progress?: P;
   /** The value that the handler returned. */
   readonly result?: R;
-  /** The last error with its causes, or the reason for a cancellation. */
+  /** The last error with its causes, or the reason for a cancellation. End users see only the text of a leading `[public: …]`. */
   readonly error?: string;
   /** The time at which the job was added. */
   readonly addedAt: number;

@@ -1,12 +1,13 @@
 /** The loggers of a node, whose levels can be changed at run time (KIP-412). */
 
+import { editionAdvice } from '../editions.ts';
 import type { Logger } from '../ports.ts';
 
 export const ROOT_LOGGER = 'root';
 
 /** What each component logs. Its lines have the field `component`. */
 export const LOG_COMPONENTS = {
-  audit: 'Denied requests and administrative changes',
+  audit: 'Logins, denied requests, changes and sensitive reads',
   controller: 'Brokers, topics, leader elections and ISR changes',
   coordinator: 'Groups, transactions, and the cuts of backups and standbys',
   network: 'Connections, TLS and the reachability of other nodes',
@@ -34,7 +35,17 @@ interface Threshold {
   severity: number;
 }
 
+/** Whether a level stops the lines of the audit log. */
+export const silencesAudit = (level: LogLevel): boolean => SEVERITY[level] > SEVERITY.INFO;
+
+/**
+ * Which levels stop the audit log: none, or those of any other logger. With undefined, only those that are meant to:
+ * its own, and `OFF` at the root.
+ */
+export type AuditMode = 'always' | 'byLevel' | undefined;
+
 export class LogLevels {
+  readonly auditMode: AuditMode;
   readonly #output: Logger;
   #rootLevel: LogLevel;
   /** The levels of the components that do not follow the root. */
@@ -42,7 +53,8 @@ export class LogLevels {
   readonly #loggers = new Map<LoggerName, { readonly threshold: Threshold; readonly logger: Logger }>();
 
   /** @param output Receives the lines that pass, and should not filter them again */
-  constructor(output: Logger, rootLevel: LogLevel) {
+  constructor(output: Logger, rootLevel: LogLevel, auditMode?: AuditMode) {
+    this.auditMode = auditMode;
     this.#output = output;
     this.#rootLevel = rootLevel;
   }
@@ -59,17 +71,28 @@ export class LogLevels {
 
   /** Returns the effective level of a logger. */
   levelOf(name: LoggerName): LogLevel {
-    return this.#own.get(name) ?? this.#rootLevel;
+    const level = this.#own.get(name) ?? this.#rootLevel;
+    if (name !== 'audit' || !silencesAudit(level) || this.auditMode === 'byLevel') return level;
+    const isDeliberate = this.#own.has(name) || level === 'OFF';
+    return isDeliberate && this.auditMode !== 'always' ? level : 'INFO';
   }
 
   /** Sets a level, and logs that at any level. With undefined, a component follows the root again. */
-  set(name: LoggerName, level: LogLevel | undefined): void {
+  set(name: LoggerName, level: LogLevel | undefined, principal?: string): void {
     const before = this.levelOf(name);
     if (level === undefined) this.#own.delete(name);
     else if (name === ROOT_LOGGER) this.#rootLevel = level;
     else this.#own.set(name, level);
     for (const [each, { threshold }] of this.#loggers) threshold.severity = SEVERITY[this.levelOf(each)];
-    this.#output.warn({ logger: name, logLevel: this.levelOf(name), before }, 'Changed a log level');
+    this.#output.warn(
+      { logger: name, logLevel: this.levelOf(name), before, principal },
+      'Changed a log level',
+    );
+    if (name === 'audit' && this.auditMode === undefined && silencesAudit(this.levelOf(name)))
+      this.#output.warn(
+        { principal },
+        `A log level has turned the audit log off. ${editionAdvice('auditLog')}`,
+      );
   }
 }
 

@@ -8,6 +8,7 @@ const ESCAPED = /["\\\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 
 /** Truncates a string at `lengthMax`, or earlier if it needs too many escape sequences. */
 export function logText(text: string, lengthMax = text.length): string {
+  if (text.length <= lengthMax && text.search(ESCAPED) < 0) return text;
   let kept = text.slice(0, lengthMax);
   let growth = 0;
   for (const { 0: character, index } of kept.matchAll(ESCAPED)) {

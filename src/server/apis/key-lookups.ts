@@ -18,7 +18,7 @@ import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import { BlamelessError, type EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { failedPage } from '../../storage/replication/key-reader.ts';
 import { LeaderLookups, type LeaderLookupsOptions } from '../../storage/replication/leader-lookups.ts';
-import { publicPage } from '../subscriptions/status-feed.ts';
+import type { EndUserStatuses } from '../subscriptions/end-user-statuses.ts';
 import type { AccessControl } from './auth/access-control.ts';
 import type { ClientThrottle } from './client-quotas/throttle.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
@@ -47,6 +47,7 @@ export interface KeyLookupsOptions extends Omit<LeaderLookupsOptions, 'isCommitt
   readonly catchUp: Pick<MetadataCatchUp, 'confirm' | 'isCurrent'>;
   readonly access: Pick<AccessControl, 'endUserOf'>;
   readonly endUsers: EndUserLimiter;
+  readonly statuses: EndUserStatuses;
   readonly jobs: Pick<JobTracker, 'settled'>;
   readonly quota: Pick<ClientThrottle, 'pushAllowance' | 'chargePush'>;
   image(): MetadataImage;
@@ -140,7 +141,7 @@ export class KeyLookups {
   }
 
   #serveClient({ request, from, isScoped, user }: ClientCall): MaybePromise<LookupKeysResponse> {
-    const { image, quota, endUsers } = this.#options;
+    const { image, quota, endUsers, statuses } = this.#options;
     const topic = lookupTopic(image(), request);
     if ('isAwaited' in topic) return { topicId: topic.id, costBytes: 0, partitions: [EMPTY_PAGE] };
     const wanted = Math.min(
@@ -155,7 +156,7 @@ export class KeyLookups {
     const routed = own ? { ...request, partitions: own } : request;
     return andThen(this.#fromLeaders(topic, routed, maxBytes), ({ topicId, costBytes, partitions: all }) => {
       const pages = isFinal ? all.filter(hasNews) : all;
-      const partitions = isScoped && isStatusTopic(topic) ? pages.map(publicPage) : pages;
+      const partitions = isScoped && isStatusTopic(topic) ? pages.map((page) => statuses.page(page)) : pages;
       let bytes = 0;
       for (const { records } of partitions) for (const { length } of records) bytes += length;
       if (bytes > 0 && !isPeer(from)) quota.chargePush(from, bytes);

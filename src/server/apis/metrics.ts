@@ -22,6 +22,12 @@ export const BROKER_METRICS = {
     labels: ['api'],
     help: 'Changes to topics, configs, ACLs, users, quotas, groups and voters that clients made through this node',
   },
+  auditLines: {
+    name: 'odradek_audit_lines_total',
+    type: 'counter',
+    labels: ['audit'],
+    help: 'Lines of the audit log, by their `audit` field, without the summaries of repeated events',
+  },
   throttles: {
     name: 'odradek_client_throttles_total',
     type: 'counter',

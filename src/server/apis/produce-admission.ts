@@ -4,6 +4,7 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic.ts';
 import { frozenAppendError, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
+import { andThen } from '../../platform/maybe-promise.ts';
 import { readInt8, readInt16, readInt64 } from '../../protocol/bytes.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { type Decompressor, decompress } from '../../protocol/decompression.ts';
@@ -25,6 +26,7 @@ import { IDEMPOTENCY_TOPIC } from './auth/http-access.ts';
 import { admittedProducerId, transactionHolderError } from './auth/producer-access.ts';
 import { plainRecordsOf, withRecords } from './compression/batch-rewrite.ts';
 import type { BrokerContext } from './context.ts';
+import { changesInBatch, takesInstructions } from './logging/job-changes.ts';
 import { hasPartition } from './metadata-catch-up.ts';
 import { isApplication, isAtLeast, isPeer, type RequestContext } from './request-context.ts';
 import type { ScopedCopy, ScopedWrites } from './scoped-writes.ts';
@@ -130,6 +132,7 @@ const STEPS: readonly Step[] = [
   checkTopic,
   checkBatch,
   authorizeWriter,
+  auditInstructions,
   // It comes last, because it may ask the coordinator and add the partition to the transaction.
   checkTransaction,
 ];
@@ -345,6 +348,25 @@ function withTimestamp(produced: Outcome, timestamp: number): Outcome {
       ? { ...result, logAppendTimeMs: timestamp }
       : result;
   return produced instanceof Promise ? produced.then(stamped) : stamped(produced);
+}
+
+/** Clients cancel delayed jobs, remove dead letters and run the job commands of a transaction by producing records. */
+function auditInstructions(write: PartitionWrite, next: Next): Outcome {
+  return takesInstructions(write.topic) ? withAudit(write, next) : next(write);
+}
+
+function withAudit(write: PartitionWrite, next: Next): Outcome {
+  const { context, from, request } = write.shared;
+  if (context.audit.isExempt(from)) return next(write);
+  write.decompressor = sharedOnce(write.decompressor);
+  const batch = write.topic.config.delay ? write.batch : (write.converted ?? write.batch);
+  const changes = changesInBatch(write.topic, batch, write.decompressor);
+  if (changes.isEmpty) return next(write);
+  return andThen(next(write), (result) => {
+    for (const change of changes.after(result.errorCode, request.transactionalId ?? undefined))
+      context.audit.changedData(Produce.name, from, change);
+    return result;
+  });
 }
 
 function checkTransaction(write: PartitionWrite, next: Next): Outcome {

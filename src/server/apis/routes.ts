@@ -6,12 +6,11 @@ import type { AnyApi } from '../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../../protocol/messages/sasl-handshake.ts';
-import type { Fields } from '../../security/admission.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
 import { authenticated, guarded } from './auth/access-control.ts';
 import type { BrokerContext } from './context.ts';
 import * as apis from './handlers/index.ts';
-import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';
+import { audited } from './logging/audited.ts';
 import { errorDetector } from './logging/rejections.ts';
 import { MisroutedConnections } from './misrouted-connections.ts';
 import { redirected } from './redirects.ts';
@@ -82,28 +81,6 @@ function asClientError(error: unknown, isUpToDate: () => boolean): unknown {
   const isPeerFailure =
     error instanceof Error && 'maybeExecuted' in error && 'retriable' in error && error.retriable;
   return isPeerFailure ? new KafkaError('REQUEST_TIMED_OUT', error.message) : error;
-}
-
-/** Adds an administrative API's changes to the audit log, on the node that the client is connected to. */
-function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
-  const rule = administrativeRuleOf(api);
-  if (!rule) return handler;
-  return async (context, request, from) => {
-    const report = (response: unknown) => {
-      if (isPeer(from)) return;
-      for (const change of changesIn(rule, request as Fields, response as Fields))
-        context.audit.changed(api.name, from, change);
-    };
-    let response: unknown;
-    try {
-      response = await handler(context, request, from);
-    } catch (error) {
-      report({ errorCode: codeOf(error) });
-      throw error;
-    }
-    if (response !== undefined) report(response);
-    return response;
-  };
 }
 
 /**

@@ -13,6 +13,7 @@ import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { scopeAdvice } from '../../security/key-scope.ts';
 import { ANONYMOUS, type Principal, principalText } from '../../security/principal.ts';
 import { Delivery, entryAt } from '../subscriptions/delivery.ts';
+import type { EndUserStatuses } from '../subscriptions/end-user-statuses.ts';
 import { filterId, isEmptyFilter, type KeyFilter } from '../subscriptions/filter-index.ts';
 import { SUBSCRIPTION_METRICS } from '../subscriptions/metrics.ts';
 import type { SubscriptionService } from '../subscriptions/service.ts';
@@ -58,6 +59,7 @@ export interface SubscribersOptions {
   readonly access: AccessControl;
   readonly authenticator: Authenticator;
   readonly audit: Audit;
+  readonly statuses: EndUserStatuses;
   readonly quota: PushQuota;
   readonly endUsers: EndUserLimiter;
   readonly catchUp: Pick<MetadataCatchUp, 'until' | 'confirm'>;
@@ -250,6 +252,8 @@ class Subscriber implements OpenSubscription, Outlet {
   #size = NO_SIZE;
   /** The reason why the subscriber was closed before it started. */
   #error: KafkaError | undefined;
+  /** True if a key pattern limits the caller. */
+  #isScoped = false;
   #isThrottled = false;
   #isClosed = false;
 
@@ -391,6 +395,10 @@ class Subscriber implements OpenSubscription, Outlet {
     return Math.min(allowed?.bytes ?? bufferedBytesMax, bufferedBytesMax);
   }
 
+  visibleStatuses(delivery: Delivery): Delivery {
+    return this.#isScoped ? this.#shared.statuses.delivery(delivery) : delivery;
+  }
+
   send(delivery: Delivery, onSent?: () => void): void {
     const { messages, bytes, quota, endUsers, logger, meter } = this.#shared;
     const { caller } = this.#from;
@@ -431,6 +439,7 @@ class Subscriber implements OpenSubscription, Outlet {
     this.#principal = this.#from.caller.principal;
     this.#permissionsVersion = this.#shared.permissionsVersion;
     const scope = access.keyScope(this.#from, 'read', this.#topic);
+    this.#isScoped = scope !== undefined;
     const filter = permittedFilter(this.#requested, scope);
     if (filter !== 'denied') return filter;
     // A user who is in no group yet may wait for a token that names one.

@@ -15,6 +15,7 @@ import { roundTripsOfWrite } from '../../security/end-user-limiter.ts';
 import { keyMatcher, scopeAdvice } from '../../security/key-scope.ts';
 import { IDEMPOTENCY_TOPIC } from '../apis/auth/http-access.ts';
 import { scopedRecordFault } from '../apis/auth/key-access.ts';
+import { changesInBatch, takesInstructions } from '../apis/logging/job-changes.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
 import { CURSORS_TOPIC } from './checkpoints.ts';
 import { type Claim, carryOver } from './claim.ts';
@@ -210,11 +211,29 @@ export class RecordWriter {
       for (const batch of batches) {
         const last = results.at(-1);
         const known = last instanceof HttpError ? last : written.get(batch);
-        results.push(known ?? (await this.#leaders.append(batch).catch(call.report)));
+        results.push(known ?? (await this.#appendAudited(call, batch).catch(call.report)));
       }
       return results;
     };
     return (await Promise.all(partitions.map(appendInOrder))).flat();
+  }
+
+  /** The leader sees a request of this node, so only this node can name the caller. */
+  #appendAudited({ from }: Call, batch: Batch): Promise<Appended> {
+    const { image, audit } = this.#host.context;
+    const topic = image().topics.get(batch.topicId);
+    if (!topic || !takesInstructions(topic)) return this.#leaders.append(batch);
+    const changes = changesInBatch(topic, batch.bytes);
+    const report = (errorCode: number) => {
+      for (const change of changes.after(errorCode)) audit.changedData('HTTP', from, change);
+    };
+    const appending = this.#leaders.append(batch);
+    appending.then(
+      () => report(ERROR_CODE.NONE),
+      // An earlier attempt may have been appended, whatever the last one failed with.
+      () => report(ERROR_CODE.REQUEST_TIMED_OUT),
+    );
+    return appending;
   }
 
   #scopedProducer(): Producer {

@@ -184,7 +184,9 @@ export class Leaders {
     };
     const response = await this.#call(leaderId, async () => {
       const found = await this.#host.leaders.lookupKeys(leaderId, request);
-      return topic.hasStatuses ? { ...found, partitions: found.partitions.map(publicPage) } : found;
+      return topic.hasStatuses
+        ? { ...found, partitions: found.partitions.map((page) => publicPage(page)) }
+        : found;
     });
     const pages = new Map<Feed, LookupPage>();
     for (const page of response?.partitions ?? []) {

@@ -12,11 +12,14 @@ import { sealCopy } from './chunk.ts';
 
 const INTERNAL_KEY_PREFIX = 'odradek.';
 
+/** Returns what a reader may see of a value. */
+type ValueView = (value: Uint8Array) => Uint8Array;
+
 /**
  * Returns a copy of a batch without internal keys and without headers, or undefined if no record remains.
  * @throws RecordBatchError
  */
-export function publicBatch(batch: Uint8Array): Uint8Array | undefined {
+export function publicBatch(batch: Uint8Array, view?: ValueView): Uint8Array | undefined {
   const header = verifyBatch(batch);
   const cursor = new RecordCursor(batch, header);
   const { bytes } = cursor;
@@ -28,7 +31,11 @@ export function publicBatch(batch: Uint8Array): Uint8Array | undefined {
     const { keyStart, keyEnd, valueEnd } = cursor;
     if (textAt(keyStart, Math.min(keyEnd, keyStart + INTERNAL_KEY_PREFIX.length)) === INTERNAL_KEY_PREFIX)
       continue;
-    const record = bytes.subarray(afterVarint(bytes, start), valueEnd);
+    const from = afterVarint(bytes, start);
+    const record =
+      view && cursor.hasValue
+        ? withValue(bytes.subarray(from, keyEnd), view(bytes.subarray(cursor.valueStart, valueEnd)))
+        : bytes.subarray(from, valueEnd);
     kept.push(record);
     size += varintBytes(record.length + 1) + record.length + 1;
   }
@@ -45,10 +52,17 @@ export function publicBatch(batch: Uint8Array): Uint8Array | undefined {
 }
 
 /** @throws RecordBatchError */
-export const publicPage = (page: LookupPage): LookupPage => ({
+export const publicPage = (page: LookupPage, view?: ValueView): LookupPage => ({
   ...page,
-  records: page.records.flatMap(splitBatches).flatMap((batch) => publicBatch(batch) ?? []),
+  records: page.records.flatMap(splitBatches).flatMap((batch) => publicBatch(batch, view) ?? []),
 });
+
+function withValue(upToKey: Uint8Array, value: Uint8Array): Uint8Array {
+  const record = pooledBytes(upToKey.length + varintBytes(value.length) + value.length);
+  record.set(upToKey);
+  record.set(value, writeVarint(record, upToKey.length, value.length));
+  return record;
+}
 
 /** A producer may have used more bytes for a varint than it needs, so its value does not give its size. */
 function afterVarint(bytes: Uint8Array, start: number): number {

@@ -22,6 +22,8 @@ export interface Outlet {
   readonly owner: Owner;
   /** The bytes that the connection and the quota allow now. After returning 0, the outlet must call `resume`. */
   allowance(): number;
+  /** Returns what the reader may see of the statuses of jobs. */
+  visibleStatuses(delivery: Delivery): Delivery;
   /** Sends a delivery. `onSent` may be called once its buffers are no longer in use. */
   send(delivery: Delivery, onSent?: () => void): void;
   /** Called when the subscription has gained partitions. */
@@ -68,6 +70,7 @@ export function announce(cursor: Cursor, endOffset: number): void {
 /** The topic of a subscription. */
 interface Source {
   readonly timers: Timers;
+  readonly hasStatuses: boolean;
   replay(cursor: Cursor): void;
   remove(subscription: Subscription): void;
 }
@@ -141,9 +144,11 @@ export class Subscription {
     const allowance = this.#outlet.allowance();
     if (allowance <= 0 || this.isClosed) return undefined;
     const sent = delivery.bytes > 0 ? delivery.limitedTo(Math.min(allowance, this.#creditBytes)) : delivery;
-    this.#creditBytes -= sent.bytes;
+    const shown = sent.bytes > 0 && this.#source.hasStatuses ? this.#outlet.visibleStatuses(sent) : sent;
+    // The reader returns credit only for the bytes that it receives.
+    this.#creditBytes -= shown.bytes;
     this.quietMs = 0;
-    this.#outlet.send(sent, onSent);
+    this.#outlet.send(shown, onSent);
     return sent;
   }
 

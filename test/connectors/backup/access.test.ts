@@ -57,10 +57,11 @@ test('a backup requires alter on the cluster and read on its topics, and is audi
   await allow('read', 'topic', 'secret');
   lines.length = 0;
   const { id, timeMs } = await createBackup(options);
-  expect(lines.map(({ fields }) => fields).filter((fields) => 'audit' in fields)).toMatchObject([
-    { api: 'BeginBackup' },
-    { api: 'EndBackup' },
-  ]);
+  expect(
+    lines
+      .map(({ fields }) => fields)
+      .filter((fields) => 'action' in fields && fields.action === 'copy' && 'outcome' in fields),
+  ).toMatchObject([{ api: 'BeginBackup' }, { api: 'EndBackup' }]);
   expect(await root.admin().describeBackups()).toMatchObject({ last: { backupId: id, timeMs } });
   const metrics = await fetch(`${cluster.bootstrap.replace('ws', 'http')}/metrics`);
   expect(await metrics.text()).toMatch(/^odradek_backup_age_seconds \d/m);

@@ -5,10 +5,11 @@ import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
 import { EndRestore } from '../../../src/protocol/messages/restore.ts';
 import { UpdateFeatures } from '../../../src/protocol/messages/update-features.ts';
 import { administrativeRuleOf, changesIn } from '../../../src/server/apis/logging/administrative-changes.ts';
+import { auditorOf } from '../../../src/server/apis/logging/audited.ts';
 
 test('UpdateFeatures changes nothing, so its entries get no audit lines although it requires ALTER', () => {
   expect(administrativeRuleOf(CreateAcls)).toMatchObject({ operation: 'alter', on: 'cluster' });
-  expect(administrativeRuleOf(UpdateFeatures)).toBeUndefined();
+  expect(auditorOf(UpdateFeatures)?.event).toBe('accessed');
 });
 
 test('cancelling a restore that does not exist gets no audit line', () => {

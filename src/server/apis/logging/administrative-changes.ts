@@ -11,38 +11,10 @@ import { configResourceOf, type Fields } from '../../../security/admission.ts';
 import type { Change } from './audit.ts';
 
 const CHANGING: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alterConfigs']);
-const UNAUDITED: ReadonlySet<string> = new Set([
-  // It succeeds only if it changes nothing.
-  'UpdateFeatures',
-  // The frequent requests of a backup or a restore. The audit log records only its beginning and its end.
-  'ReadBackupMetadata',
-  'ReadBackupRecords',
-  'RenewBackup',
-  'RestoreRecords',
-  // The frequent requests of a mirror. The audit log records its changes to topics, and their promotion.
-  'MirrorHeartbeat',
-  'MirrorPositions',
-  'MirrorRecords',
-  // Those of a standby. Both controllers log its registration, and the target's each change to a user or an ACL.
-  'TakeStandbyCut',
-  'ReadStandbyCut',
-  'ReportStandbyCut',
-  'StoreStandbyCut',
-  'DescribeHeldCut',
-  'SkipOffsets',
-  // They store nothing.
-  'ConfirmFrozen',
-  'DrainKeyedWrites',
-]);
 
-/**
- * Returns the API's access rule for a create, delete or alter operation, if it has one. APIs with such a rule
- * are recorded in the audit log.
- */
-export const administrativeRuleOf = ({ access, name }: AnyApi): Rule | undefined =>
-  access === 'everybody' || UNAUDITED.has(name)
-    ? undefined
-    : access.find(({ operation }) => CHANGING.has(operation));
+/** Returns the access rule that names the resources which an API creates, deletes or alters, if it has one. */
+export const administrativeRuleOf = ({ access }: AnyApi): Rule | undefined =>
+  access === 'everybody' ? undefined : access.find(({ operation }) => CHANGING.has(operation));
 
 /** Returns a change for each item of the request that the response does not reject. */
 export function changesIn(rule: Rule, request: Fields, response: Fields): Change[] {
@@ -99,7 +71,7 @@ function resourceOf(
  * Returns the outcome to record in the audit log. Returns undefined if every part of the result was rejected,
  * or if the result lists nothing that was affected.
  */
-function outcomeOf(result: Fields): Change['outcome'] | undefined {
+export function outcomeOf(result: Fields): Change['outcome'] | undefined {
   if (result.errorCode === ERROR_CODE.REQUEST_TIMED_OUT) return 'unknown';
   if (result.errorCode) return undefined;
   const lists = listsIn(result);

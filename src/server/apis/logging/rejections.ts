@@ -7,7 +7,6 @@ import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { principalText } from '../../../security/principal.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { isPeer, type RequestContext } from '../request-context.ts';
-import type { EndUserLines } from './audit.ts';
 import { loggable } from './loggable.ts';
 
 /** The request and response fields that identify the rejected resource in a log line. */
@@ -32,6 +31,9 @@ const REBALANCE_ERRORS: ReadonlySet<string> = new Set(['MEMBER_ID_REQUIRED', 'RE
 const REJECTED = 'Rejected a request';
 
 type Fields = Readonly<Record<string, unknown>>;
+
+/** Returns whether a line that an end user has caused may be logged, or undefined if the caller is a service. */
+export type EndUserLines = (from: RequestContext, message: string) => boolean | undefined;
 
 export interface RejectionsOptions {
   readonly clock: Clock;

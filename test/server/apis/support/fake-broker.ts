@@ -156,7 +156,7 @@ export function resetWorld(): void {
     timers,
     logger,
     rejections: new Rejections({ clock: time, logger }),
-    audit: new Audit({ clock: time, logger }),
+    audit: new Audit({ clock: time, timers: time, logger }),
     access: new AccessControl(OPEN_ACCESS, () => world.image, logger),
     endUsers: new EndUserLimiter({ clock: time, logger }),
     authenticator: new Authenticator({

@@ -1,0 +1,188 @@
+/** Finds the calls that manage jobs: in the requests of both job APIs, and in the records that clients produce. */
+
+import type { TopicImage } from '../../../cluster/metadata/image.ts';
+import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../../../protocol/actions.ts';
+import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import type { Decompressor } from '../../../protocol/decompression.ts';
+import { SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
+import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/job-tracking.ts';
+import {
+  type CallBatch,
+  type EncodedCall,
+  FAILURE_MARK,
+  RunJobCalls,
+} from '../../../protocol/messages/job-calls.ts';
+import {
+  JOB_COMMAND,
+  JOB_VERDICT,
+  type JobCommand,
+  UpdateJobs,
+} from '../../../protocol/messages/update-jobs.ts';
+import { readBatchHeader } from '../../../protocol/record-batch.ts';
+import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import type { Complete } from '../../../protocol/schema.ts';
+import { readUtf8 } from '../../../protocol/utf8.ts';
+import { parseJson } from '../../../queues/jobs/job-format.ts';
+import { outcomeOf } from './administrative-changes.ts';
+import type { DataChange } from './audit.ts';
+
+const CALLS_DESCRIBED_MAX = 10;
+const KEY_BYTES_MAX = 300;
+/** Any other argument that is not a number or a flag may hold the data of a job. */
+const LOGGED_ARGUMENTS: ReadonlySet<string> = new Set(['id', 'jobId', 'list', 'state', 'cron', 'settings']);
+
+/** The managing calls of one request to one topic. Those with the same name share a line. */
+export class JobChanges {
+  readonly #topic: string;
+  readonly #calls = new Map<string, { count: number; readonly details: (() => object)[] }>();
+
+  constructor(topic: string) {
+    this.#topic = topic;
+  }
+
+  get isEmpty(): boolean {
+    return this.#calls.size === 0;
+  }
+
+  add(call: string, detail: () => object): void {
+    const known = this.#calls.get(call) ?? { count: 0, details: [] };
+    if (known.count++ < CALLS_DESCRIBED_MAX) known.details.push(detail);
+    this.#calls.set(call, known);
+  }
+
+  addCommand({ type, id, text, delayMs }: JobCommand, removed?: number): void {
+    const detail = type === JOB_COMMAND.clean ? { id, state: text, olderThanMs: delayMs, removed } : { id };
+    this.add(JOB_COMMAND_NAMES.get(type) ?? 'unknown', () => detail);
+  }
+
+  /** Returns nothing if the request was rejected. */
+  after(errorCode: number | undefined, transactionalId?: string): DataChange[] {
+    const outcome = outcomeOf({ errorCode });
+    if (outcome === undefined) return [];
+    return Array.from(this.#calls, ([call, { count, details }]) => ({
+      operation: 'write',
+      resourceType: 'topic',
+      resource: this.#topic,
+      call,
+      count,
+      outcome,
+      describe: () => ({ calls: details.map((detail) => detail()), transactionalId }),
+    }));
+  }
+}
+
+interface JobApi {
+  manages(request: never): boolean;
+  changesIn(request: never, response: never): DataChange[];
+}
+
+type Request<Api> = Complete<RequestOf<Api>>;
+type Response<Api> = Partial<ResponseOf<Api>> & { readonly errorCode?: number };
+
+const isManagingCall = (call: EncodedCall): boolean => jobCallActionOf(call) === 'manage';
+const hasManagingCall = ({ calls }: CallBatch): boolean => calls.some(isManagingCall);
+const isManagingCommand = (command: JobCommand): boolean => jobCommandActionOf(command) === 'manage';
+
+/** The APIs whose requests hold calls with actions of their own. */
+export const JOB_APIS: Readonly<Record<string, JobApi>> = {
+  [RunJobCalls.name]: {
+    manages: ({ batches }: Request<typeof RunJobCalls>) => batches.some(hasManagingCall),
+    changesIn({ topic, batches }: Request<typeof RunJobCalls>, response: Response<typeof RunJobCalls>) {
+      const changes = new JobChanges(topic);
+      for (const [index, { calls }] of batches.entries())
+        for (const [at, call] of calls.entries()) {
+          const results = response.batches?.[index]?.results;
+          // A call without a result has not run, and the client sends it again.
+          if (!isManagingCall(call) || (results && results[at]?.startsWith(FAILURE_MARK) !== false)) continue;
+          changes.add(call.name, () => argumentsOf(call));
+        }
+      return changes.after(response.errorCode);
+    },
+  },
+  [UpdateJobs.name]: {
+    manages: ({ commands }: Request<typeof UpdateJobs>) => commands.some(isManagingCommand),
+    changesIn({ topic, commands }: Request<typeof UpdateJobs>, response: Response<typeof UpdateJobs>) {
+      const changes = new JobChanges(topic);
+      for (const [at, command] of commands.entries()) {
+        const { errorCode, verdict, number } = response.results?.[at] ?? {};
+        if (errorCode || verdict === JOB_VERDICT.ignored || verdict === JOB_VERDICT.busy) continue;
+        if (isManagingCommand(command)) changes.addCommand(command, number);
+      }
+      return changes.after(response.errorCode);
+    },
+  },
+};
+
+const argumentsOf = ({ args }: EncodedCall): object =>
+  Object.fromEntries(
+    Object.entries(Object(parseJson(args))).filter(
+      ([name, value]) =>
+        LOGGED_ARGUMENTS.has(name) || typeof value === 'number' || typeof value === 'boolean',
+    ),
+  );
+
+/** True for the topics in which a record can be an instruction rather than data. */
+export const takesInstructions = ({ name, config }: TopicImage): boolean =>
+  config.delay !== undefined ||
+  config.jobs !== undefined ||
+  name === SCHEMAS_TOPIC ||
+  (name.endsWith('.removed') && name.startsWith('dlq.'));
+
+/** Returns the managing calls that a batch for such a topic stands for. They keep no reference to the batch. */
+export function changesInBatch(
+  { name, config }: TopicImage,
+  batch: Uint8Array,
+  decompressor?: Decompressor,
+): JobChanges {
+  const changes = new JobChanges(name);
+  try {
+    const cursor = new RecordCursor(batch, readBatchHeader(batch), decompressor);
+    while (cursor.next()) {
+      if (config.delay) {
+        if (!cursor.hasValue) addKeyed(changes, 'cancel', cursor);
+      } else if (config.jobs) addStatusRecord(changes, cursor);
+      else if (name === SCHEMAS_TOPIC) addKeyed(changes, 'write', cursor);
+      else addRemoval(changes, cursor);
+    }
+  } catch {
+    // The log rejects a malformed batch. If it accepts this one, the write must not go unnoticed.
+    changes.add('write', () => ({}));
+  }
+  return changes;
+}
+
+const lenient = new TextDecoder();
+const keyOf = ({ bytes, keyStart, keyEnd }: RecordCursor): string =>
+  lenient.decode(bytes.subarray(keyStart, Math.min(keyEnd, keyStart + KEY_BYTES_MAX)));
+
+function addKeyed(changes: JobChanges, call: string, cursor: RecordCursor): void {
+  const id = keyOf(cursor);
+  changes.add(call, () => ({ id }));
+}
+
+/** A record that is not a command overwrites what the owner of the queue has stored. */
+function addStatusRecord(changes: JobChanges, cursor: RecordCursor): void {
+  const command = keyOf(cursor).startsWith(COMMAND_KEY_PREFIX) ? commandAt(cursor) : undefined;
+  if (!command) addKeyed(changes, 'write', cursor);
+  else if (isManagingCommand(command)) changes.addCommand(command);
+}
+
+function commandAt({ bytes, valueStart, valueEnd }: RecordCursor): JobCommand | undefined {
+  try {
+    return decodeCommand(bytes.subarray(valueStart, valueEnd));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Only the client knows why it removes dead letters. Those of earlier releases do not say. */
+function addRemoval(changes: JobChanges, cursor: RecordCursor): void {
+  const stated: { reason?: string; letters?: number } = {};
+  cursor.readHeaders((keyStart, keyEnd, valueStart, valueEnd) => {
+    const name = readUtf8(cursor.bytes, keyStart, keyEnd);
+    const value = valueStart < 0 ? '' : readUtf8(cursor.bytes, valueStart, valueEnd);
+    if (name === 'odradek.removal') stated.reason = value;
+    else if (name === 'odradek.removal.count') stated.letters = Number(value);
+  });
+  changes.add('removeDeadLetters', () => stated);
+}
