@@ -19,6 +19,7 @@ import { quorumCommand } from './commands/quorum.ts';
 import { quotasCommand } from './commands/quotas.ts';
 import { restoreCommand } from './commands/restore.ts';
 import { schemasCommand } from './commands/schemas.ts';
+import { sessionsCommand } from './commands/sessions.ts';
 import { sinkCommand } from './commands/sink.ts';
 import { sourceCommand } from './commands/source.ts';
 import { startCommand } from './commands/start.ts';
@@ -58,7 +59,7 @@ export function odradekCommandLine(args: Argv): Argv {
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, sessions, quotas, cluster, quorum, log, metadata, config or completion',
     );
   devCommand(cli);
   startCommand(cli);
@@ -80,6 +81,7 @@ export function odradekCommandLine(args: Argv): Argv {
     mirrorCommand,
     aclsCommand,
     usersCommand,
+    sessionsCommand,
     quotasCommand,
     clusterCommand,
     quorumCommand,

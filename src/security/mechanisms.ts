@@ -18,6 +18,7 @@ import {
   unescapedName,
   xor,
 } from '../protocol/scram.ts';
+import type { Principal } from './principal.ts';
 
 /**
  * Returns a user's stored credentials, which share one salt and iteration count. For an unknown user, it
@@ -48,7 +49,10 @@ export interface Authenticated {
   readonly response: Uint8Array;
   /** The wall-clock time at which the credential expires, if it does. */
   readonly untilMs?: number;
-  readonly claims?: ReadonlyMap<string, unknown>;
+  /** Set if the caller is not simply the user of that name. */
+  readonly principal?: Principal;
+  /** The stored key of the password that matched. */
+  readonly storedKey?: Uint8Array;
 }
 
 const NONCE_BYTES = 18;
@@ -89,7 +93,11 @@ export function* scramExchange(hash: HashName, find: FindCredentials, { digests,
     return isEqual(digests.hash(hash, clientKey), storedKey);
   });
   if (!verified) throw new AuthenticationError(user);
-  return { user, response: bytesOf(`v=${toBase64(digests.hmac(hash, verified.serverKey, signed))}`) };
+  return {
+    user,
+    storedKey: verified.storedKey,
+    response: bytesOf(`v=${toBase64(digests.hmac(hash, verified.serverKey, signed))}`),
+  };
 }
 
 function proofIn(encoded: string, user: string): Uint8Array {
@@ -113,10 +121,15 @@ export async function* plainExchange(
   if (rest !== undefined || password === '') throw new AuthenticationError(user);
   checkAuthorizationId(user, authorized);
   const salted = saltedPasswordIn(password);
-  for (const { hash, salt, iterations, storedKey } of find(user)) {
-    const matches = (given: Uint8Array) => isEqual(scramKeys(digests, hash, given).storedKey, storedKey);
-    if ((salted && matches(salted)) || matches(await pbkdf2(hash, bytesOf(password), salt, iterations)))
-      return { user, response: new Uint8Array(0) };
+  const credentials = find(user);
+  // Two passwords in rotation share a salt. Hashing twice would reveal by its duration that the user exists.
+  for (const { hash, salt, iterations } of new Map(credentials.map((each) => [each.hash, each])).values()) {
+    const match = (given: Uint8Array) => {
+      const { storedKey } = scramKeys(digests, hash, given);
+      return credentials.find((each) => each.hash === hash && isEqual(each.storedKey, storedKey));
+    };
+    const found = (salted && match(salted)) ?? match(await pbkdf2(hash, bytesOf(password), salt, iterations));
+    if (found) return { user, storedKey: found.storedKey, response: new Uint8Array(0) };
   }
   throw new AuthenticationError(user);
 }

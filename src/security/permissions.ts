@@ -1,6 +1,6 @@
 /** Evaluates ACLs with the semantics of Kafka's StandardAuthorizer. */
 
-import { type AclImage, EVERYBODY } from '../cluster/metadata/acls.ts';
+import type { AclImage } from '../cluster/metadata/acls.ts';
 import { type KeyPattern, parseKeyPattern } from '../cluster/metadata/key-pattern.ts';
 import { canonicalAddress } from '../platform/text/address.ts';
 import { PrefixTree } from '../platform/text/prefix-tree.ts';
@@ -14,7 +14,7 @@ import {
   WILDCARD,
 } from '../protocol/access.ts';
 import { hasKeys, type KeyScope, NO_KEYS, type ScopeProblem, type ScopeRules, scopeOf } from './key-scope.ts';
-import { type Principal, principalText } from './principal.ts';
+import { type Principal, principalText, sharesKeysOfUsers, USER, wildcardsOf } from './principal.ts';
 import { escapedTwice, fromJavaSpelling } from './subject-names.ts';
 
 /** The principal and host of a request, which ACLs are matched against. */
@@ -28,6 +28,7 @@ export interface PermissionOptions {
   readonly superUsers: readonly string[];
   /** Whether access is allowed to a resource that no ACL matches. */
   readonly allowEveryoneIfNoAclFound: boolean;
+  readonly hasEndUserIssuer?: boolean;
 }
 
 export interface KeyPatternOptions extends ScopeRules {
@@ -140,8 +141,8 @@ export class Permissions {
   readonly #entries = new Map<Resource, Entries>();
   /** The grantees of the ALLOW entries without a key pattern. Undefined if no entry has a key pattern. */
   readonly #services: ReadonlySet<string> | undefined;
-  /** Caches the last sender's identities, because one request checks many resources. */
-  #last: (Sender & Identities) | undefined;
+  /** The identities of each authentication. One request checks many resources, and a token may have many groups. */
+  readonly #identities = new WeakMap<Principal, Identities & Pick<Sender, 'host'>>();
 
   readonly #keyPatterns: KeyPatternOptions;
   /** The scopes of each authentication, by the patterns that they come from. A list can make them costly. */
@@ -166,7 +167,7 @@ export class Permissions {
   }
 
   get hasEndUsers(): boolean {
-    return this.#services !== undefined;
+    return this.#services !== undefined || this.#options.hasEndUserIssuer === true;
   }
 
   /**
@@ -174,6 +175,7 @@ export class Permissions {
    * `User:*` may do does not count for the holder of a token, or one public topic would make every stranger a service.
    */
   isEndUser(sender: Sender): boolean {
+    if (sender.principal.isEndUser) return true;
     const services = this.#services;
     if (services === undefined) return false;
     const { isSuperUser, grantees } = this.#identitiesOf(sender);
@@ -199,10 +201,13 @@ export class Permissions {
   keyScope(sender: Sender, operation: Operation, resource: Resource, name: string): KeyScope | undefined {
     const { isSuperUser, grantees } = this.#identitiesOf(sender);
     if (isSuperUser) return undefined;
+    const { isEndUser = false } = sender.principal;
     const covering = this.#entriesOf(resource).covering(name);
     // `allowEveryoneIfNoAclFound` never grants `clusterAction`, which would let any client act as a node.
     if (covering.length === 0)
-      return this.#options.allowEveryoneIfNoAclFound && operation !== 'clusterAction' ? undefined : NO_KEYS;
+      return this.#options.allowEveryoneIfNoAclFound && !isEndUser && operation !== 'clusterAction'
+        ? undefined
+        : NO_KEYS;
     let [allowed, denied] = [0, 0];
     for (const grants of covering) {
       for (const grantee of grantees) {
@@ -213,9 +218,12 @@ export class Permissions {
     }
     if ((denied & denying(operation)) !== 0) return NO_KEYS;
     const wanted = allowing(operation);
-    if ((allowed & wanted) !== 0) return undefined;
+    if ((allowed & wanted) !== 0 && !isEndUser) return undefined;
+    const keyGrantees = sharesKeysOfUsers(sender.principal)
+      ? grantees
+      : grantees.slice(0, -GRANTEES_OF_EVERYBODY);
     const byKey = covering.flatMap((grants) =>
-      grantees.flatMap((grantee) => grants.get(grantee)?.byKey ?? []),
+      keyGrantees.flatMap((grantee) => grants.get(grantee)?.byKey ?? []),
     );
     if (byKey.length === 0) return NO_KEYS;
     return this.#scopeOf(sender.principal, name, byKey, wanted);
@@ -270,21 +278,24 @@ export class Permissions {
   }
 
   #identitiesOf({ principal, host }: Sender): Identities {
-    if (this.#last?.principal === principal && this.#last.host === host) return this.#last;
+    const known = this.#identities.get(principal);
+    if (known?.host === host) return known;
     const text = principalText(principal);
-    const spellings = text.includes('=')
-      ? [...new Set([text, escapedTwice(text)].map(fromJavaSpelling))]
-      : [text];
-    this.#last = {
-      principal,
+    const spellings =
+      principal.type === USER && text.includes('=')
+        ? [...new Set([text, escapedTwice(text)].map(fromJavaSpelling))]
+        : [text];
+    const names = [...spellings, ...(principal.groups ?? [])];
+    const identities = {
       host,
-      isSuperUser: spellings.some((each) => this.#superUsers.has(each)),
-      grantees: [...spellings, EVERYBODY].flatMap((each) => [
+      isSuperUser: !principal.isEndUser && names.some((each) => this.#superUsers.has(each)),
+      grantees: [...names, ...wildcardsOf(principal)].flatMap((each) => [
         granteeOf(each, host),
         granteeOf(each, WILDCARD),
       ]),
     };
-    return this.#last;
+    this.#identities.set(principal, identities);
+    return identities;
   }
 }
 

@@ -3,18 +3,14 @@
  * `protocol/` and `platform/`.
  */
 
-import type { MetadataImage } from '../cluster/metadata/image.ts';
-
 /** What a caller authenticated with. Its sessions end with it. */
 export interface Credential {
   /** Such as `password`, `token` or `certificate`. */
   readonly kind: string;
-  /** Distinguishes the passwords of a user. It is no secret. */
-  readonly id?: string;
+  /** For a password, Kafka's number of its SCRAM mechanism, and its `passwordId`. */
+  readonly password?: { readonly mechanism: number; readonly id: number };
   /** The wall-clock time at which it was issued. If set, ending the principal's sessions later also revokes it. */
   readonly issuedAtMs?: number;
-  /** Returns why it is no longer valid. It is called for every request, so it must be cheap. */
-  endedBy?(image: MetadataImage): string | undefined;
 }
 
 /**
@@ -58,9 +54,6 @@ export const typeAt = (type: string, issuer: string | undefined): string =>
 /** Returns the wildcards that cover a principal. The last one is `User:*`. */
 export const wildcardsOf = ({ type }: Principal): string[] =>
   type === USER ? ['User:*'] : [`${type}:*`, 'User:*'];
-
-/** True for `User:*`, and for the wildcard of an issuer. */
-export const isWildcard = (text: string): boolean => /^User(@[^:]+)?:\*$/.test(text);
 
 /** Whether the key patterns of `User:*` apply. Two issuers can give the same `sub` to different people. */
 export const sharesKeysOfUsers = ({ type }: Principal): boolean =>

@@ -39,7 +39,7 @@ const SPECIAL = /[,+"\\<>;]/g;
  * unchanged.
  */
 export function fromJavaSpelling(name: string): string {
-  if (!name.includes('=')) return name;
+  if (!name.includes('=') || /^(User|Group)@/.test(name)) return name;
   const start = name.startsWith(USER_PREFIX) ? USER_PREFIX.length : 0;
   return (
     name.slice(0, start) +

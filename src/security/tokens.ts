@@ -5,12 +5,16 @@ import { truncated } from '../platform/logging/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { fromBase64, textOf } from '../protocol/scram.ts';
-import { claimsOf } from './claims.ts';
+import { claimOf, claimsOf } from './claims.ts';
 import { type AsyncExchange, AuthenticationError, checkAuthorizationId } from './mechanisms.ts';
-import { type Principal, USER } from './principal.ts';
+import { DEFAULT_ISSUER, GROUP, type Principal, typeAt, USER } from './principal.ts';
 import { SEPARATOR } from './token-client.ts';
 
-interface TokenRules {
+export interface TokenRules {
+  /** The issuer's namespace. Without one, its users share the names of those with passwords. */
+  readonly name?: string | undefined;
+  readonly groupsClaimName?: string | undefined;
+  readonly endUsersOnly?: boolean;
   /** A token's audience must include one of these. If the list is empty, the audience is not checked. */
   readonly expectedAudience: readonly string[];
   readonly expectedIssuer?: string | undefined;
@@ -19,10 +23,13 @@ interface TokenRules {
   readonly subClaimName: string;
 }
 
-export interface TokenCheck {
-  readonly rules: TokenRules;
+interface Issuer extends TokenRules {
   /** Looks up the key that a token was signed with. */
   readonly keys: JWTVerifyGetKey;
+}
+
+export interface TokenCheck {
+  readonly issuers: readonly Issuer[];
   readonly clock: Clock;
 }
 
@@ -40,14 +47,18 @@ const CLOCK_SKEW_SECONDS = 30;
  * extensions.
  */
 const PAIRS_MAX = 64;
+/** Each group adds to the cost of an authorization. Entra ID puts up to 200 into a token. */
+const GROUPS_MAX = 256;
+const GROUPS_CHARS_MAX = 8192;
 
 export async function* bearerExchange(check: TokenCheck): AsyncExchange {
   const { header, token } = partsOf(yield new Uint8Array(0));
   if (token === undefined)
     throw new AuthenticationError('', 'the OAUTHBEARER message contains no bearer token');
-  const { user, untilMs, claims } = await verified(token, check);
+  const { principal, untilMs } = await verified(token, check);
+  const user = principal.name;
   checkAuthorizationId(user, /^[ny],a=(.*),$/s.exec(header)?.[1] ?? '');
-  return { user, untilMs, claims, response: new Uint8Array(0) };
+  return { user, untilMs, principal, response: new Uint8Array(0) };
 }
 
 function partsOf(message: Uint8Array): { header: string; token: string | undefined } {
@@ -59,25 +70,91 @@ function partsOf(message: Uint8Array): { header: string; token: string | undefin
  * Returns the principal that the token in a SASL message names, or undefined if there is no token. Nothing is
  * verified, so believe it only once another node has accepted the message.
  */
-export function claimedPrincipal(message: Uint8Array, subClaimName: string): Principal | undefined {
+export function claimedPrincipal(message: Uint8Array, issuers: readonly TokenRules[]): Principal | undefined {
   const { token } = partsOf(message);
   if (token === undefined) return undefined;
-  const base64 = (token.split('.', 2)[1] ?? '').replaceAll('-', '+').replaceAll('_', '/');
-  const payload = () => JSON.parse(textOf(fromBase64(base64)));
-  return { type: USER, name: claimed(() => nameIn(payload(), subClaimName)), claims: new Map() };
+  try {
+    const base64 = (token.split('.', 2)[1] ?? '').replaceAll('-', '+').replaceAll('_', '/');
+    const payload: JWTPayload = JSON.parse(textOf(fromBase64(base64)));
+    return {
+      ...tokenPrincipal(
+        issuerOf(issuers, () => payload),
+        payload,
+      ),
+      claims: new Map(),
+    };
+  } catch {
+    return { type: USER, name: '', claims: new Map() };
+  }
 }
 
-async function verified(token: string, { rules, keys, clock }: TokenCheck) {
+/** Selects the only issuer whose keys may verify a token. Issuers with the same `iss` differ in their audiences. */
+function issuerOf<Rules extends TokenRules>(issuers: readonly Rules[], payload: () => JWTPayload): Rules {
+  if (issuers.length === 1) return issuers[0] as Rules;
+  const { iss, aud } = payload();
+  const named = issuers.filter(({ expectedIssuer }) => expectedIssuer === iss);
+  const candidates =
+    named.length > 0 ? named : issuers.filter(({ expectedIssuer }) => expectedIssuer === undefined);
+  const [issuer, other] = candidates.filter(
+    ({ expectedAudience }) =>
+      candidates.length === 1 || expectedAudience.some((each) => [aud].flat().includes(each)),
+  );
+  if (!issuer || other)
+    throw new Error(`its claims iss and aud match ${other ? 'more than one' : 'no'} issuer of this cluster`);
+  return issuer;
+}
+
+/** Returns the principal of a token's payload. @throws Error if its name or its groups are unusable */
+export function tokenPrincipal(rules: TokenRules, payload: JWTPayload): Principal {
+  const name = nameIn(payload, rules.subClaimName);
+  if (name === '*' && rules.name !== undefined) throw new Error('the user name * is reserved');
+  const principal: Principal = {
+    type: typeAt(USER, rules.name),
+    name,
+    claims: claimsOf(payload),
+    credential: { kind: 'token', ...(payload.iat !== undefined && { issuedAtMs: payload.iat * 1000 }) },
+    ...(rules.endUsersOnly && { isEndUser: true }),
+  };
+  if (rules.groupsClaimName === undefined) return principal;
+  const groups = groupsOf(principal, rules.groupsClaimName);
+  return { ...principal, groups: groups.map((group) => `${typeAt(GROUP, rules.name)}:${group}`) };
+}
+
+/** Rejects a token whose groups are not all known, because a group that is left out could have a DENY entry. */
+function groupsOf(principal: Principal, claimName: string): string[] {
+  const { values = [], hasOtherType = false } = claimOf(principal, claimName) ?? {};
+  if (hasOtherType) throw new Error(`its claim ${claimName} must be a string or a list of strings`);
+  // OpenID Connect Core 5.6.2: the claim must be fetched from elsewhere. Entra ID does that for many groups.
+  const isOmitted = claimOf(principal, `_claim_names.${claimName}`) !== undefined;
+  if (isOmitted || values.length > GROUPS_MAX || values.join('').length > GROUPS_CHARS_MAX)
+    throw new Error(
+      `its claim ${claimName} must list all groups, at most ${GROUPS_MAX} with ${GROUPS_CHARS_MAX} characters; filter them at the issuer`,
+    );
+  return values.filter((group) => group !== '*').sort();
+}
+
+async function verified(token: string, { issuers, clock }: TokenCheck) {
   const { decodeJwt, jwtVerify } = await import('jose');
-  const { expectedAudience, expectedIssuer, subClaimName, scopeClaimName, requiredScope } = rules;
   const nowMs = clock.wallMs();
+  let issuer: Issuer | undefined;
   try {
+    issuer = issuerOf(issuers, () => decodeJwt(token));
+    const {
+      name = DEFAULT_ISSUER,
+      keys,
+      expectedAudience,
+      expectedIssuer,
+      subClaimName,
+      scopeClaimName,
+      requiredScope,
+    } = issuer;
     const { payload } = await jwtVerify(token, keys, {
       ...(expectedAudience.length > 0 && { audience: [...expectedAudience] }),
       ...(expectedIssuer !== undefined && { issuer: expectedIssuer }),
       clockTolerance: CLOCK_SKEW_SECONDS,
       currentDate: new Date(nowMs),
-      requiredClaims: ['exp', subClaimName],
+      // A token without `iat` cannot be revoked, but `security.oauthBearer` has always accepted it.
+      requiredClaims: ['exp', subClaimName, ...(name === DEFAULT_ISSUER ? [] : ['iat'])],
     });
     const untilMs = Number(payload.exp) * 1000;
     // The verification above accepts a token that expired within the clock tolerance. Reject it here, because
@@ -86,11 +163,11 @@ async function verified(token: string, { rules, keys, clock }: TokenCheck) {
     const scopes = [payload[scopeClaimName]].flat().flatMap((scope) => String(scope).split(' '));
     if (requiredScope !== undefined && !scopes.includes(requiredScope))
       throw new Error(`it lacks the scope ${requiredScope}`);
-    return { user: nameIn(payload, subClaimName), untilMs, claims: claimsOf(payload) };
+    return { principal: tokenPrincipal(issuer, payload), untilMs };
   } catch (error) {
     if (error instanceof TokenUncheckedError) throw error;
     throw new AuthenticationError(
-      claimed(() => nameIn(decodeJwt(token), subClaimName)),
+      claimed(() => nameIn(decodeJwt(token), issuer?.subClaimName ?? 'sub')),
       reasonOf(error),
     );
   }

@@ -89,6 +89,7 @@ export class ActiveController {
         defaultPartitions: topicDefaults.partitions,
         defaultReplicationFactor: topicDefaults.replicationFactor,
         defaultMinInsyncReplicas: topicDefaults.minInsyncReplicas,
+        hasStrictUsers: options.config.edition !== undefined,
         raisesMinIsr: options.config.edition !== undefined,
         allowTopicDeletion: options.config.allowTopicDeletion,
         topicPolicy: options.config.topicPolicy,

@@ -17,6 +17,7 @@ import { brokerRoutes } from './apis/routes.ts';
 import { connectionLimitsIn } from './broker-config.ts';
 import type { NodeConfig } from './config.ts';
 import { ConnectionProxy } from './connection-proxy.ts';
+import { issuersOf } from './oauth-config.ts';
 import type { Peers } from './peers.ts';
 import { certificatePrincipal, mustPeersAuthenticate, requiresAuthentication } from './security-settings.ts';
 
@@ -36,6 +37,7 @@ export function apiServer(
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;
   const { nodeId, limits, catalogueVersion, security } = config;
+  const issuers = issuersOf(config);
   const proxy = new ConnectionProxy(peers, boundedLogger(logger, clock));
   const raftRoute = (api: Api<unknown, unknown>) => {
     const handler = authenticated(
@@ -69,10 +71,11 @@ export function apiServer(
       limiter: context.endUsers,
       exist: () => context.access.hasEndUsers,
       userOf: (client) => context.access.endUserOfClient(client),
-      principalIn: (message) => claimedPrincipal(message, security.oauthBearer.subClaimName),
+      principalIn: (message) => claimedPrincipal(message, issuers),
     },
     peerHandshakeMs: limits.electionTimeoutMs,
     principalOf: certificatePrincipal(config.security.tls),
+    onCertified: (caller) => context.authenticator.certified(caller),
     requiresAuthentication: requiresAuthentication(config),
     proxy: (connection, id, listener) => proxy.connect(connection, id, listener),
     routes: [

@@ -171,7 +171,7 @@ export function brokerContext(
       image: () => node.store.image,
     }),
     nodeId,
-    config: brokerConfig(node.config),
+    config: { ...brokerConfig(node.config), hasStrictUsers: node.config.edition !== undefined },
     replicas: node.replicas,
     coordinator: node.coordinator,
     transactions: node.transactions,

@@ -19,7 +19,7 @@ import {
   text,
   withoutBrackets,
 } from './listener-config.ts';
-import { checkOauthBearer, oauthBearer } from './oauth-config.ts';
+import { checkIssuers, issuers, oauthBearer } from './oauth-config.ts';
 import { tieredStorage } from './tiered-storage-config.ts';
 import { checkTopicPolicy, topicPolicy } from './topic-policy-config.ts';
 
@@ -68,7 +68,7 @@ const pattern = text.refine((written) => {
 }, 'not a valid regular expression');
 
 /** A principal in the form that ACLs use. */
-const principal = z.string().refine((written) => /^User:./.test(written), {
+const principal = z.string().refine((written) => /^(User|(User|Group)@[^:]+):./.test(written), {
   error: ({ input }) => `"${input}" is not a valid principal; use the form User:admin`,
 });
 
@@ -179,6 +179,14 @@ const security = z.strictObject({
       "The IP addresses or CIDR ranges of reverse proxies and load balancers. The node takes a client's address, and whether it used TLS, from their `Forwarded` or `X-Forwarded-For` and `X-Forwarded-Proto` headers, or from the PROXY protocol. It ignores such headers from other peers.",
     ),
   oauthBearer: oauthBearer.prefault({}).describe('Token authentication with SASL/OAUTHBEARER.'),
+  issuers: issuers
+    .optional()
+    .describe('The token issuers, by name. The users of each have their own namespace, `User@NAME:alice`.'),
+  isolatedSessionMsMax: ms(0, 24 * 3600 * 1000)
+    .optional()
+    .describe(
+      'A node that has had no contact with the metadata quorum for this long ends the sessions of users, because it would not learn of a removal. 0 keeps them. Defaults to 0, and with edition 2027 to 3 s or three election timeouts, whichever is longer.',
+    ),
   connectionsMaxReauthMs: ms(0, 400 * 24 * 3600 * 1000)
     .default(0)
     .describe(
@@ -189,7 +197,7 @@ const security = z.strictObject({
     .max(100)
     .default([])
     .describe(
-      'The principals that have full access regardless of ACLs, such as `User:admin`. Requires `security.acls`.',
+      'The principals that have full access regardless of ACLs, such as `User:admin` or `Group@staff:operators`. Requires `security.acls`.',
     ),
   allowEveryoneIfNoAclFound: flag
     .default(false)
@@ -352,9 +360,7 @@ export const configSchema = z
     checkTopicPolicy(config, (key, message) => reject(['topicDefaults', key], message));
     const { acls, superUsers, allowEveryoneIfNoAclFound, clusterSecret, acceptUnprovenNodes } =
       config.security;
-    checkOauthBearer(config.security.oauthBearer, (key, message) =>
-      reject(['security', 'oauthBearer', key], message),
-    );
+    checkIssuers(config, (path, message) => reject(['security', ...path], message));
     const { certFile, keyFile, ...others } = config.security.tls;
     if ((certFile === undefined) !== (keyFile === undefined))
       reject(

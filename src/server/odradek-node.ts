@@ -53,6 +53,7 @@ import { PeerProber } from './health/peer-prober.ts';
 import { type Health, healthRoutes } from './health/routes.ts';
 import { httpHandler, type ListenerHttpHandler } from './http-api.ts';
 import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './identity.ts';
+import { IsolationWatch } from './isolation-watch.ts';
 import { addressesIn, Listeners } from './listeners.ts';
 import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
@@ -64,7 +65,7 @@ import { PlaceholderSecret } from './placeholder-secret.ts';
 import { createQueues } from './queues.ts';
 import { quorumLimits } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
-import { authorizationOptions, nodeAuthentication } from './security-settings.ts';
+import { authorizationOptions, isolatedSessionMsOf, nodeAuthentication } from './security-settings.ts';
 import { createTiering } from './tiering.ts';
 import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 
@@ -294,6 +295,15 @@ export class OdradekNode {
       { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
       // These use the replicas, which must have their new roles first.
       ...queues.services,
+      context.authenticator.sessions,
+      new IsolationWatch({
+        silenceMsMax: isolatedSessionMsOf(config),
+        raft: this.raft,
+        timers: platform.timers,
+        logger: context.logger,
+        confirm: () => this.#catchUp.confirm(),
+        onChange: (isIsolated) => context.authenticator.sessions.setIsolated(isIsolated),
+      }),
       this.subscribers,
       context.arrivals,
       context.announcements,

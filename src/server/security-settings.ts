@@ -1,5 +1,6 @@
 import { nodeDigests } from '../platform/crypto/digests.ts';
-import type { Platform, Random } from '../platform/ports.ts';
+import { editionAdvice } from '../platform/editions.ts';
+import type { Logger, Platform, Random } from '../platform/ports.ts';
 import { isLoopback } from '../platform/text/address.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principal.ts';
@@ -13,6 +14,7 @@ import type { AccessControlOptions } from './apis/auth/access-control.ts';
 import type { PlaintextRule } from './apis/auth/authenticator.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
+import { issuersOf } from './oauth-config.ts';
 
 /**
  * Returns the SASL client with which this node authenticates to other nodes. SCRAM never sends the cluster
@@ -45,7 +47,7 @@ export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConf
   return (subject: string): Principal | undefined => {
     if (ofNodes?.test(subject) || ofNodes?.test(escapedTwice(subject))) return { type: NODE, name: subject };
     const name = nameOf(subject);
-    return name === undefined ? undefined : { type: USER, name };
+    return name === undefined ? undefined : { type: USER, name, credential: { kind: 'certificate' } };
   };
 }
 
@@ -65,9 +67,7 @@ export const mustNodesAuthenticate = (config: NodeConfig): boolean =>
  */
 export function mustPeersAuthenticate(config: NodeConfig): boolean | 'ifRelayed' {
   if (mustNodesAuthenticate(config)) return true;
-  const { trustedProxies, oauthBearer } = config.security;
-  const tokenKeys = oauthBearer.jwksEndpointUrl ?? oauthBearer.publicKey ?? oauthBearer.secret;
-  return (trustedProxies.length > 0 || tokenKeys !== undefined) && 'ifRelayed';
+  return (config.security.trustedProxies.length > 0 || issuersOf(config).length > 0) && 'ifRelayed';
 }
 
 /**
@@ -88,7 +88,13 @@ export function authorizationOptions(config: NodeConfig): AccessControlOptions {
   const loginRequiredAt = new Map(
     listenerConfigs(config).map(({ name, loginRequired }) => [name, loginRequired]),
   );
-  return { ...config.security, hasNodeCredentials: hasNodeCredentials(config), loginRequiredAt };
+  const hasEndUserIssuer = issuersOf(config).some(({ endUsersOnly }) => endUsersOnly);
+  return {
+    ...config.security,
+    hasEndUserIssuer,
+    hasNodeCredentials: hasNodeCredentials(config),
+    loginRequiredAt,
+  };
 }
 
 /** Extracts the authentication settings from a node's config. */
@@ -97,11 +103,17 @@ export function authenticationOptions(
   { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,
 ) {
   const { security, limits, isDevelopment = false } = config;
-  const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs, oauthBearer } = security;
-  const { jwksEndpointUrl, publicKey, secret, ...rules } = oauthBearer;
-  const keys =
-    jwksEndpointUrl === undefined ? configuredKeys(publicKey, secret) : issuerKeys(jwksEndpointUrl, clock);
-  const tokens: TokenCheck | undefined = keys && { rules, keys, clock };
+  const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs } = security;
+  const issuers = issuersOf(config).flatMap(
+    ({ jwksEndpointUrl, publicKey, secret, acceptedSecrets, ...rules }) => {
+      const keys =
+        jwksEndpointUrl === undefined
+          ? configuredKeys(publicKey, secret, acceptedSecrets)
+          : issuerKeys(jwksEndpointUrl, clock);
+      return keys ? [{ ...rules, keys }] : [];
+    },
+  );
+  const tokens: TokenCheck | undefined = issuers.length > 0 ? { issuers, clock } : undefined;
   const clusterSecrets = clusterSecret === undefined ? [] : [clusterSecret, ...acceptedClusterSecrets];
   // A developer who has enabled access control wants to see what production would do.
   const ignoresTokens =
@@ -115,6 +127,17 @@ export function authenticationOptions(
     pbkdf2,
     plaintextRuleOf: plaintextRules(config),
   };
+}
+
+export const isolatedSessionMsOf = ({ edition, security, limits }: NodeConfig): number =>
+  security.isolatedSessionMsMax ?? (edition === undefined ? 0 : Math.max(3000, 3 * limits.electionTimeoutMs));
+
+export function warnOfSharedNames(config: NodeConfig, logger: Logger): void {
+  if (config.security.acls && issuersOf(config).some(({ name }) => name === undefined))
+    logger.warn(
+      { configKey: 'security.oauthBearer', advice: editionAdvice('security.issuers instead') },
+      'A token can name any user, including a super user',
+    );
 }
 
 /** The main port, and the HTTP endpoints that belong to no listener, have only the key under `security`. */

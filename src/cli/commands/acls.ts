@@ -2,6 +2,7 @@ import type { Argv } from 'yargs';
 import type { AclEntry, AclOperation } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { CLUSTER_NAME, OPERATION } from '../../protocol/access.ts';
+import { warnOfUnmatched } from '../access-warnings.ts';
 import { countOf, entryTable, warnOfOverlaps } from '../acls/entries.ts';
 import { grantCommands } from '../acls/grants.ts';
 import { withConnection } from '../connection.ts';
@@ -96,7 +97,7 @@ const entry = (command: Argv<CommonOptions>) =>
     .positional('principal', {
       type: 'string',
       demandOption: true,
-      describe: 'Principal, such as User:alice',
+      describe: 'Principal, such as User:alice, User@customers:* or Group@staff:support',
     })
     .positional('operations', {
       type: 'string',
@@ -127,18 +128,19 @@ function list({
   json,
   principal,
 }: CommonOptions & { principal: string | undefined }): Promise<void> {
-  return withConnection(bootstrap, async ({ admin }) => {
+  return withConnection(bootstrap, async ({ admin, client }) => {
     const listed = await admin.listAcls(principal === undefined ? {} : { principal });
     if (json) sayJson(listed);
     else say(entryTable(listed));
     warnOfOverlaps(listed, listed);
+    await warnOfUnmatched({ client }, listed);
   });
 }
 
 function add(permission: AclEntry['permission'], options: EntryOptions): Promise<void> {
   const { bootstrap, json, principal, operations } = options;
   const target = targetOf(options);
-  return withConnection(bootstrap, async ({ admin }) => {
+  return withConnection(bootstrap, async ({ admin, client }) => {
     const entries = operations.map((operation) => ({
       permission,
       principal,
@@ -146,7 +148,8 @@ function add(permission: AclEntry['permission'], options: EntryOptions): Promise
       ...target,
     }));
     await admin.createAcls(entries);
-    if (options.keys) warnOfOverlaps(entries, await admin.listAcls({ principal }));
+    await warnOfUnmatched({ client }, entries);
+    if (options.keys) warnOfOverlaps(entries, await admin.listAcls());
     if (json) sayJson(entries);
     else
       say(

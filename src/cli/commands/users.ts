@@ -2,18 +2,23 @@ import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import type { Argv } from 'yargs';
 import { printable } from '../../platform/text/printable.ts';
+import { describeUser, warnAfterRemoval, warnAfterSet } from '../access-warnings.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, example } from '../options.ts';
-import { say, sayJson, table } from '../output.ts';
+import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
 interface UserOptions extends CommonOptions {
   readonly name: string;
 }
 
+interface PasswordOptions extends UserOptions {
+  readonly passwordStdin: boolean;
+}
+
 const PASSWORD_BYTES = 18;
 
-/** Defines the commands `odradek users list|set|remove`. */
+/** Defines the commands `odradek users list|set|rotate|revoke|remove`. */
 export function usersCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('users', 'Manage users and passwords for SASL authentication', (users) =>
     users
@@ -22,27 +27,47 @@ export function usersCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         'set <name>',
         'Create a user or change a password; by default, generates and prints a password',
         (command: Argv<CommonOptions>) =>
-          named(command)
-            .option('password-stdin', {
-              type: 'boolean',
-              default: false,
-              describe: 'Read the password from the first line of standard input',
-            })
-            .example(example('$0 users set alice', 'Generate and print a new password for alice')),
-        set,
+          withPassword(command).example(
+            example('$0 users set alice', 'Generate and print a new password for alice'),
+          ),
+        (options: PasswordOptions) => set(options, false),
+      )
+      .command(
+        'rotate <name>',
+        'Add a second password; the old one stays valid until "users revoke"',
+        (command: Argv<CommonOptions>) => withPassword(command),
+        (options: PasswordOptions) => set(options, true),
+      )
+      .command(
+        'revoke <name>',
+        'Revoke the old password of a rotation, and end its sessions',
+        (command: Argv<CommonOptions>) =>
+          named(command).option('new', {
+            type: 'boolean',
+            default: false,
+            describe: 'Revoke the new password instead',
+          }),
+        revoke,
       )
       .command(
         'remove <name>',
-        'Remove a user; authenticated connections stay open',
+        'Remove a user, and end its sessions',
         (command: Argv<CommonOptions>) => named(command),
         remove,
       )
-      .demandCommand(1, 'Specify a subcommand: list, set or remove'),
+      .demandCommand(1, 'Specify a subcommand: list, set, rotate, revoke or remove'),
   );
 }
 
 const named = (command: Argv<CommonOptions>) =>
   command.positional('name', { type: 'string', demandOption: true, describe: 'User name, such as alice' });
+
+const withPassword = (command: Argv<CommonOptions>) =>
+  named(command).option('password-stdin', {
+    type: 'boolean',
+    default: false,
+    describe: 'Read the password from the first line of standard input',
+  });
 
 function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
@@ -58,11 +83,14 @@ function list({ bootstrap, json }: CommonOptions): Promise<void> {
   });
 }
 
-async function set(options: UserOptions & { readonly passwordStdin: boolean }): Promise<void> {
+async function set(options: PasswordOptions, keepsOld: boolean): Promise<void> {
   const { bootstrap, json, name, passwordStdin } = options;
   const password = passwordStdin ? await firstLine() : randomBytes(PASSWORD_BYTES).toString('base64url');
-  await withConnection(bootstrap, async ({ admin }) => {
-    await admin.setPassword(name, password);
+  await withConnection(bootstrap, async ({ admin, client }) => {
+    const before = keepsOld ? undefined : await describeUser({ client }, name);
+    await (keepsOld ? admin.addPassword(name, password) : admin.setPassword(name, password));
+    if (before) warnAfterSet(name, before);
+    if (keepsOld) note(`the old password stays valid until "odradek users revoke ${printable(name)}"`);
     const generated = passwordStdin ? {} : { password };
     if (json) sayJson({ user: name, ...generated });
     else
@@ -74,11 +102,22 @@ async function set(options: UserOptions & { readonly passwordStdin: boolean }): 
   });
 }
 
-function remove({ bootstrap, json, name }: UserOptions): Promise<void> {
+function revoke({ bootstrap, json, name, new: isNew }: UserOptions & { new: boolean }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
+    const revoked = isNew ? 'new' : 'old';
+    await admin.revokePassword(name, revoked);
+    if (json) sayJson({ user: name, revoked });
+    else say(`revoked the ${revoked} password of ${printable(name)}`);
+  });
+}
+
+function remove({ bootstrap, json, name }: UserOptions): Promise<void> {
+  return withConnection(bootstrap, async ({ admin, client }) => {
+    const before = await describeUser({ client }, name);
     await admin.deleteUser(name);
     if (json) sayJson({ removed: name });
     else say(`removed ${printable(name)}`);
+    if (before) warnAfterRemoval(name, before);
   });
 }
 

@@ -126,7 +126,11 @@ export class MetadataDump {
 
   #record({ type: record, ...fields }: MetadataRecord, of: object): Promise<void> | undefined {
     // Hide the SCRAM keys, which would allow offline password guessing.
-    const secrets = record === 'ScramCredential' && { storedKey: HIDDEN, serverKey: HIDDEN };
+    const secrets = record === 'ScramCredential' && {
+      storedKey: HIDDEN,
+      serverKey: HIDDEN,
+      ...('previous' in fields && fields.previous && { previous: HIDDEN }),
+    };
     const idKey = record === 'ProducerIdOwnership' && { secret: HIDDEN };
     return this.#out.write({
       type: 'record',

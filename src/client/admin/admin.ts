@@ -71,6 +71,7 @@ import type {
   QuotaDescription,
   QuotaEntity,
   ReassignmentResult,
+  SessionList,
   TopicConfigResource,
   TopicDescription,
   TopicListing,
@@ -90,6 +91,7 @@ const TIMESTAMP_OF = {
 };
 const operations = () => import('./operations.ts');
 const queues = () => import('./queues/queues.ts');
+const sessions = () => import('./sessions.ts');
 const security = () => import('../security.ts');
 
 /**
@@ -774,7 +776,35 @@ export class Admin {
     );
   }
 
-  /** Deletes a user's credentials. Connections that are already authenticated stay open. */
+  /** Gives a user a second password. Both are valid until `revokePassword`. Requires feature level 24. */
+  addPassword(user: string, password: string, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => (await sessions()).addPassword(calls, user, password));
+  }
+
+  /** Revokes one of a user's two passwords, and ends the sessions that authenticated with it. */
+  revokePassword(user: string, which: 'old' | 'new', options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => (await sessions()).revokePassword(calls, user, which));
+  }
+
+  /** Lists the authenticated connections and open HTTP requests on all nodes. Requires feature level 24. */
+  listSessions(
+    wanted: { readonly principal?: string | undefined } = {},
+    options?: CallOptions,
+  ): Promise<SessionList> {
+    return this.#calls.run(options, async (calls) =>
+      (await sessions()).listSessions(calls, wanted.principal),
+    );
+  }
+
+  /**
+   * Ends the sessions of a principal, such as `User@staff:alice`, and revokes the tokens that it was issued so far. A
+   * password, a certificate or a new token can authenticate again. Requires feature level 24.
+   */
+  endSessions(principal: string, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) => (await sessions()).endSessions(calls, principal));
+  }
+
+  /** Deletes a user's credentials. Its sessions end. On nodes with the edition, its grants and quotas are deleted too. */
   deleteUser(user: string, options?: CallOptions): Promise<void> {
     return this.#calls.run(options, (calls) =>
       calls.change('RESOURCE_NOT_FOUND', async (attempt) =>

@@ -499,3 +499,28 @@ export interface AclEntry {
 
 /** An ACL entry to create. `pattern` defaults to `literal`, and `host` to `*`. */
 export type NewAclEntry = Omit<AclEntry, 'pattern' | 'host'> & Partial<Pick<AclEntry, 'pattern' | 'host'>>;
+
+/** An authenticated connection, or an open HTTP request. */
+export interface SessionListing {
+  readonly nodeId: number;
+  readonly principal: string;
+  /** The SASL mechanism, or `SSL` for a client certificate. */
+  readonly mechanism: string;
+  /** True if it authenticated with the older of the user's two passwords. */
+  readonly hasOldPassword: boolean;
+  readonly clientId: string | null;
+  readonly address: string;
+  /** `websocket`, `kafka` or `http`. */
+  readonly protocol: string;
+  readonly startedAtMs: number;
+}
+
+/** The result of `Admin.listSessions`. */
+export interface SessionList {
+  /** At most 1,000 of each node. */
+  readonly sessions: readonly SessionListing[];
+  /** The number of sessions, including those that are not listed. */
+  readonly count: number;
+  /** The nodes that did not respond, whose sessions are unknown. */
+  readonly unreachableNodeIds: readonly number[];
+}

@@ -9,8 +9,8 @@ import {
   type AclFilter,
   type AclImage,
   aclProblem,
-  EVERYBODY,
   filterProblem,
+  isWildcard,
   matchesFilter,
   overlapWarning,
 } from '../metadata/acls.ts';
@@ -29,7 +29,7 @@ export function createAcls(
 ): Decision<CreateAclsResponse> {
   const draft = new Draft(image);
   const withPatterns = creations.some(({ keyPattern }) => keyPattern)
-    ? [...image.acls.values()].filter(({ keyPattern, principal }) => keyPattern && principal === EVERYBODY)
+    ? [...image.acls.values()].filter(({ keyPattern, principal }) => keyPattern && isWildcard(principal))
     : [];
   const results = creations.map(({ resourcePatternType: patternType, ...rest }) =>
     attempt(() => {

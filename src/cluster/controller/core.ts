@@ -38,6 +38,7 @@ import {
 } from '../../protocol/messages/mirror.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../../protocol/messages/restore.ts';
 import { ReverseMirror, RewindMirror } from '../../protocol/messages/rewind.ts';
+import { EndSessions, RotatePassword } from '../../protocol/messages/sessions.ts';
 import {
   DescribeHeldCut,
   RecoverTopic,
@@ -67,7 +68,8 @@ import { alterReassignments, listReassignments } from './reassignments.ts';
 import { alterRemoteLog } from './remote-logs.ts';
 import { beginRestore, describeRestores, endRestore, restoreState } from './restores.ts';
 import { reverseMirror, rewindMirror } from './rewinds.ts';
-import { alterScramUsers } from './scram-users.ts';
+import { alterScramUsers, rotatePassword } from './scram-users.ts';
+import { endSessions } from './session-ends.ts';
 import { BrokerSessions } from './sessions.ts';
 import { describeHeldCut, retireStandby, sealStandby, storeCut } from './standbys/cuts.ts';
 import { recoverTopic } from './standbys/topics.ts';
@@ -157,7 +159,11 @@ export class ControllerCore {
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),
-      decider(AlterUserScramCredentials, alterScramUsers),
+      decider(AlterUserScramCredentials, (image, request) =>
+        alterScramUsers(image, request, config.hasStrictUsers),
+      ),
+      decider(RotatePassword, rotatePassword),
+      decider(EndSessions, (image, { principal }, { wallMs }) => endSessions(image, principal, wallMs)),
       decider(ElectLeaders, electLeaders),
       decider(AlterPartition, alterPartition),
       decider(AlterRemoteLog, alterRemoteLog),
@@ -260,6 +266,7 @@ const FREEZABLE: ReadonlySet<number> = new Set(
     DeleteAcls,
     AlterClientQuotas,
     AlterUserScramCredentials,
+    RotatePassword,
   ].map(({ key }) => key),
 );
 

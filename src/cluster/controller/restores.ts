@@ -20,7 +20,7 @@ import { areAscending, RANGE_STATE } from '../metadata/share-ranges.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { unknownPartition } from './responses.ts';
-import { checkCredential } from './scram-users.ts';
+import { checkCredential, credentialRecord } from './scram-users.ts';
 import type { Entropy, Topics } from './topics.ts';
 
 const RESTORE_ID_CHARS_MAX = 512;
@@ -115,7 +115,7 @@ export function restoreState(
   for (const credential of credentials) {
     checkCredential(credential);
     if (!draft.image.scramCredentials.has(credentialKey(credential)))
-      draft.push({ type: 'ScramCredential', ...credential });
+      draft.push(credentialRecord(image, credential));
   }
   for (const { groupId, owner, topicId, partitions } of offsets) {
     for (const { partition } of partitions) checkPartition(image, topicId, partition);

@@ -1,14 +1,24 @@
-/** Handles AlterUserScramCredentials. */
+/** Handles AlterUserScramCredentials and RotatePassword. */
 
 import { nodeDigests } from '../../platform/crypto/digests.ts';
+import type { RequestOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type {
   AlterUserScramCredentialsRequest,
   AlterUserScramCredentialsResponse,
 } from '../../protocol/messages/alter-user-scram-credentials.ts';
-import { SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramKeys } from '../../protocol/scram.ts';
+import { ROTATION_STEP, type RotatePassword } from '../../protocol/messages/sessions.ts';
+import { isEqual, SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramKeys } from '../../protocol/scram.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { credentialKey } from '../metadata/sections/scram-credentials.ts';
+import type { RecordOf } from '../metadata/records.ts';
+import {
+  credentialKey,
+  credentialsOf,
+  passwordsOf,
+  type ScramCredentialImage,
+} from '../metadata/sections/scram-credentials.ts';
+import { rightsOf } from '../metadata/user-rights.ts';
 import { type Decision, Draft } from './draft.ts';
 import { attempt, countBy, groupBy } from './responses.ts';
 
@@ -25,6 +35,7 @@ type Upsertion = AlterUserScramCredentialsRequest['upsertions'][number];
 export function alterScramUsers(
   image: MetadataImage,
   { deletions, upsertions }: AlterUserScramCredentialsRequest,
+  isStrict = false,
 ): Decision<AlterUserScramCredentialsResponse> {
   if (upsertions.length > UPSERTIONS_MAX)
     throw new KafkaError(
@@ -38,7 +49,9 @@ export function alterScramUsers(
     const outcome = attempt(() => {
       const changes = [
         ...(deletionsOf.get(user) ?? []).map((each) => deletionOf(image, each)),
-        ...(upsertionsOf.get(user) ?? []).map(credentialOf),
+        ...(upsertionsOf.get(user) ?? []).map((each) =>
+          credentialRecord(image, credentialOf(each), !isStrict),
+        ),
       ];
       if (changes.some(({ mechanism }) => (named.get(`${mechanism} ${user}`) ?? 0) > 1))
         throw new KafkaError('DUPLICATE_RESOURCE');
@@ -48,7 +61,126 @@ export function alterScramUsers(
     });
     return { user, ...outcome };
   });
+  reviewUsers(
+    draft,
+    results.map(({ user }) => user),
+    isStrict,
+  );
   return { draft, reply: () => ({ throttleTimeMs: 0, results }) };
+}
+
+/** Removes or reports what outlives a change to these users: their rights, and the sessions of old passwords. */
+function reviewUsers(draft: Draft, users: readonly string[], isStrict: boolean): void {
+  const exists = (image: MetadataImage, user: string) => credentialsOf(image, user).length > 0;
+  const rights = [
+    ...rightsOf(
+      draft.base,
+      new Set(users.filter((user) => exists(draft.base, user) !== exists(draft.image, user))),
+    ),
+  ];
+  const left = rights.filter(({ user }) => !exists(draft.image, user));
+  const warn = (about: readonly { readonly user: string }[], message: string) => {
+    if (about.length > 0)
+      draft.note(
+        { users: [...new Set(about.map(({ user }) => user))].slice(0, LOGGED_USERS_MAX) },
+        message,
+        'warn',
+      );
+  };
+  warn(
+    rights.filter(({ user }) => exists(draft.image, user)),
+    'A new user has grants or quotas that existed before it',
+  );
+  if (isStrict) draft.pushAll(left.map(({ removal }) => removal));
+  else {
+    warn(left, 'The grants and quotas of a removed user remain; edition 2027 removes them');
+    const set = draft.records.filter((record) => record.type === 'ScramCredential');
+    warn(
+      set.filter(({ user }) => exists(draft.base, user)),
+      'The sessions of a replaced password stay open; edition 2027 ends them',
+    );
+  }
+}
+
+type Keys = Pick<ScramCredentialImage, 'storedKey' | 'serverKey'>;
+
+/**
+ * Returns the record that stores a credential. A password that is stored already keeps its id, and so its sessions.
+ * With `keepsSessions`, a new password takes over the id of the one that it replaces.
+ */
+export function credentialRecord(
+  image: MetadataImage,
+  credential: Omit<ScramCredentialImage, 'previous'> & { readonly previous?: Keys | null | undefined },
+  keepsSessions = false,
+): RecordOf<'ScramCredential'> {
+  const { passwordId: _, previous, ...fields } = credential;
+  const record = { ...fields, type: 'ScramCredential' } as const;
+  if (image.featureLevel < FEATURE_LEVEL.sessions) return record;
+  const stored = image.scramCredentials.get(credentialKey(credential));
+  const idOf = ({ storedKey }: Keys, newId: number) => {
+    const known =
+      stored &&
+      (passwordsOf(stored).find((each) => isEqual(each.storedKey, storedKey)) ?? (keepsSessions && stored));
+    return known ? (known.passwordId ?? 0) : newId;
+  };
+  const index = image.index + 1;
+  return {
+    ...record,
+    passwordId: idOf(credential, index),
+    // A restore or a standby can store two new passwords in one entry.
+    ...(previous && {
+      previous: {
+        storedKey: previous.storedKey,
+        serverKey: previous.serverKey,
+        passwordId: idOf(previous, -index),
+      },
+    }),
+  };
+}
+
+type Rotation = RequestOf<typeof RotatePassword>;
+
+export function rotatePassword(
+  image: MetadataImage,
+  { user, step, hashes }: Rotation,
+): Decision<{ isRotating: boolean }> {
+  requireLevel(image, FEATURE_LEVEL.sessions, 'a second password requires');
+  if (!Object.values<number>(ROTATION_STEP).includes(step))
+    throw new KafkaError('INVALID_REQUEST', `there is no rotation step ${step}`);
+  const credentials = credentialsOf(image, user);
+  if (credentials.length === 0)
+    throw new KafkaError('RESOURCE_NOT_FOUND', `user ${JSON.stringify(user)} does not exist`);
+  const isRotating = step === ROTATION_STEP.add;
+  if (!isRotating && !credentials.some(({ previous }) => previous))
+    throw new KafkaError(
+      'RESOURCE_NOT_FOUND',
+      'the user has only one password; add another first, or remove the user',
+    );
+  const draft = new Draft(image);
+  for (const stored of credentials) {
+    const changed = isRotating
+      ? withSecondPassword(stored, hashes)
+      : { ...stored, ...(step === ROTATION_STEP.revokeNew && stored.previous), previous: null };
+    draft.push(credentialRecord(image, changed));
+  }
+  draft.note({ user }, 'Changed the SCRAM credentials of a user');
+  return { draft, reply: () => ({ isRotating }) };
+}
+
+function withSecondPassword(stored: ScramCredentialImage, hashes: Rotation['hashes']) {
+  const hash = hashes.find(
+    ({ mechanism, salt }) => mechanism === stored.mechanism && isEqual(salt, stored.salt),
+  );
+  if (!hash)
+    throw new KafkaError('UNACCEPTABLE_CREDENTIAL', 'the password was replaced meanwhile; try again');
+  const added = credentialOf({ ...hash, name: stored.user, iterations: stored.iterations });
+  if (isEqual(added.storedKey, stored.storedKey)) return stored;
+  if (stored.previous)
+    throw new KafkaError(
+      'DUPLICATE_RESOURCE',
+      'the user has two passwords already; revoke one with "odradek users revoke"',
+    );
+  return { ...added, previous: stored };
 }
 
 const nameOf = ({ name }: { readonly name: string }): string => name;

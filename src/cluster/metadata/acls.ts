@@ -9,6 +9,9 @@ export type { AclImage } from './sections/acls.ts';
 /** The principal of an ACL that applies to all users. */
 export const EVERYBODY = `User:${WILDCARD}`;
 
+/** True for `User:*`, and for the wildcard of a token issuer, such as `User@customers:*`. */
+export const isWildcard = (principal: string): boolean => /^User(@[^:]+)?:\*$/.test(principal);
+
 /** Selects ACLs. A field that is null or has Kafka's ANY code matches every value. */
 export interface AclFilter {
   readonly resourceTypeFilter: number;
@@ -55,11 +58,13 @@ type KeyEntry = Pick<AclImage, 'principal' | 'patternType' | 'resourceName' | 'k
 
 /** Returns a warning if an ACL for all users lets one claim reach the keys that another ACL gives to another claim. */
 export function overlapWarning(acl: KeyEntry, others: Iterable<KeyEntry>): string | undefined {
-  if (!acl.keyPattern || acl.principal !== EVERYBODY) return undefined;
+  if (!acl.keyPattern || !isWildcard(acl.principal)) return undefined;
   const pattern = parseKeyPattern(acl.keyPattern);
   for (const other of others) {
-    if (!other.keyPattern || other.principal !== EVERYBODY) continue;
+    if (!other.keyPattern || !isWildcard(other.principal)) continue;
     if (!coversName(acl, other.resourceName) && !coversName(other, acl.resourceName)) continue;
+    if (other.principal !== acl.principal && other.keyPattern === acl.keyPattern && pattern.claims.length > 0)
+      return `on the topic ${acl.resourceName}, ${acl.keyPattern} grants the same keys to ${acl.principal} and ${other.principal}, whose users may have the same names. Put fixed text before the claim of each`;
     const clash = clashOf(pattern, parseKeyPattern(other.keyPattern));
     if (clash)
       return `on the topic ${acl.resourceName}, ${acl.keyPattern} and ${other.keyPattern} grant the same keys if a value of ${clash[0]} equals a value of ${clash[1]}. If users can choose either value, put fixed text before one claim, as in team/{${clash[0]}}`;

@@ -28,6 +28,9 @@ export const ACL_PREFIX = 'acl ';
  * whose configs an older standby rejects too, needs a higher level.
  */
 function encoded(records: readonly MetadataRecord[]): Uint8Array {
+  // Without the old password of a rotation, a switch would lock out the clients that still use it.
+  if (records.some((record) => record.type === 'ScramCredential' && record.previous))
+    return encodeRecords(records, FEATURE_LEVEL.sessions);
   const isPacked = records.some(
     (record) => record.type === 'SharePartition' && record.ranges.some(({ finishedBits }) => finishedBits),
   );

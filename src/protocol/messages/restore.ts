@@ -89,6 +89,12 @@ export const RestoreState = api({
         iterations: int32(),
         storedKey: bytes(),
         serverKey: bytes(),
+        /** The old password of a rotation. */
+        previous: struct({ storedKey: bytes(), serverKey: bytes() })
+          .nullable()
+
+          .sinceProtocol(FEATURE_LEVEL.sessions, { ignorable: true })
+          .optional(),
       }),
     ),
     offsets: array(

@@ -57,7 +57,7 @@ export interface RegistryHost {
     change(
       request: HttpRequest,
       action: typeof WRITE,
-      execute: () => Promise<HttpResponse>,
+      execute: (readBody: HttpRequest['readBody']) => Promise<HttpResponse>,
       reword: (rejection: HttpResponse) => HttpResponse,
     ): Promise<HttpResponse>;
   };
@@ -118,7 +118,8 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   };
   const handleRequest = inCluster(node, async (sent) => {
     const request = { ...sent, url: withoutLastSlash(sent.url) };
-    const execute = async () => (await registry()).handleRequest(request);
+    const execute = async (readBody = request.readBody) =>
+      (await registry()).handleRequest({ ...request, readBody });
     if (registryActionOf(request) !== 'view')
       return node.httpAccess.change(request, WRITE, execute, asRegistryError);
     const rejection = await node.httpAccess.rejection(request, 'read', 'topic', TOPIC);

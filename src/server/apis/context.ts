@@ -135,6 +135,8 @@ export interface BrokerConfig {
   /** Whether the missing topics in `topicsToUse` of a Metadata request are created. */
   readonly createTopicsOnUse: boolean;
   readonly allowTopicDeletion: boolean;
+  /** As in the controller's config. */
+  readonly hasStrictUsers?: boolean;
   /** The listeners for Kafka clients, with the addresses that they bind. The port 0 stands for a free port. */
   readonly kafkaListeners: readonly { readonly name: string; readonly host: string; readonly port: number }[];
   /** The maximum time that a request waits for the controller, regardless of the client's timeout. */

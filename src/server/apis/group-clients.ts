@@ -5,7 +5,7 @@
 import type { ClientInfo } from '../../cluster/coordinator/decision.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
-import { ANONYMOUS, principalText } from '../../security/principal.ts';
+import { ANONYMOUS, principalText, storedPrincipal } from '../../security/principal.ts';
 import type { BrokerContext } from './context.ts';
 import { isPooled } from './pooled-connections.ts';
 import { closeCallbacks, type RequestContext } from './request-context.ts';
@@ -47,7 +47,7 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
     clientId: clientId ?? '',
     // The port is left out, because it changes with each connection while the member stays the same.
     clientHost: caller.remote.replace(/:\d+$/, ''),
-    ...(storesPrincipal && { principal: principalText(caller.principal) }),
+    ...(storesPrincipal && { principal: storedPrincipal(caller.principal) }),
     owner: ownerOf(context, from),
     connectionId: caller.connectionId,
     isPooled: isPooled(caller),

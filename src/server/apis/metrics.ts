@@ -88,6 +88,13 @@ export const BROKER_METRICS = {
     help: 'Connections closed because the client did not re-authenticate before its session expired',
     worry: 'it keeps growing: a client cannot renew its credentials, or does not support re-authentication',
   },
+  revokedSessions: {
+    name: 'odradek_revoked_sessions_total',
+    type: 'counter',
+    labels: ['reason'],
+    help: 'Sessions that the node ended: `revoked` with their credential or by an operator, or `isolated` because it lost contact with the quorum',
+    worry: '`isolated` grows: check the network between this node and the controller',
+  },
   hangingTransactions: {
     name: 'odradek_hanging_transactions_total',
     type: 'counter',

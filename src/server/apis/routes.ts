@@ -19,6 +19,7 @@ import { type BrokerRoute, isPeer, type RequestContext } from './request-context
 import type { ServedApi } from './serves.ts';
 
 const SASL_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
+const DIAGNOSTIC_APIS = ['Metadata', 'DescribeCluster', 'DescribeQuorum'];
 
 export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
@@ -27,6 +28,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   return served.map(({ api, handler, isForwarded, authorizesItself }) => {
     const checked = authorizesItself ? handler : guarded(api, handler);
     const permitted = authenticated(api, redirected(api, deduplicated(api, audited(api, checked))));
+    const isDiagnostic = DIAGNOSTIC_APIS.includes(api.name);
     const isSasl = SASL_APIS.has(api.key);
     const hasError = errorDetector(api.response);
     // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
@@ -55,7 +57,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
           from.caller.close('the node is starting');
           return undefined;
         }
-        if (!isSasl && context.authenticator.closeIfExpired(from)) return undefined;
+        if (!isSasl && context.authenticator.closeIfExpired(from, isDiagnostic)) return undefined;
         let result: unknown;
         try {
           result = permitted(context, request, from);

@@ -10,7 +10,13 @@ import type { HttpRequest, HttpResponse, Logger } from '../../platform/ports.ts'
 import { ANONYMOUS } from '../../security/principal.ts';
 import { matchRoute } from '../../transport/http/http-router.ts';
 import { loggable } from '../apis/logging/loggable.ts';
-import { authenticate, TOKEN_PARAMETER, unauthenticated } from './authentication.ts';
+import {
+  authenticate,
+  checkSession,
+  sessionError,
+  TOKEN_PARAMETER,
+  unauthenticated,
+} from './authentication.ts';
 import { Budgets } from './budget.ts';
 import { Checkpoints } from './checkpoints.ts';
 import { HttpError, httpErrorOf, unavailable } from './errors.ts';
@@ -106,7 +112,9 @@ export class HttpApi {
     const { from, lifetimeMs } = await authenticate(host, request, listener, query, isWebhook(operation));
     const expiresAtMs = clock.monotonicMs() + lifetimeMs;
     const { caller } = from;
+    checkSession({ host, request, from });
     request.onClose?.(() => caller.close('the request has ended'));
+    if (request.onClose) host.context.authenticator.sessions.watch(caller);
     if (lifetimeMs < TIMER_MS_MAX) {
       const expiry = timers.set(lifetimeMs, () => caller.close('the credentials have expired'));
       caller.onClose(() => timers.clear(expiry));
@@ -130,7 +138,8 @@ export class HttpApi {
       closingError: () =>
         clock.monotonicMs() >= expiresAtMs - EXPIRY_TOLERANCE_MS
           ? unauthenticated(request, 'the credentials have expired; continue with new ones')
-          : unavailable('the node has closed the stream to make room for other end users'),
+          : (sessionError({ host, request, from }) ??
+            unavailable('the node has closed the stream to make room for other end users')),
       report: (error) => this.#report(request, error, user),
     };
   }
@@ -138,6 +147,7 @@ export class HttpApi {
   async #run(operation: Operation, call: Call): Promise<HttpResponse> {
     try {
       await call.budget.begin();
+      checkSession(call);
       if (operation.access !== 'authenticated') authorize(call, operation.access, call.name);
       if (operation.access === 'read') await openForReading(call);
       const response = await operation.handle(call, this.#services);

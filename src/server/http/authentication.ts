@@ -10,8 +10,9 @@ import {
   isFromPage,
   UNAUTHORIZED_BODY,
 } from '../apis/auth/http-access.ts';
+import { ISOLATED } from '../apis/auth/sessions.ts';
 import { badRequest, HttpError, unavailable } from './errors.ts';
-import type { HttpApiHost } from './host.ts';
+import type { Call, HttpApiHost } from './host.ts';
 import type { Query } from './query.ts';
 
 /** An EventSource cannot set headers, so a read may send its token in a cookie or in the query (RFC 6750). */
@@ -72,6 +73,23 @@ export async function authenticate(
       `to read anonymously under this host name, add ${excerpt(`http://${headers.host}`)} to allowedOrigins`,
     );
   return session;
+}
+
+/** Returns the error for a request whose session has ended since it was authenticated. */
+export function sessionError({
+  host,
+  request,
+  from,
+}: Pick<Call, 'host' | 'request' | 'from'>): HttpError | undefined {
+  const reason = host.context.authenticator.sessions.endReasonOf(from.caller);
+  if (reason === undefined) return undefined;
+  return reason === ISOLATED ? unavailable(reason) : unauthenticated(request, reason);
+}
+
+/** @throws HttpError */
+export function checkSession(call: Pick<Call, 'host' | 'request' | 'from'>): void {
+  const error = sessionError(call);
+  if (error) throw error;
 }
 
 /** Browsers attach cookies without the page's help, so a cookie never authorizes a write or an unlisted origin. */

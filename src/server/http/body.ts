@@ -3,6 +3,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { excerpt, parseJson } from '../../values/json.ts';
 import { isList, type Value } from '../../values/value.ts';
+import { checkSession } from './authentication.ts';
 import { jsonCost, recordsCost } from './decoding-cost.ts';
 import { at, badRequest, HttpError, tooLarge } from './errors.ts';
 import { type Call, mapInSlices } from './host.ts';
@@ -53,6 +54,7 @@ export async function readBody(call: Call): Promise<Uint8Array> {
   if (body !== 408) budget.chargeReceivedBytes(body === 413 ? max : body.length);
   if (body === 413) throw bodyTooLarge(call);
   if (body === 408) throw bodyTimedOut(call, 'the body');
+  checkSession(call);
   budget.setBufferedBytes(body.length);
   return body;
 }

@@ -5,6 +5,7 @@ import type { HttpResponse } from '../../platform/ports.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { excerpt } from '../../values/json.ts';
+import { checkSession } from './authentication.ts';
 import { JSON_TYPE } from './body.ts';
 import { cursorText, parseCursor } from './cursor.ts';
 import { badRequest, outOfRange } from './errors.ts';
@@ -50,6 +51,7 @@ export async function readRecords(call: Call, services: Services): Promise<HttpR
     if (chars > 0) call.budget.setBufferedBytes(chars);
     await reader.wait(leftMs);
   }
+  if (records.length === 0) checkSession(call);
   const body = `{"records":[${records.join()}],"cursor":"${cursorText(reader.cursor)}","atEnd":${reader.isAtEnd}}\n`;
   return { status: 200, contentType: JSON_TYPE, body };
 }

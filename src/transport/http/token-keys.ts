@@ -22,15 +22,21 @@ export function publicKeysIn(pem: string): KeyObject[] | undefined {
 export function configuredKeys(
   publicKey: string | undefined,
   secret: string | undefined,
+  acceptedSecrets: readonly string[] = [],
 ): JWTVerifyGetKey | undefined {
-  if (secret !== undefined) return secretKeys(new TextEncoder().encode(secret));
-  const [first, ...others] = publicKeysIn(publicKey ?? '') ?? [];
-  if (!first) return undefined;
-  return async (_, token) => {
+  const [first, ...others]: JWTVerifyGetKey[] =
+    secret === undefined
+      ? (publicKeysIn(publicKey ?? '') ?? []).map((key) => () => key)
+      : [secret, ...acceptedSecrets].map((each) => secretKeys(new TextEncoder().encode(each)));
+  if (!first || others.length === 0) return first;
+  return async (header, token) => {
     const { flattenedVerify } = await import('jose');
-    // PEM keys have no ids, so the signature itself selects the key.
-    for (const key of others) if (await flattenedVerify(token, key).catch(() => false)) return key;
-    return first;
+    // These keys have no ids, so the signature itself selects the key.
+    for (const other of others) {
+      const key = await other(header, token);
+      if (await flattenedVerify(token, key).catch(() => false)) return key;
+    }
+    return first(header, token);
   };
 }
 

@@ -1,5 +1,5 @@
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
-import { ANONYMOUS, type Principal, principalText, USER } from '../../security/principal.ts';
+import { ANONYMOUS, NODE, type Principal, principalText } from '../../security/principal.ts';
 
 /** Limits on the number and rate of a server's connections, and on request sizes. */
 export interface ConnectionLimits {
@@ -119,7 +119,7 @@ export class ConnectionLimiter {
   }
 }
 
-const isLimited = (principal: Principal): boolean => principal.type === USER && principal !== ANONYMOUS;
+const isLimited = (principal: Principal): boolean => principal.type !== NODE && principal !== ANONYMOUS;
 
 /** Returns the IP address of `host:port`, with IPv4-mapped IPv6 addresses converted to IPv4. */
 export function addressOf(remote: string): string {

@@ -93,6 +93,8 @@ export interface RpcServerOptions {
   readonly peerHandshakeMs?: number;
   /** Maps the subject of a client certificate to a principal (mTLS). */
   readonly principalOf?: (subject: string) => Principal | undefined;
+  /** Called for a connection that its certificate has authenticated. */
+  readonly onCertified?: (caller: Caller) => void;
   /** Returns whether a listener requires authentication. */
   readonly requiresAuthentication?: (listener: string) => boolean;
   /**
@@ -366,8 +368,10 @@ export class RpcServer {
     });
     this.#connections.add(rpc);
     const shown = this.#certifiedPrincipal(connection);
-    if (shown) rpc.identify(shown);
-    else if (mustAuthenticate) timers.set(this.#limits.loginTimeoutMs, () => rpc.closeIfUnauthenticated());
+    if (shown) {
+      rpc.identify(shown);
+      this.#options.onCertified?.(rpc);
+    } else if (mustAuthenticate) timers.set(this.#limits.loginTimeoutMs, () => rpc.closeIfUnauthenticated());
     return rpc.handlers;
   }
 

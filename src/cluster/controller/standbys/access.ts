@@ -16,7 +16,7 @@ import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { alterQuotas } from '../client-quotas.ts';
 import type { Draft } from '../draft.ts';
-import { checkCredential } from '../scram-users.ts';
+import { checkCredential, credentialRecord } from '../scram-users.ts';
 
 /** What the source has done to a user or an ACL. */
 export interface AccessChange {
@@ -62,9 +62,14 @@ export function followUser(
     if (isRemoved) throw lockout(`the removal of the user ${user}`, `User:${user}`);
     return;
   }
-  if (isRemoved ? !stored : stored && isEqual(stored.storedKey, credential.storedKey)) return;
+  const record = credentialRecord(draft.base, credential);
+  const isSame =
+    stored &&
+    isEqual(stored.storedKey, record.storedKey) &&
+    stored.previous?.passwordId === record.previous?.passwordId;
+  if (isRemoved ? !stored : isSame) return;
   checkCredential(credential);
-  draft.push(isRemoved ? { type: 'RemoveScramCredential', user, mechanism } : credential);
+  draft.push(isRemoved ? { type: 'RemoveScramCredential', user, mechanism } : record);
   draft.note({ user, isRemoved }, 'Followed a change to a user of the source');
 }
 

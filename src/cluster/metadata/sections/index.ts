@@ -16,6 +16,7 @@ import { remoteLogs } from './remote-logs.ts';
 import { retiredJobTopics } from './retired-job-topics.ts';
 import { rewinds } from './rewinds.ts';
 import { scramCredentials } from './scram-credentials.ts';
+import { sessionEnds } from './session-ends.ts';
 import { shareState } from './share-state.ts';
 import { standbyCuts } from './standby-cuts.ts';
 import { standbys } from './standbys.ts';
@@ -38,6 +39,7 @@ export const SECTIONS = [
   transactions,
   acls,
   scramCredentials,
+  sessionEnds,
   backups,
   groupConfigs,
   shareState,

@@ -39,7 +39,13 @@ import {
   Permissions,
   type Sender,
 } from '../../../security/permissions.ts';
-import { ANONYMOUS, NODE, type Principal, principalText } from '../../../security/principal.ts';
+import {
+  ANONYMOUS,
+  NODE,
+  type Principal,
+  parsePrincipal,
+  principalText,
+} from '../../../security/principal.ts';
 import type { Action, Audit } from '../logging/audit.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { claimsToBePeer, type Handler, isPeer, type RequestContext } from '../request-context.ts';
@@ -225,10 +231,10 @@ export class AccessControl {
 
   /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
   canDescribeTopic(principal: string, host: string, topic: string): boolean {
-    const [type = '', name = ''] = principal.split(/:(.*)/s);
-    if (!this.#options.acls || type === NODE) return true;
+    const parsed = parsePrincipal(principal);
+    if (!this.#options.acls || parsed.type === NODE) return true;
     return this.#current().may(
-      { principal: { type, name }, host: canonicalAddress(host) },
+      { principal: parsed, host: canonicalAddress(host) },
       'describe',
       'topic',
       topic,

@@ -1,18 +1,24 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
-import { credentialKey } from '../../../cluster/metadata/sections/scram-credentials.ts';
+import {
+  credentialKey,
+  credentialsOf,
+  passwordsOf,
+} from '../../../cluster/metadata/sections/scram-credentials.ts';
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
-import type { Clock, HashName, Logger, Meter, Random, Timers } from '../../../platform/ports.ts';
+import type { Clock, Logger, Meter, Random, Timers } from '../../../platform/ports.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
+  isEqual,
   SCRAM_MECHANISMS,
   type ScramCredential,
   type ScramMechanism,
   scramCredential,
 } from '../../../protocol/scram.ts';
+import { endOf } from '../../../security/credentials.ts';
 import { FakeCredentials } from '../../../security/fake-credentials.ts';
 import {
   type AsyncExchange,
@@ -33,10 +39,16 @@ import {
   USER,
 } from '../../../security/principal.ts';
 import { BEARER } from '../../../security/token-client.ts';
-import { bearerExchange, type TokenCheck, TokenUncheckedError } from '../../../security/tokens.ts';
+import {
+  bearerExchange,
+  type TokenCheck,
+  type TokenRules,
+  TokenUncheckedError,
+} from '../../../security/tokens.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import type { RequestContext } from '../request-context.ts';
 import { FailureLimiter, TooManyFailuresError } from './failure-limiter.ts';
+import { CERTIFICATE, Sessions } from './sessions.ts';
 
 /** Whether a listener accepts PLAIN and OAUTHBEARER from other machines without TLS. */
 export interface PlaintextRule {
@@ -76,9 +88,15 @@ interface Attempt {
   readonly exchange: Exchange | AsyncExchange;
 }
 
-interface Session {
-  readonly principal: Principal;
-  readonly expiresAtMs: number;
+export interface SessionEvent {
+  readonly type: 'login' | 'loginFailed' | 'sessionEnded';
+  readonly caller: Caller;
+  readonly clientId: string | null;
+  readonly mechanism: string;
+  /** For a failure, the unverified user name. */
+  readonly principal?: string | undefined;
+  readonly reason?: string;
+  readonly isRenewal?: boolean;
 }
 
 export interface SaslStep {
@@ -109,10 +127,11 @@ const SCRAM_NAMES = Object.keys(SCRAM_MECHANISMS) as ScramMechanism[];
  * re-authenticate before its session expires (KIP-368).
  */
 export class Authenticator {
+  readonly sessions: Sessions;
   readonly #options: AuthenticatorOptions;
   readonly #crypto: Crypto;
   readonly #attempts = new WeakMap<Caller, Attempt>();
-  readonly #sessions = new WeakMap<Caller, Session>();
+  readonly #observers: ((event: SessionEvent) => void)[] = [];
   /** Connections on which authentication failed. They get no second attempt. */
   readonly #rejected = new WeakSet<Caller>();
   readonly #nodeCredentials: readonly ScramCredential[];
@@ -136,6 +155,39 @@ export class Authenticator {
     this.#fakes = new FakeCredentials(nodeDigests, random.bytes(SALT_BYTES));
     this.#limiter = new FailureLimiter(clock, limits.loginFailureRatePerAddressMax);
     this.#logger = boundedLogger(options.logger, clock);
+    this.sessions = new Sessions({
+      ...options,
+      logger: this.#logger,
+      onEnded: (caller, { principal, mechanism, clientId }, reason) =>
+        this.#emit({
+          type: 'sessionEnded',
+          caller,
+          clientId,
+          mechanism,
+          principal: principalText(principal),
+          reason,
+        }),
+    });
+  }
+
+  get issuers(): readonly TokenRules[] {
+    return this.#options.tokens?.issuers ?? [];
+  }
+
+  observe(observer: (event: SessionEvent) => void): void {
+    this.#observers.push(observer);
+  }
+
+  #emit(event: SessionEvent): void {
+    for (const observer of this.#observers) observer(event);
+  }
+
+  /** Begins the session of a caller that has the principal of its certificate. */
+  certified(caller: Caller): void {
+    const login = { mechanism: CERTIFICATE, clientId: null };
+    const { principal } = caller;
+    this.sessions.begin(caller, { ...login, principal, expiresAtMs: Number.POSITIVE_INFINITY });
+    this.#emit({ ...login, type: 'login', caller, principal: principalText(principal) });
   }
 
   /** Starts a SASL exchange. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
@@ -233,39 +285,57 @@ export class Authenticator {
     return this.#limiter.check(`${kind} ${caller.remote.replace(/:\d+$/, '')}`, check);
   }
 
-  /** Closes the connection if its SASL session has expired. As in Kafka, this is checked on the next request. */
-  closeIfExpired({ caller, clientId }: RequestContext): boolean {
-    const session = this.#sessions.get(caller);
-    const { clock, meter = silentMeter } = this.#options;
-    if (session === undefined || clock.monotonicMs() < session.expiresAtMs) return false;
-    this.#logger.info(
-      { ...session.principal, clientId, remote: caller.remote },
-      'A SASL session has expired',
-    );
-    meter.counter(BROKER_METRICS.expiredSessions).add();
-    caller.close('the SASL session has expired');
-    return true;
+  /** See `Sessions.closeIfEnded`. */
+  closeIfExpired(from: RequestContext, isDiagnostic?: boolean): boolean {
+    return this.sessions.closeIfEnded(from, isDiagnostic);
   }
 
-  #accept(
-    { caller }: RequestContext,
-    mechanism: string,
-    { user, response, untilMs, claims }: Authenticated,
-  ): SaslStep {
-    const principal = { type: mechanism === CLUSTER_SECRET ? NODE : USER, name: user };
-    const before = this.#sessions.get(caller)?.principal ?? principal;
-    if (principalText(before) !== principalText(principal))
+  #principalOf(mechanism: string, { user, principal, storedKey }: Authenticated): Principal {
+    if (principal) return principal;
+    if (mechanism === CLUSTER_SECRET) return { type: NODE, name: user };
+    if (!storedKey) return { type: USER, name: user };
+    // The exchange read the password at its first step, and the client decides how long ago that was.
+    const stored = credentialsOf(this.#options.image(), user)
+      .flatMap(passwordsOf)
+      .find((each) => isEqual(each.storedKey, storedKey));
+    if (!stored) throw new AuthenticationError(user);
+    const password = { mechanism: stored.mechanism, id: stored.passwordId ?? 0 };
+    return { type: USER, name: user, credential: { kind: 'password', password } };
+  }
+
+  #accept({ caller, clientId }: RequestContext, mechanism: string, authenticated: Authenticated): SaslStep {
+    const { user, response, untilMs } = authenticated;
+    const principal = this.#principalOf(mechanism, authenticated);
+    const ended = endOf(this.#options.image(), principal);
+    if (ended) throw new AuthenticationError(user, ended);
+    const before = this.sessions.of(caller);
+    const isRenewal = before !== undefined && before.mechanism !== CERTIFICATE;
+    if (isRenewal && principalText(before.principal) !== principalText(principal))
       throw new AuthenticationError(user, 'this connection is already authenticated as another user');
     const { clock, connectionsMaxReauthMs, logger } = this.#options;
     const lifetimeMs = Math.min(
       untilMs === undefined ? Number.POSITIVE_INFINITY : Math.max(untilMs - clock.wallMs(), 1),
-      principal.type === USER && connectionsMaxReauthMs > 0
+      principal.type !== NODE && connectionsMaxReauthMs > 0
         ? connectionsMaxReauthMs
         : Number.POSITIVE_INFINITY,
     );
-    this.#sessions.set(caller, { principal, expiresAtMs: clock.monotonicMs() + lifetimeMs });
-    caller.identify(claims ? { ...principal, claims } : principal);
-    logger.debug({ ...principal, mechanism, remote: caller.remote }, 'A caller authenticated');
+    this.sessions.begin(caller, {
+      principal,
+      mechanism,
+      clientId,
+      expiresAtMs: clock.monotonicMs() + lifetimeMs,
+    });
+    caller.identify(principal);
+    const { type, name } = principal;
+    logger.debug({ type, name, mechanism, remote: caller.remote }, 'A caller authenticated');
+    this.#emit({
+      type: 'login',
+      caller,
+      clientId,
+      mechanism,
+      principal: principalText(principal),
+      isRenewal,
+    });
     return { response, sessionLifetimeMs: Number.isFinite(lifetimeMs) ? Math.ceil(lifetimeMs) : 0 };
   }
 
@@ -278,15 +348,14 @@ export class Authenticator {
       return scramExchange('sha256', () => [first, ...others], this.#crypto);
     if (mechanism === BEARER) return tokens ? bearerExchange(tokens) : this.#ignoreToken();
     if (mechanism === 'PLAIN') {
-      const findAll = (user: string) => SCRAM_NAMES.map((name) => this.#credentialOf(user, name));
+      const findAll = (user: string) =>
+        SCRAM_NAMES.flatMap((name) =>
+          this.#passwordsOf(user, name).map((each) => ({ ...each, hash: SCRAM_MECHANISMS[name].hash })),
+        );
       return plainExchange(findAll, nodeDigests, this.#options.pbkdf2 ?? nodeDigests.pbkdf2);
     }
     const name = mechanism as ScramMechanism;
-    return scramExchange(
-      SCRAM_MECHANISMS[name].hash,
-      (user) => [this.#credentialOf(user, name)],
-      this.#crypto,
-    );
+    return scramExchange(SCRAM_MECHANISMS[name].hash, (user) => this.#passwordsOf(user, name), this.#crypto);
   }
 
   /** The client stays anonymous, so an unverified token grants nothing that a client without one lacks. */
@@ -301,13 +370,14 @@ export class Authenticator {
     return { user: ANONYMOUS.name, response: new Uint8Array(0) };
   }
 
-  #credentialOf(user: string, mechanism: ScramMechanism): ScramCredential & { readonly hash: HashName } {
+  #passwordsOf(user: string, mechanism: ScramMechanism): [ScramCredential, ...ScramCredential[]] {
     const image = this.#options.image();
-    const { number, hash } = SCRAM_MECHANISMS[mechanism];
+    const { number } = SCRAM_MECHANISMS[mechanism];
     // A fake credential, used for unknown users, is computed for existing users too, so that timing does not
     // reveal whether a user exists.
     const fake = this.#fakes.of(image, user, mechanism);
-    return { ...(image.scramCredentials.get(credentialKey({ user, mechanism: number })) ?? fake), hash };
+    const stored = image.scramCredentials.get(credentialKey({ user, mechanism: number }));
+    return stored ? passwordsOf(stored) : [fake];
   }
 
   #postponed({ caller, clientId }: RequestContext, { message: reason }: TokenUncheckedError): void {
@@ -341,6 +411,7 @@ export class Authenticator {
       fields,
       isUnchecked ? 'Authentication was rejected by the rate limit' : 'Authentication failed',
     );
+    this.#emit({ type: 'loginFailed', caller, clientId, mechanism, principal: user, reason });
     await sleep(timers, FAILURE_DELAY_MS);
     // A rate-limited attempt may have valid credentials, so disconnect: clients retry after a disconnect, but
     // give up after an error response.

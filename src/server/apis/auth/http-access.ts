@@ -1,6 +1,7 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { Clock, HttpRequest, HttpResponse } from '../../../platform/ports.ts';
 import type { Operation, Resource } from '../../../protocol/access.ts';
+import { hasSameCredentials } from '../../../security/credentials.ts';
 import { ANONYMOUS, type Principal } from '../../../security/principal.ts';
 import { BEARER, bearerMessage } from '../../../security/token-client.ts';
 import { TokenUncheckedError } from '../../../security/tokens.ts';
@@ -9,6 +10,7 @@ import type { Action } from '../logging/audit.ts';
 import type { RequestContext } from '../request-context.ts';
 import { MechanismUnavailableError } from './authenticator.ts';
 import { TooManyFailuresError } from './failure-limiter.ts';
+import { ISOLATED, type Session } from './sessions.ts';
 
 interface HttpCaller extends Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'> {
   /** The principal that applies without an Authorization header, such as that of a client certificate. */
@@ -50,15 +52,8 @@ const unauthorized = (headers: HttpCaller['headers'], body = UNAUTHORIZED_BODY):
 
 interface CachedCredentials {
   readonly authorization: string;
-  /**
-   * The cluster's SCRAM credentials at the time the caller was authenticated. Any change to them invalidates
-   * this cache entry.
-   */
-  readonly credentials: MetadataImage['scramCredentials'];
-  readonly principal: Principal;
+  readonly session: Session;
   readonly untilMs: number;
-  /** The time at which the credentials themselves expire. */
-  readonly expiresAtMs: number;
 }
 
 type Context = Pick<BrokerContext, 'access' | 'audit' | 'authenticator' | 'image'>;
@@ -75,6 +70,8 @@ export class HttpAccess {
    * address could test passwords against it and bypass the limit on failed authentications.
    */
   readonly #known = new Map<string, CachedCredentials>();
+  /** The metadata at the latest request. Any change to its credentials empties the cache. */
+  #image: MetadataImage | undefined;
 
   constructor(context: Context, clock: Clock) {
     this.#context = context;
@@ -104,15 +101,21 @@ export class HttpAccess {
    * rejection to the route's own error format.
    */
   async change(
-    request: HttpCaller & Pick<HttpRequest, 'method' | 'url'>,
+    request: HttpCaller & Pick<HttpRequest, 'method' | 'url' | 'readBody'>,
     action: Action,
-    execute: () => Promise<HttpResponse>,
+    execute: (readBody: HttpRequest['readBody']) => Promise<HttpResponse>,
     reword: (rejection: HttpResponse) => HttpResponse,
   ): Promise<HttpResponse> {
     const from = senderOf(request);
     const rejection = await this.#authorize(from, request, action);
     if (rejection) return reword(rejection);
-    const response = await execute();
+    const endReason = () => this.#context.authenticator.sessions.endReasonOf(from.caller);
+    if (endReason() === ISOLATED) return reword({ status: 503, body: `${ISOLATED}\n` });
+    const response = await execute(async (...limits) => {
+      const body = await request.readBody(...limits);
+      // A body that outlasts its session is too late.
+      return endReason() === undefined ? body : 408;
+    });
     const { status, body } = response;
     // Log 5xx responses as well as successes. After a server error, such as a timeout, the change may still
     // have been made.
@@ -149,19 +152,21 @@ export class HttpAccess {
   /** Authenticates the caller. Returns the time at which its credentials expire, or an error response. */
   async #authenticate(from: RequestContext, headers: HttpCaller['headers']): Promise<HttpResponse | number> {
     const { authorization } = headers;
-    if (authorization === undefined) return Number.POSITIVE_INFINITY;
-    const { caller } = from;
-    const { authenticator, image } = this.#context;
-    const { scramCredentials } = image();
+    const { caller, clientId } = from;
+    const { authenticator } = this.#context;
+    if (authorization === undefined) {
+      if (caller.principal.credential?.kind === 'certificate') authenticator.certified(caller);
+      return Number.POSITIVE_INFINITY;
+    }
+    const image = this.#context.image();
+    if (this.#image && !hasSameCredentials(this.#image, image)) this.#known.clear();
+    this.#image = image;
     const nowMs = this.#clock.monotonicMs();
     const known = this.#known.get(caller.remote);
-    if (
-      known?.authorization === authorization &&
-      known.credentials === scramCredentials &&
-      nowMs < known.untilMs
-    ) {
-      caller.identify(known.principal);
-      return known.expiresAtMs;
+    if (known?.authorization === authorization && nowMs < known.untilMs) {
+      authenticator.sessions.begin(caller, { ...known.session, clientId });
+      caller.identify(known.session.principal);
+      return known.session.expiresAtMs;
     }
     let lifetimeMs: number;
     try {
@@ -177,13 +182,9 @@ export class HttpAccess {
     }
     if (this.#known.size >= CACHE_ENTRIES_MAX) this.#known.clear();
     const untilMs = nowMs + Math.min(lifetimeMs, CACHE_TTL_MS);
-    this.#known.set(caller.remote, {
-      authorization,
-      credentials: scramCredentials,
-      principal: caller.principal,
-      untilMs,
-      expiresAtMs: nowMs + lifetimeMs,
-    });
+    const session = authenticator.sessions.of(caller);
+    if (session && hasSameCredentials(image, this.#image))
+      this.#known.set(caller.remote, { authorization, session, untilMs });
     return nowMs + lifetimeMs;
   }
 }

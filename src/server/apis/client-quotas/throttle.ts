@@ -22,6 +22,7 @@ import { Produce, type ProduceRequest } from '../../../protocol/messages/produce
 import { ShareFetch, type ShareFetchRequest } from '../../../protocol/messages/share-fetch.ts';
 import { addedBytesOf, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
 import { rejectionFor } from '../../../protocol/rejection.ts';
+import { quotaUserOf } from '../../../security/principal.ts';
 import { loggable } from '../logging/loggable.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { type BrokerRoute, isAtLeast, isPeer, type RequestContext } from '../request-context.ts';
@@ -321,7 +322,7 @@ export class ClientThrottle {
     this.#meter.counter(BROKER_METRICS.throttles, key).add();
     if (!isFirst) return;
     const { clientId, caller } = from;
-    const client = { user: caller.principal.name, clientId, remote: caller.remote };
+    const client = { user: quotaUserOf(caller.principal), clientId, remote: caller.remote };
     const fields = { ...client, [key]: quota, throttleTimeMs };
     this.#logger.info(loggable(fields), 'Throttling a client that exceeds its quota');
   }
@@ -358,7 +359,7 @@ const isAbandoned = ({ acks }: ProduceRequest, caller: Caller): boolean =>
   caller.isAborted === true || (caller.closed && acks !== 0);
 
 const clientOf = ({ caller, clientId }: RequestContext): Client => ({
-  user: caller.principal.name,
+  user: quotaUserOf(caller.principal),
   clientId: clientId ?? '',
 });
 

@@ -1,5 +1,38 @@
-import { CreateAcls } from '../../../protocol/messages/create-acls.ts';
+import { PERMISSION } from '../../../protocol/access.ts';
+import { CreateAcls, type CreateAclsResponse } from '../../../protocol/messages/create-acls.ts';
+import { unmatchedReason } from '../../../security/unmatched-acls.ts';
 import { forwardedToController } from '../forward.ts';
-import { requiringAcls } from '../serves.ts';
+import { loggable } from '../logging/loggable.ts';
+import { isPeer } from '../request-context.ts';
+import { requiringAcls, serves } from '../serves.ts';
 
-export const createAcls = requiringAcls(forwardedToController(CreateAcls));
+const forwarded = forwardedToController(CreateAcls);
+
+/** Kafka's response has no room for a warning, so the node logs one line for the request. */
+export const createAcls = requiringAcls(
+  serves(
+    CreateAcls,
+    async (context, request, from) => {
+      const response = (await forwarded.handler(context, request, from)) as CreateAclsResponse;
+      if (isPeer(from)) return response;
+      const unmatched = request.creations.flatMap(({ principal, host, permissionType, keyPattern }, at) => {
+        const acl = {
+          principal,
+          host,
+          isDenial: permissionType === PERMISSION.deny,
+          hasKeyPattern: Boolean(keyPattern),
+        };
+        const reason =
+          response.results[at]?.errorCode === 0 && unmatchedReason(acl, context.authenticator.issuers);
+        return reason ? [{ principal, reason }] : [];
+      });
+      if (unmatched.length > 0)
+        context.logger.warn(
+          loggable({ ...unmatched[0], count: unmatched.length }),
+          'A new ACL does not match the callers that it names',
+        );
+      return response;
+    },
+    { isForwarded: true },
+  ),
+);

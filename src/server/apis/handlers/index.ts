@@ -66,6 +66,7 @@ export * from './restore.ts';
 export * from './rewind.ts';
 export { saslAuthenticate } from './sasl-authenticate.ts';
 export { saslHandshake } from './sasl-handshake.ts';
+export * from './sessions.ts';
 export { shareAcknowledge, shareFetch } from './share-fetch.ts';
 export * from './share-groups.ts';
 export * from './share-records.ts';
