@@ -105,6 +105,11 @@ groups:
         for: 5m
         annotations:
           summary: 'Compaction has waited an hour for the standby {{ $labels.mirror }}; start its mirror, or run "odradek mirror retire"'
+      - alert: OdradekErasureOverdue
+        expr: odradek_erasure_overdue > 0
+        for: 15m
+        annotations:
+          summary: '{{ $labels.instance }} may hold deleted data after its erasure deadline; "odradek cluster describe" shows the reason'
       - alert: OdradekQueueStalled
         expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
         for: 5m

@@ -19,6 +19,7 @@ import { withFixedStacks } from '../sim/real-world.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
 import { SimWorld } from '../sim/world.ts';
 import { Situations } from '../situations.ts';
+import { ERASURE_DEADLINE_MS } from '../workloads/erasure.ts';
 import { Intrusion } from '../workloads/intruder.ts';
 import { TINY_JOB_MEMORY } from '../workloads/job-stores.ts';
 import { Recorder } from '../workloads/recorder.ts';
@@ -133,6 +134,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   const isTiered = Boolean(plan.pausesMs.tiers);
   const cluster = new SimCluster(world, plan.nodes, {
     ...(isTiered && TIERED_NODE),
+    ...(plan.pausesMs.erasure ? { erasureDeadlineMs: ERASURE_DEADLINE_MS } : {}),
     limits: {
       ...(isTiered && TIERED_NODE.limits),
       ...(plan.pausesMs.jobStores ? TINY_JOB_MEMORY : {}),

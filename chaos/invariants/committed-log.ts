@@ -27,6 +27,14 @@ export class CommittedLog {
     this.#end = Math.min(this.#end, offset);
   }
 
+  /** True if a batch is the end of a longer one of the same epoch, as a log that starts inside that one has it. */
+  isRestOfBatch(baseOffset: number, endOffset: number, epoch: number): boolean {
+    return [...this.#batches].some(
+      ([base, known]) =>
+        base < baseOffset && known.endOffset === endOffset && known.fingerprint.endsWith(` epoch ${epoch}`),
+    );
+  }
+
   /** Records a replica's committed batch, and throws if it conflicts with that of another replica. */
   add(who: string, baseOffset: number, endOffset: number, fingerprint: string): void {
     const known = this.#batches.get(baseOffset);
@@ -85,7 +93,7 @@ export class DurableReader {
     }
     if (logStartOffset > this.#offset) this.#goTo(logStartOffset);
     else if (this.#offset < endOffset && this.#isTrimmed(logStartOffset)) this.#goTo(this.#offset);
-    while (this.#offset < endOffset) this.#next(endOffset);
+    while (this.#offset < endOffset) this.#next(endOffset, logStartOffset);
   }
 
   /** True if retention has replaced the current segment with its tail, which has another name. */
@@ -94,7 +102,7 @@ export class DurableReader {
     return segment >= 0 && segment < logStartOffset && !this.#disk.peekDurable(this.#path(segment));
   }
 
-  #next(endOffset: number): void {
+  #next(endOffset: number, logStartOffset: number): void {
     if (this.#segment < 0) this.#goTo(this.#offset);
     const file = this.#disk.peekDurable(this.#path(this.#segment));
     const journaled = file && this.#journal.bytesAt(this.#committed.name, this.#segment, this.#position);
@@ -113,7 +121,9 @@ export class DurableReader {
       headerIn(head) ?? this.#missing(endOffset);
     const batchEnd = baseOffset + lastOffsetDelta + 1;
     if (baseOffset > this.#offset || batchEnd <= baseOffset) this.#missing(endOffset);
-    this.#committed.add(this.#who, baseOffset, batchEnd, `crc ${crc} epoch ${partitionLeaderEpoch}`);
+    const isFirst = this.#position === 0 && baseOffset <= logStartOffset;
+    if (!isFirst || !this.#committed.isRestOfBatch(baseOffset, batchEnd, partitionLeaderEpoch))
+      this.#committed.add(this.#who, baseOffset, batchEnd, `crc ${crc} epoch ${partitionLeaderEpoch}`);
     this.#position += sizeBytes;
     this.#offset = Math.max(this.#offset, batchEnd);
   }

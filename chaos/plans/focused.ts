@@ -163,6 +163,10 @@ export const FOCUSED = {
       ),
     ),
   ).map((plan): Plan => ({ ...plan, pausesMs: { compacted: 30, producers: 2000 } })),
+  /** Nodes crash while the erasure deadline rewrites segments and the metadata log. */
+  erasure: aPlan(fc.array(fc.oneof(quickKill(fc.oneof(aLeader, anyNode)), stops), MANY)).map(
+    (plan): Plan => ({ ...plan, pausesMs: { erasure: 150, retention: 200, compacted: 200 } }),
+  ),
   /** Causes failovers while leaders have unreplicated records, so that the logs diverge. */
   branches: aPlan(
     fc.array(

@@ -65,6 +65,8 @@ export const TIERS = {
   tierTransactions: tiered(failovers, { transactions: 400 }),
   /** Retention and DeleteRecords race with uploads and reads. */
   tierRetention: tiered(failovers, { retention: 200, tiersSized: 200 }),
+  /** The erasure deadline replaces objects that hold deleted records. */
+  tierErasure: tiered(failovers, { erasure: 200, retention: 200 }),
   /** Tiering is disabled and enabled, and topics are deleted and created again. */
   tierLifecycle: tiered(failovers, { tiersToggled: 200, recreated: 4000 }),
   /** Subscribers replay from the store before they switch to push. */

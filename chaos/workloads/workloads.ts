@@ -9,6 +9,7 @@ import { restores } from './backups/restores.ts';
 import { claimableJobs } from './claimable-jobs.ts';
 import { ClientMachine } from './client-machine.ts';
 import { journalDrill } from './drills/journal-drill.ts';
+import { erasure } from './erasure.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
@@ -39,6 +40,7 @@ const DEFAULT_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '4096' };
 export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   ...WORKLOADS,
   journalDrill,
+  erasure,
   backups,
   restores,
   ...MIRROR_WORKLOADS,

@@ -27,8 +27,11 @@ export interface OverdueErasure {
 export interface Erasure extends ErasureSchedule {
   /** Adds to the node's report. `overdue` is called at every check, and returns what is overdue at that time. */
   watch(overdue: (nowWallMs: number) => Iterable<OverdueErasure>): void;
+  /** Returns the result of the last check. */
+  overdue(): readonly OverdueErasure[];
 }
 
+const CHECKS_PER_DEADLINE = 64;
 const CHECK_MS_MAX = 15_000;
 
 /**
@@ -44,6 +47,11 @@ export function erasureScheduleOf(deadlineMs: number): ErasureSchedule {
     standbyMs: part(8),
     batchMs: part(8),
     holdMs: part(6),
-    checkMs: Math.min(part(64), CHECK_MS_MAX),
+    checkMs: Math.min(part(CHECKS_PER_DEADLINE), CHECK_MS_MAX),
   };
+}
+
+/** Shortens the interval of a periodic job on which the deadline depends, if it is too long for that deadline. */
+export function intervalWithin(erasure: ErasureSchedule | undefined, intervalMs: number): number {
+  return erasure ? Math.min(intervalMs, Math.floor(erasure.deadlineMs / CHECKS_PER_DEADLINE)) : intervalMs;
 }

@@ -2,6 +2,7 @@
 
 import { brokerConfigIn, COPY_RATE } from '../cluster/metadata/broker-configs.ts';
 import { deltaOf } from '../cluster/metadata/delta.ts';
+import { erasingConfigOf } from '../cluster/metadata/erasing-config.ts';
 import {
   type MetadataImage,
   minIsrOf,
@@ -11,6 +12,7 @@ import {
 } from '../cluster/metadata/image.ts';
 import { gapsIn } from '../cluster/metadata/sections/topic-origins.ts';
 import { firstOffsetOf } from '../cluster/metadata/sections/topics.ts';
+import type { ErasureSchedule } from '../platform/erasure.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
@@ -24,11 +26,12 @@ export function assignmentDelta(
   before: MetadataImage,
   after: MetadataImage,
   brokerId: number,
+  erasure: ErasureSchedule | undefined,
 ): AssignmentDelta {
   const { changed, removed } = deltaOf(before.topics, after.topics);
   return {
     changed: changed.flatMap((topic) =>
-      changedPartitions(after, before.topics.get(topic.id), topic, brokerId),
+      changedPartitions(after, before.topics.get(topic.id), topic, brokerId, erasure),
     ),
     removed: [
       ...removed.flatMap((topic) => replicasOn(topic, brokerId)),
@@ -42,7 +45,9 @@ function changedPartitions(
   before: TopicImage | undefined,
   topic: TopicImage,
   brokerId: number,
+  erasure: ErasureSchedule | undefined,
 ): PartitionAssignment[] {
+  const logConfig = erasure ? erasingConfigOf(topic, image, erasure) : topic.config;
   return topic.partitions
     .filter((partition, index) => {
       const isChanged = before?.partitions[index] !== partition || before.config !== topic.config;
@@ -63,7 +68,7 @@ function changedPartitions(
       replicationFactor: replicationFactorOf(partition),
       isCopying: isCopying(partition, brokerId),
       minInSyncReplicas: minIsrOf(topic, partition),
-      logConfig: topic.config,
+      logConfig,
       firstOffset: firstOffsetOf(topic, partition.partition),
       // A rewind changes the leader epoch, and a promotion or a restore changes the topic's config.
       rewinds: image.rewinds.get(topic.id)?.get(partition.partition),

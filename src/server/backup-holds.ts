@@ -10,6 +10,7 @@ import {
 import { neededByHeldCut } from '../cluster/metadata/sections/standby-cuts.ts';
 import { neededByStandbys } from '../cluster/metadata/sections/standbys.ts';
 import { isStateTopic } from '../cluster/metadata/state-topics.ts';
+import type { ErasureSchedule } from '../platform/erasure.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -22,11 +23,13 @@ export function backupHolds(
   image: () => MetadataImage,
   controller: () => ControllerLink,
   { logger, clock }: Pick<Platform, 'logger' | 'clock'>,
+  erasure: ErasureSchedule | undefined,
 ): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs' | 'uncompactedFromOffset'> {
   const bounded = boundedLogger(logger, clock);
   return {
     isHeld: (topicId) => isHeldForBackup(image(), topicId),
-    uncompactedSinceMs: (topicId, nowWallMs) => uncompactedSinceMs(image(), topicId, nowWallMs),
+    uncompactedSinceMs: (topicId, nowWallMs) =>
+      uncompactedSinceMs(image(), topicId, nowWallMs, erasure?.holdMs),
     uncompactedFromOffset: (log, nowWallMs) =>
       Math.min(
         neededByHeldCut(image(), log.topicId, log.partition),
@@ -50,8 +53,14 @@ export function backupHolds(
 /**
  * Delay, status and state topics are compacted within minutes, but a restore to a point in time needs the values that
  * they had between two backups. They keep those until the next backup, or as long as their queue keeps its finished jobs.
+ * An erasure deadline limits the wait for a backup to `holdMs`.
  */
-function uncompactedSinceMs(image: MetadataImage, topicId: string, nowWallMs: number): number | undefined {
+function uncompactedSinceMs(
+  image: MetadataImage,
+  topicId: string,
+  nowWallMs: number,
+  holdMs = Number.POSITIVE_INFINITY,
+): number | undefined {
   const topic = image.topics.get(topicId);
   // A topic with `max.compaction.lag.ms` has a deadline for erasing old values.
   if (!topic || Number.isSafeInteger(topic.config.maxCompactionLagMs)) return undefined;
@@ -60,5 +69,5 @@ function uncompactedSinceMs(image: MetadataImage, topicId: string, nowWallMs: nu
   const retentionMs = queue === undefined ? undefined : image.topicByName(queue)?.config.finishedRetentionMs;
   if (retentionMs !== undefined) return retentionMs > 0 ? nowWallMs - retentionMs : undefined;
   const backupMs = nextBackupStartMs(image, nowWallMs);
-  return backupMs === undefined ? undefined : backupMs - BACKUP_MARGIN_MS;
+  return backupMs === undefined ? undefined : Math.max(backupMs - BACKUP_MARGIN_MS, nowWallMs - holdMs);
 }

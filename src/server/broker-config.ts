@@ -8,6 +8,7 @@ import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from './apis/con
 import { METADATA_VERSION } from './apis/features.ts';
 import type { NodeConfig } from './config.ts';
 import { type ConfigKey, configKey } from './config-keys.ts';
+import { erasureOf } from './erasure.ts';
 import { listenerConfigs } from './listener-config.ts';
 import { openListeners } from './security-settings.ts';
 import { writtenConfig } from './written-config.ts';
@@ -23,7 +24,7 @@ const SHOWN_TYPE: Readonly<Record<ConfigKey['type'], ShownConfig['type']>> = {
 };
 
 /** The config as the broker's handlers use it, and as `DescribeConfigs` shows it. */
-export function brokerConfig(config: NodeConfig): BrokerConfig {
+export function brokerConfig(config: NodeConfig, erasure?: BrokerConfig['erasure']): BrokerConfig {
   const logDir = `${config.dataDir}/log`;
   let shown: readonly ShownConfig[] | undefined;
   return {
@@ -33,6 +34,7 @@ export function brokerConfig(config: NodeConfig): BrokerConfig {
     allowTopicDeletion: config.allowTopicDeletion,
     kafkaListeners: listenerConfigs(config).filter(({ encoding }) => encoding === 'kafka'),
     logDir,
+    erasure,
     // The config list for DescribeConfigs is built on first use, because building it would noticeably slow
     // down startup.
     get shown() {
@@ -49,7 +51,12 @@ function shownConfig(config: NodeConfig, logDir: string): ShownConfig[] {
     ...config.topicDefaults,
     minInsyncReplicas: minInsyncReplicas ?? minIsrForReplicas(replicationFactor),
   };
-  const shown = writtenConfig({ ...config, topicDefaults }).map(([name, value]) => {
+  const erasureDeadlineMs = erasureOf(config)?.deadlineMs ?? config.erasureDeadlineMs;
+  const shown = writtenConfig({
+    ...config,
+    topicDefaults,
+    ...(erasureDeadlineMs && { erasureDeadlineMs }),
+  }).map(([name, value]) => {
     const key = configKey(name);
     return {
       name,

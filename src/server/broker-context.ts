@@ -50,6 +50,7 @@ interface Services
   readonly platform: Platform;
   readonly store: MetadataStore;
   readonly logs: LogDirectory;
+  readonly erasure: BrokerContext['config']['erasure'];
   readonly replicas: ReplicaManager;
   readonly raft: RaftNode;
   readonly controller: Controller;
@@ -171,7 +172,7 @@ export function brokerContext(
       image: () => node.store.image,
     }),
     nodeId,
-    config: { ...brokerConfig(node.config), hasStrictUsers: node.config.edition !== undefined },
+    config: { ...brokerConfig(node.config, node.erasure), hasStrictUsers: node.config.edition !== undefined },
     replicas: node.replicas,
     coordinator: node.coordinator,
     transactions: node.transactions,

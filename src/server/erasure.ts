@@ -23,7 +23,7 @@ export function erasureOf({
   return erasureDeadlineMs === 0 ? undefined : erasureScheduleOf(erasureDeadlineMs);
 }
 
-type Ports = Pick<Platform, 'clock' | 'timers' | 'logger' | 'meter'>;
+type Ports = Pick<Platform, 'clock' | 'timers' | 'logger'> & { readonly meter: Platform['meter'] };
 
 /** Collects what is overdue in the node's components, for the metric, the log and the health check. */
 export class ErasureMonitor implements NodeService {
@@ -37,14 +37,13 @@ export class ErasureMonitor implements NodeService {
 
   constructor(config: NodeConfig, ports: Ports) {
     const schedule = erasureOf(config);
-    this.erasure = schedule && { ...schedule, watch: (source) => void this.#sources.push(source) };
+    this.erasure = schedule && {
+      ...schedule,
+      watch: (source) => void this.#sources.push(source),
+      overdue: () => this.#overdue,
+    };
     this.#ports = ports;
     ports.meter?.onScrape((sample) => sample(SERVER_METRICS.erasureOverdue, this.#overdue.length));
-  }
-
-  /** The result of the last check. */
-  get overdue(): readonly OverdueErasure[] {
-    return this.#overdue;
   }
 
   start(): void {

@@ -4,6 +4,7 @@ import { isStateTopic } from '../cluster/metadata/state-topics.ts';
 import { boundedDisk } from '../platform/disk/bounded-disk.ts';
 import type { SyncLatency } from '../platform/disk/sync-latency.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
+import type { ErasureSchedule, OverdueErasure } from '../platform/erasure.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { JobTracker } from '../queues/jobs/tracker.ts';
@@ -12,6 +13,7 @@ import type { Tiering } from '../storage/tiering/tiering.ts';
 import { backupHolds } from './backup-holds.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';
+import { erasureOf } from './erasure.ts';
 
 /**
  * The maximum number of concurrent disk operations for partition logs. It is high enough to keep the I/O
@@ -34,8 +36,12 @@ interface LogOwner {
   jobs(): JobTracker;
 }
 
-function policyOf({ image, link, tiering, jobs }: LogOwner, platform: Platform): LogPolicy {
-  const holds = backupHolds(image, link, platform);
+function policyOf(
+  { image, link, tiering, jobs }: LogOwner,
+  platform: Platform,
+  erasure: ErasureSchedule | undefined,
+): LogPolicy {
+  const holds = backupHolds(image, link, platform, erasure);
   return {
     mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction,
     mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
@@ -56,15 +62,18 @@ function policyOf({ image, link, tiering, jobs }: LogOwner, platform: Platform):
 
 /** Opens the logs of a node's partitions, and recovers them. */
 export function openLogs(
-  { dataDir, limits }: NodeConfig,
+  config: NodeConfig,
   platform: Platform,
   owner: LogOwner,
   latency: SyncLatency,
 ): Promise<LogDirectory> {
   const { clock, timers, random, logger, crash, meter, openFilesMax } = platform;
   const { slabs, startDisk, startCompactionThread } = platform;
+  const { dataDir, limits } = config;
+  const erasure = erasureOf(config);
   return LogDirectory.open({
-    policy: policyOf(owner, platform),
+    erasure,
+    policy: policyOf(owner, platform, erasure),
     disk: boundedDisk(timedDisk(platform, 'partitions', latency), PARTITION_DISK_CALLS_MAX),
     clock,
     timers,
@@ -120,4 +129,16 @@ export function cleanerTuningIn(image: MetadataImage, brokerId: number): Cleaner
       compactionBytesPerSecondMax: Math.max(Number(rate), CLEANER_BYTES_PER_SECOND_MIN),
     }),
   };
+}
+
+/** Names the partitions that have missed the erasure deadline. */
+export function overduePartitions(
+  logs: LogDirectory,
+  image: MetadataImage,
+  nowWallMs: number,
+): OverdueErasure[] {
+  return Array.from(logs.overdueErasures(nowWallMs), ({ log: { topicId, partition }, reason }) => ({
+    what: `partition ${image.topics.get(topicId)?.name ?? topicId}-${partition}`,
+    reason,
+  }));
 }

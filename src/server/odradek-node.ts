@@ -55,7 +55,7 @@ import { httpHandler, type ListenerHttpHandler } from './http-api.ts';
 import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './identity.ts';
 import { IsolationWatch } from './isolation-watch.ts';
 import { addressesIn, Listeners } from './listeners.ts';
-import { cleanerTuningIn, openLogs } from './logs.ts';
+import { cleanerTuningIn, openLogs, overduePartitions } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import { NodeSender } from './node-sender.ts';
@@ -64,6 +64,7 @@ import { Peers } from './peers.ts';
 import { PlaceholderSecret } from './placeholder-secret.ts';
 import { createQueues } from './queues.ts';
 import { quorumLimits } from './quorum.ts';
+import { previousLogEraser } from './quorum-recovery/previous-log.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
 import { authorizationOptions, isolatedSessionMsOf, nodeAuthentication } from './security-settings.ts';
 import { createTiering } from './tiering.ts';
@@ -184,6 +185,7 @@ export class OdradekNode {
     });
     const erasureMonitor = new ErasureMonitor(config, this.#ports('storage'));
     this.erasure = erasureMonitor.erasure;
+    this.erasure?.watch((nowWallMs) => overduePartitions(logs, store.image, nowWallMs));
     this.placeholderSecret = this.#createPlaceholderSecret();
     this.#peers = this.#createPeers();
     this.raft = this.#createRaft();
@@ -311,6 +313,7 @@ export class OdradekNode {
       this.#tiering,
       hangingTransactions,
       erasureMonitor,
+      this.erasure ? previousLogEraser(platform, config.dataDir, this.erasure) : {},
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },
       { onApplied: (before, after) => this.#reconfigure(before, after) },
       this.#prober,
@@ -436,7 +439,7 @@ export class OdradekNode {
 
   /** Gives the replicas their roles. */
   #assign(before: MetadataImage, after: MetadataImage): void {
-    const delta = assignmentDelta(before, after, this.config.nodeId);
+    const delta = assignmentDelta(before, after, this.config.nodeId, this.erasure);
     void this.replicas.applyAssignments(delta);
     this.#onBrokerEpoch();
     this.scheduler.onAssignments(delta.changed);
@@ -531,6 +534,7 @@ export class OdradekNode {
       },
       dir: `${dataDir}/raft`,
       limits: quorumLimits(this.config),
+      erasure: this.erasure,
       send: (toId, api, body) => this.#peers.call('control', toId, api, body, PEER_TIMEOUT_MS),
       endpoint: () => this.#listeners.endpoint,
       onRecovered: (log) => this.#locate(log),

@@ -1,6 +1,7 @@
 /** Connects tiered storage to a node's logs, replicas and metadata. */
 
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
+import { type Erasure, intervalWithin } from '../platform/erasure.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { AlterRemoteLog } from '../protocol/messages/alter-remote-log.ts';
@@ -19,11 +20,12 @@ interface NodeParts {
   readonly logs: LogDirectory;
   readonly replicas: ReplicaManager;
   readonly raft: RaftNode;
+  readonly erasure: Erasure | undefined;
 }
 
 /** Creates the node's tiered storage. */
 export function createTiering(
-  { config, store: metadata, logs, replicas, raft }: NodeParts,
+  { config, store: metadata, logs, replicas, raft, erasure }: NodeParts,
   platform: Platform,
   link: ControllerLink,
   identity: () => Identity,
@@ -34,7 +36,16 @@ export function createTiering(
   return new Tiering({
     ...platform,
     nodeId: config.nodeId,
-    limits: config.limits,
+    erasure,
+    limits: {
+      ...config.limits,
+      retentionCheckMs: intervalWithin(erasure, config.limits.retentionCheckMs),
+      // Only a full sweep finds the objects of failed uploads.
+      tieredSweepIntervalMs: Math.min(
+        config.limits.tieredSweepIntervalMs,
+        erasure?.holdMs ?? Number.POSITIVE_INFINITY,
+      ),
+    },
     logs,
     remote: store && {
       store,

@@ -107,6 +107,9 @@ function asText(cluster: ClusterHealth, scheme: string): string {
         `broker ${id} accepts unauthenticated remote clients (listener ${openListeners.join(',')}): set "security" in its config`,
       ),
     );
+  for (const { id, overdueErasures = [] } of brokers)
+    for (const reason of overdueErasures)
+      text.push(red(`broker ${id} has missed its erasure deadline: ${printable(reason)}`));
   if (quorum) text.push('', quorumText(quorum));
   return text.join('\n');
 }

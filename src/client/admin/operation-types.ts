@@ -64,6 +64,8 @@ export interface BrokerHealth extends BrokerDescription {
   readonly isCordoned: boolean;
   /** The listeners that accept unauthenticated clients from other machines. */
   readonly openListeners: readonly string[];
+  /** The reasons why the broker may hold deleted data after its erasure deadline. Absent if there are none. */
+  readonly overdueErasures?: readonly string[];
 }
 
 /** The result of `describeHealth`. */

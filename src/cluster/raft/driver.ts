@@ -86,6 +86,8 @@ export class RaftDriver {
   #applied: { readonly index: number; readonly epoch: number };
   #sinceSnapshot = { entries: 0, bytes: 0 };
   #isSavingSnapshot = false;
+  /** The entry that `snapshotThrough` has asked a snapshot to cover. */
+  #wantedIndex = 0;
   /**
    * True if the newest snapshot file could not be read for sending to a replica. A new snapshot is then taken
    * to replace it.
@@ -165,6 +167,12 @@ export class RaftDriver {
       this.#confirming.set(token, resolve);
       this.input({ kind: 'confirm', token });
     });
+  }
+
+  /** Takes a snapshot as soon as an entry is applied, unless one covers it already. */
+  snapshotThrough(index: number): void {
+    this.#wantedIndex = index;
+    this.#afterStep();
   }
 
   /** Stops accepting input, completes in-flight writes and sends the replies that were waiting for them. */
@@ -377,7 +385,9 @@ export class RaftDriver {
     const snapshotBytes = factor * this.#options.snapshotBytes;
     const { entries, bytes } = this.#sinceSnapshot;
     const isDue = this.#isSnapshotLost || entries >= snapshotEntries || bytes >= snapshotBytes;
-    if (this.#isSavingSnapshot || !isDue) return;
+    const isWanted =
+      core.state.snapshot.index < this.#wantedIndex && this.#wantedIndex <= this.#applied.index;
+    if (this.#isSavingSnapshot || !(isDue || isWanted)) return;
     const isOverdue =
       this.#isSnapshotLost ||
       entries >= POSTPONED_MAX * snapshotEntries ||

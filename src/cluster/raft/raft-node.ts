@@ -1,4 +1,5 @@
 import { assert } from '../../platform/assert.ts';
+import type { Erasure } from '../../platform/erasure.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
@@ -16,6 +17,7 @@ import type { StateMachine } from './driver.ts';
 import { RaftDriver } from './driver.ts';
 import { RaftError, tooOld } from './errors.ts';
 import { checkNotSuperseded, GenerationFence } from './generation-fence.ts';
+import { HistoryEraser } from './history-eraser.ts';
 import { sampleQuorum } from './metrics.ts';
 import { parseQuorumId } from './quorum-id.ts';
 import { RejectedPeers } from './rejected-peers.ts';
@@ -79,6 +81,8 @@ export interface RaftNodeOptions {
   readonly dir: string;
   readonly stateMachine: StateMachine;
   readonly limits?: Partial<RaftNodeLimits>;
+  /** The deadline by which superseded entries and snapshots leave the disk. */
+  readonly erasure?: Erasure | undefined;
   /**
    * If true, a node with an empty directory creates a cluster with itself as the only voter, without
    * contacting any peer.
@@ -129,6 +133,7 @@ export class RaftNode {
   #fence: GenerationFence | undefined;
   #core: RaftCore | undefined;
   #driver: RaftDriver | undefined;
+  #eraser: HistoryEraser | undefined;
   #voterAdmin: VoterAdmin | undefined;
   readonly #rejectedPeers: RejectedPeers;
   /** Holds incoming requests until the bootstrap is complete. */
@@ -330,6 +335,9 @@ export class RaftNode {
       onChange: () => this.#onChange(),
       request: (to, request) => this.#request(to, request),
     });
+    const { erasure } = this.#options;
+    if (erasure && !this.#isStopping)
+      this.#eraser = new HistoryEraser({ erasure, platform, core, driver: this.#driver, storage });
     this.#joining.end();
   }
 
@@ -365,6 +373,7 @@ export class RaftNode {
     }
     this.#isStopping = true;
     this.#fence?.stop();
+    this.#eraser?.stop();
     await (this.#driver?.stop() ?? this.#storage?.close());
   }
 

@@ -76,6 +76,11 @@ export class RaftStorage {
   #queue: QueueItem[] = [];
   #running: Promise<void> | undefined;
   #compactTo = 0;
+  /** The WAL files up to this sequence number get no further frames. */
+  #rolledSequence = 0;
+  /** Set while `eraseThrough` has work left. */
+  #erasedSequence: number | undefined;
+  #snapshotIndex = 0;
   #closed = false;
 
   private constructor(options: RaftStorageOptions) {
@@ -112,6 +117,7 @@ export class RaftStorage {
     const wal = await recoverWal(disk, dir, sequences, header, logger);
     this.#clusterId = header.clusterId;
     this.#files = wal.files;
+    this.#snapshotIndex = header.index;
     this.#hardState = wal.hardState;
     this.#resetTo = wal.isDetached ? header : undefined;
     return { header, data, hardState: wal.hardState, entries: wal.entries };
@@ -173,6 +179,23 @@ export class RaftStorage {
     this.#enqueue({ effect: undefined, done: () => {} });
   }
 
+  /** The last entry that a durable snapshot covers. */
+  get snapshotIndex(): number {
+    return this.#snapshotIndex;
+  }
+
+  /** Sends all further writes to a new WAL file. Returns the sequence number of the last file before it. */
+  roll(): number {
+    this.#rolledSequence = this.#files.at(-1)?.sequence ?? 0;
+    return this.#rolledSequence;
+  }
+
+  /** Deletes the WAL files up to the result of `roll`, and all snapshots but the newest, which must cover those files. */
+  eraseThrough(sequence: number): void {
+    assert(sequence <= this.#rolledSequence, 'only rolled files are erased');
+    this.#enqueue({ effect: undefined, done: () => (this.#erasedSequence = sequence) });
+  }
+
   /** Finishes the queued writes and closes the files. */
   async close(): Promise<void> {
     this.#closed = true;
@@ -196,6 +219,7 @@ export class RaftStorage {
         await this.#writeBatch(batch.flatMap((item) => item.effect ?? []));
         for (const item of batch) item.done();
         await this.#deleteOldFiles();
+        if (this.#erasedSequence !== undefined) await this.#erase(this.#erasedSequence);
       }
     } catch (error) {
       this.#options.crash(asError(error));
@@ -262,7 +286,7 @@ export class RaftStorage {
   async #fileToAppendTo(): Promise<{ readonly file: DiskFile; readonly meta: WalFile }> {
     const { disk, dir, limits } = this.#options;
     let meta = this.#files.at(-1);
-    if (!meta || meta.sizeBytes >= limits.walFileBytes) {
+    if (!meta || meta.sizeBytes >= limits.walFileBytes || meta.sequence <= this.#rolledSequence) {
       meta = { sequence: (meta?.sequence ?? 0) + 1, sizeBytes: 0, maxIndex: 0 };
       this.#files.push(meta);
       await this.#current?.close();
@@ -276,6 +300,7 @@ export class RaftStorage {
     assert(this.#clusterId !== undefined, 'the metadata log is initialized before a snapshot is written');
     const { disk, dir } = this.#options;
     await writeSnapshot(disk, dir, { ...meta, clusterId: this.#clusterId }, data);
+    this.#snapshotIndex = Math.max(this.#snapshotIndex, meta.index);
     // Keep the previous snapshot, which may still be in transfer to a follower.
     const old = (await listSnapshots(disk, dir)).slice(0, -SNAPSHOTS_KEPT);
     for (const index of old) await disk.remove(`${dir}/${snapshotName(index)}`);
@@ -287,6 +312,20 @@ export class RaftStorage {
     await disk.syncDir(dir);
     const parent = dir.slice(0, Math.max(dir.lastIndexOf('/'), 0));
     if (parent !== '') await disk.syncDir(parent);
+  }
+
+  async #erase(sequence: number): Promise<void> {
+    const { disk, dir } = this.#options;
+    this.#erasedSequence = undefined;
+    // The epoch and the vote must survive in a later file.
+    if ((this.#files.at(-1)?.sequence ?? 0) <= sequence) await this.#writeFrame([], true);
+    // The listing includes files that a power loss has brought back, and that recovery has skipped.
+    for (const each of walSequences(await disk.readDir(dir)))
+      if (each <= sequence) await disk.remove(`${dir}/${walName(each)}`);
+    this.#files = this.#files.filter((file) => file.sequence > sequence);
+    for (const index of await listSnapshots(disk, dir))
+      if (index < this.#snapshotIndex) await disk.remove(`${dir}/${snapshotName(index)}`);
+    await disk.syncDir(dir);
   }
 
   async #deleteOldFiles(): Promise<void> {

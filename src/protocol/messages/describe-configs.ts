@@ -67,3 +67,5 @@ export type DescribeConfigsResponse = ResponseOf<typeof DescribeConfigs>;
 
 /** A read-only broker config that lists the listeners which accept unauthenticated remote clients. */
 export const OPEN_LISTENERS = 'open.listeners';
+/** A read-only broker config with one line for each reason why the broker has missed its erasure deadline. */
+export const OVERDUE_ERASURES = 'erasure.overdue';

@@ -8,6 +8,7 @@
 import type { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../../cluster/coordinator/transactions/coordinator.ts';
 import type { BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
+import type { Erasure } from '../../platform/erasure.ts';
 import type { LogLevels } from '../../platform/logging/log-levels.ts';
 import type { Clock, Disk, Logger, Meter, Timers } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
@@ -137,6 +138,7 @@ export interface BrokerConfig {
   readonly allowTopicDeletion: boolean;
   /** As in the controller's config. */
   readonly hasStrictUsers?: boolean;
+  readonly erasure?: Erasure | undefined;
   /** The listeners for Kafka clients, with the addresses that they bind. The port 0 stands for a free port. */
   readonly kafkaListeners: readonly { readonly name: string; readonly host: string; readonly port: number }[];
   /** The maximum time that a request waits for the controller, regardless of the client's timeout. */

@@ -14,6 +14,7 @@ import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { LogDirectory, type LogPolicy } from '../../storage/log/log-directory.ts';
 import { readIdentity } from '../identity.ts';
 import { MetadataStore } from '../metadata-store.ts';
+import { PREVIOUS } from './previous-log.ts';
 
 /** The ports that a quorum recovery uses. It does not use the network. */
 export type RecoveryPorts = Pick<Platform, 'disk' | 'clock' | 'timers' | 'random' | 'logger' | 'crash'>;
@@ -38,8 +39,6 @@ export interface StoppedNode {
   /** The image after all entries. Any of them may have been committed without this node knowing it. */
   readonly image: MetadataImage;
 }
-
-const PREVIOUS = 'raft.before-recovery';
 
 /** Reads a node's metadata. @throws QuorumRecoveryError, RaftError, IdentityError, DiskError */
 export async function readStoppedNode(ports: RecoveryPorts, dataDir: string): Promise<StoppedNode> {

@@ -5,6 +5,7 @@
  */
 
 import { crc32c } from '../../protocol/crc32c.ts';
+import { decodePending, encodePending, type PendingErasure } from './erasure-backlog.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import type { ProducerBatch, ProducerEntry } from './producer-states.ts';
 import type { AbortedTransaction } from './transactions.ts';
@@ -52,25 +53,31 @@ export interface OffsetsCheckpoint {
   readonly flush: 'sync' | 'os';
   /** The offset at which the last compaction ended. */
   readonly cleanedOffset: number;
+  readonly erasure?: PendingErasure;
 }
 
 /**
  * Encodes `offsets-checkpoint`, which has one `name recoveryPoint highWatermark logStartOffset flush` line
- * per partition. A compacted log has its cleaned offset as a sixth field.
+ * per partition. A compacted log has its cleaned offset as a sixth field. A pending erasure is the seventh, which
+ * earlier releases ignore.
  */
 export function encodeOffsets(entries: Iterable<OffsetsCheckpoint>): Uint8Array {
   const lines = Array.from(
     entries,
-    ({ name, recoveryPoint, highWatermark, logStartOffset, flush, cleanedOffset }) =>
-      `${name} ${recoveryPoint} ${highWatermark} ${logStartOffset} ${flush}` +
-      (cleanedOffset > logStartOffset ? ` ${cleanedOffset}` : ''),
+    ({ name, recoveryPoint, highWatermark, logStartOffset, flush, cleanedOffset, erasure }) => {
+      const line = `${name} ${recoveryPoint} ${highWatermark} ${logStartOffset} ${flush}`;
+      const pending = erasure && encodePending(erasure);
+      if (pending) return `${line} ${Math.max(cleanedOffset, logStartOffset)} ${pending}`;
+      return cleanedOffset > logStartOffset ? `${line} ${cleanedOffset}` : line;
+    },
   );
   return encodeLines('offsets', lines);
 }
 
 export function decodeOffsets(bytes: Uint8Array): OffsetsCheckpoint[] | undefined {
   return decodeLines('offsets', bytes)?.map((line) => {
-    const [name = '', recoveryPoint, highWatermark, logStartOffset, flush, cleanedOffset] = line.split(' ');
+    const [name = '', recoveryPoint, highWatermark, logStartOffset, flush, cleanedOffset, pending] =
+      line.split(' ');
     return {
       name,
       recoveryPoint: Number(recoveryPoint),
@@ -78,6 +85,7 @@ export function decodeOffsets(bytes: Uint8Array): OffsetsCheckpoint[] | undefine
       logStartOffset: Number(logStartOffset),
       flush: flush === 'os' ? 'os' : 'sync',
       cleanedOffset: Number(cleanedOffset ?? logStartOffset),
+      ...(pending && { erasure: decodePending(pending) }),
     };
   });
 }

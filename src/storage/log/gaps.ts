@@ -16,7 +16,11 @@ export interface GapFiles {
   readonly gap: readonly Gap[];
   /** Ranges of the remote tier whose loss is accepted. Their objects are immutable, so reads substitute them. */
   readonly lost: readonly Gap[];
+  /** The base offset of the oldest segment whose original is kept. */
+  readonly originalOffset?: number;
 }
+
+type GapKind = 'gap' | 'lost';
 
 /** The suffix of a segment as it was before a salvage. It is kept until the loss is accepted. */
 export const ORIGINAL_SUFFIX = '.corrupt';
@@ -33,23 +37,30 @@ export function emptyBatch({ baseOffset, endOffset }: Gap, leaderEpoch: number):
   return new Uint8Array(batches.flatMap((batch) => [...batch]));
 }
 
-const nameOf = ({ baseOffset, endOffset }: Gap, kind: keyof GapFiles): string =>
+const nameOf = ({ baseOffset, endOffset }: Gap, kind: GapKind): string =>
   `${baseOffset}-${endOffset}.${kind}`;
 const byOffset = (a: Gap, b: Gap): number => a.baseOffset - b.baseOffset;
 
 /** Finds the gaps in the listing of a partition directory. */
 export function gapsIn(names: readonly string[]): GapFiles {
-  const of = (kind: keyof GapFiles): Gap[] =>
+  const of = (kind: GapKind): Gap[] =>
     names
       .filter((name) => name.endsWith(`.${kind}`) && /^\d+-\d+\.\w+$/.test(name))
       .map((name) => name.split(/[-.]/).map(Number))
       .map(([baseOffset = 0, endOffset = 0]) => ({ baseOffset, endOffset }))
       .sort(byOffset);
-  return { gap: of('gap'), lost: of('lost') };
+  const originals = names
+    .filter((name) => name.endsWith(ORIGINAL_SUFFIX) && /^\d/.test(name))
+    .map((name) => Number.parseInt(name, 10));
+  return {
+    gap: of('gap'),
+    lost: of('lost'),
+    ...(originals.length > 0 && { originalOffset: Math.min(...originals) }),
+  };
 }
 
 /** Records a gap durably. */
-export function writeGap(disk: Disk, directory: string, gap: Gap, kind: keyof GapFiles): Promise<void> {
+export function writeGap(disk: Disk, directory: string, gap: Gap, kind: GapKind): Promise<void> {
   return writeAtomically(disk, directory, nameOf(gap, kind), new Uint8Array(0));
 }
 
@@ -83,6 +94,11 @@ export class LogGaps {
   /** The ranges that the local segments cover with empty batches, in order. The remote tier may hold their records. */
   get salvaged(): readonly Gap[] {
     return this.#local;
+  }
+
+  /** The first offset in the originals of salvaged segments, while they are kept. */
+  get originalOffset(): number | undefined {
+    return this.#local.length > 0 ? this.#options.files.originalOffset : undefined;
   }
 
   /** The local ranges whose records exist in neither tier. */

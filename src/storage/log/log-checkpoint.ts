@@ -26,6 +26,7 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
     // power loss can leave holes in them, and recovery uses this field to tell such holes from corruption.
     flush: durableOffset < syncedOffset ? 'os' : flush,
     cleanedOffset,
+    erasure: state.erasure,
   };
 }
 

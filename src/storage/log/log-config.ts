@@ -1,5 +1,7 @@
 /** The settings of one partition log (Kafka's topic configs) and the limits of a whole log directory. */
 
+import type { ErasureSchedule } from '../../platform/erasure.ts';
+
 export interface LogConfig {
   /** `segment.bytes`: a segment is rolled before it would grow beyond this. */
   readonly segmentBytes: number;
@@ -34,6 +36,8 @@ export interface LogConfig {
    * exceeds this age.
    */
   readonly maxCompactionLagMs: number;
+  /** Set on a node with an erasure deadline. */
+  readonly erasure?: ErasureSchedule;
   /** `key.index.enable`. */
   readonly hasKeyIndex?: boolean;
   /** `keep.tombstones`: compaction removes a tombstone only if a later record has its key. */

@@ -9,6 +9,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import { type ErasureSchedule, intervalWithin } from '../../platform/erasure.ts';
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import type {
   BackgroundThread,
@@ -100,6 +101,8 @@ export interface LogDirectoryOptions {
   readonly crash: (error: Error) => void;
   readonly meter?: Meter | undefined;
   readonly limits?: Partial<LogLimits>;
+  /** Starts the jobs for the logs whose config has this deadline, and shortens the intervals that are too long for it. */
+  readonly erasure?: ErasureSchedule | undefined;
   /**
    * The config that recovered logs use until `setConfig` supplies their topic's config. By default retention
    * is disabled, so that no records are deleted in the meantime.
@@ -193,7 +196,11 @@ export class LogDirectory {
     const journal = new Journal({ ...shared, dir, random, timers, isAllowed, onError });
     this.#groupCommit = new GroupCommit(timers, journal, limits.diskFullRetryMs, events, onError);
     this.#housekeeping = new Housekeeping(timers, events, onError);
-    this.#trash = new Trash(disk, timers, dir, limits.trashDelayMs, onError);
+    const trashDelayMs = Math.min(
+      limits.trashDelayMs,
+      (o.erasure?.deadlineMs ?? Number.POSITIVE_INFINITY) / 2,
+    );
+    this.#trash = new Trash(disk, timers, dir, trashDelayMs, onError);
     this.#offsetsFile = new OffsetsFile(disk, dir, logger, limits.recoveriesMax);
     this.#offsetsCheckpoint = new Coalesced(() => this.#offsetsFile.write([...this.#logs.values()]));
     this.#dirSync = new Coalesced(() => disk.syncDir(dir));
@@ -236,8 +243,7 @@ export class LogDirectory {
       logger,
       events,
       startCompactionThread: o.startCompactionThread,
-      bytesPerSecondMax: () =>
-        this.#cleanerTuning.compactionBytesPerSecondMax ?? limits.compactionBytesPerSecondMax,
+      bytesPerSecondMax: () => this.#rewriteBytesPerSecondMax,
       logs: () => this.#logs.values(),
       isStopping: () => this.#isClosing,
       confirm: (topicId) => policy.confirmCompaction(topicId),
@@ -482,12 +488,48 @@ export class LogDirectory {
     });
   }
 
+  /** Yields the logs that have missed the erasure deadline, each with the reason. */
+  *overdueErasures(nowWallMs: number): Generator<{ readonly log: PartitionLog; readonly reason: string }> {
+    const { policy } = this;
+    for (const log of this.#logs.values()) {
+      const reason = log.overdueErasure(nowWallMs, () => ({
+        lacksSpace: !log.hasRoom || this.#cleaner.isPaused,
+        isHeldForBackup: policy.isHeld(log.topicId),
+        uncompactedSinceMs: policy.uncompactedSinceMs?.(log.topicId, nowWallMs),
+        uncompactedFromOffset: policy.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
+      }));
+      if (reason !== undefined) yield { log, reason };
+    }
+  }
+
+  /** These copies free little space, so they are throttled, and retention does not wait for them. */
+  async #eraseDeleted(): Promise<void> {
+    const { clock, timers } = this.#options;
+    const throttle = {
+      after: (bytes: number) => sleep(timers, (1000 * bytes) / this.#rewriteBytesPerSecondMax),
+    };
+    const nowWallMs = clock.wallMs();
+    for (const log of [...this.#logs.values()].filter((each) => each.dueDeletedOffset(nowWallMs) > 0)) {
+      if (this.#isClosing) return;
+      await log
+        .eraseDeleted(clock.wallMs(), () => this.#isClosing, throttle)
+        .catch((error: unknown) => {
+          // The log is corrupt or its disk is full, which it reports itself.
+          if (!(error instanceof KafkaError)) throw error;
+        });
+    }
+  }
+
+  get #rewriteBytesPerSecondMax(): number {
+    return this.#cleanerTuning.compactionBytesPerSecondMax ?? this.#limits.compactionBytesPerSecondMax;
+  }
+
   /** Overrides the compaction limits. Omitted limits revert to the values given to `open`. */
   tuneCleaner(tuning: CleanerTuning): void {
     this.#cleanerTuning = tuning;
     this.#housekeeping.changeInterval(
       'compaction',
-      tuning.compactionIntervalMs ?? this.#limits.compactionIntervalMs,
+      intervalWithin(this.#options.erasure, tuning.compactionIntervalMs ?? this.#limits.compactionIntervalMs),
     );
   }
 
@@ -583,8 +625,13 @@ export class LogDirectory {
   }
 
   #startHousekeeping(): void {
-    const { clock } = this.#options;
-    const { checkpointIntervalMs, retentionIntervalMs, compactionIntervalMs } = this.#limits;
+    const { clock, erasure } = this.#options;
+    const checkpointIntervalMs = Math.min(
+      this.#limits.checkpointIntervalMs,
+      (erasure?.batchMs ?? Number.POSITIVE_INFINITY) / 2,
+    );
+    const retentionIntervalMs = intervalWithin(erasure, this.#limits.retentionIntervalMs);
+    const compactionIntervalMs = intervalWithin(erasure, this.#limits.compactionIntervalMs);
     const jobs = this.#housekeeping;
     jobs.every(checkpointIntervalMs, OFFSETS_FILE, () => this.#offsetsCheckpoint.run());
     jobs.every(checkpointIntervalMs, 'journal', () => this.#context.journal.trim());
@@ -596,6 +643,13 @@ export class LogDirectory {
     jobs.every(checkpointIntervalMs, 'shared reads', async () => this.#context.sharedReads.clearIfIdle());
     jobs.every(retentionIntervalMs, 'retention', () => this.applyRetention(clock.wallMs()));
     jobs.every(compactionIntervalMs, 'compaction', () => this.compact(clock.wallMs()));
+    if (erasure) {
+      jobs.every(erasure.checkMs, 'erasure dates', async () => {
+        const nowWallMs = clock.wallMs();
+        for (const log of this.#logs.values()) log.observeErasure(nowWallMs);
+      });
+      jobs.every(erasure.checkMs, 'erasure', () => this.#change('erasure', () => this.#eraseDeleted()));
+    }
     if (this.#limits.scrubBytesPerSecondMax === 0) return;
     const pauseMs = Math.min(this.#limits.scrubIntervalMs * SCRUB_PAUSE_SHARE, SCRUB_PAUSE_MS_MAX);
     jobs.every(pauseMs, 'scrub', () => this.#change('scrub', () => this.#scrubber.run()));

@@ -452,6 +452,7 @@ class Recovery {
       state.logEndOffset,
     );
     state.cleanedOffset = Math.min(this.#options.checkpoint?.cleanedOffset ?? 0, state.logEndOffset);
+    state.erasure = this.#options.checkpoint?.erasure ?? state.erasure;
     state.producers.settle(state.highWatermark);
     state.epochs.truncateFromEnd(state.logEndOffset);
   }

@@ -7,6 +7,7 @@
 import { assert } from '../../platform/assert.ts';
 import type { RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
+import { NOTHING_PENDING, type PendingErasure } from './erasure-backlog.ts';
 import type { GapFiles } from './gaps.ts';
 import { type EpochStart, LeaderEpochs } from './leader-epochs.ts';
 import type { LogConfig } from './log-config.ts';
@@ -122,6 +123,8 @@ export class LogState {
   cleanedOffset = 0;
   /** The offset at which the latest compaction ends, even if it is still running or has failed. */
   cleaningOffset = 0;
+  /** What waits for the erasure deadline, and since when. */
+  erasure: PendingErasure = NOTHING_PENDING;
   /** True if all replicas are in sync and so have every committed record. Set by the replication layer. */
   isOnAllReplicas = true;
   /**
@@ -178,6 +181,7 @@ export class LogState {
     this.highWatermark = offset;
     this.cleanedOffset = offset;
     this.cleaningOffset = offset;
+    this.erasure = NOTHING_PENDING;
   }
 
   /** Installs the segments that recovery found on disk and treats them as durable. */

@@ -9,6 +9,7 @@ import { CorruptRecords } from '../../protocol/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
+import { NOTHING_PENDING } from './erasure-backlog.ts';
 import { isDiskFull } from './file-helpers.ts';
 import { emptyBatch, LogGaps } from './gaps.ts';
 import { type GroupCommit, LogFlusher } from './group-commit.ts';
@@ -18,6 +19,13 @@ import { appendFollowerRecords, appendLeaderBatch, appendMarker, type LeaderAppe
 import { checkpointOf, epochsDue } from './log-checkpoint.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
+import {
+  dueDeletedOffset,
+  mustRollToErase,
+  type Obstacles,
+  observeErasure,
+  overdueReason,
+} from './log-erasure.ts';
 import type { LogFiles } from './log-files.ts';
 import { LogReader } from './log-reader.ts';
 import type { FailedLog } from './log-salvage.ts';
@@ -29,6 +37,7 @@ import type { ProducerKind, ProducerTable } from './producer-limits.ts';
 import type { CheckOptions, ProducerEntry, SentMarker } from './producer-states.ts';
 import { expiredSegments } from './retention.ts';
 import { SegmentTrimmer } from './segment-trimmer.ts';
+import type { Throttle } from './segment-walk.ts';
 import { type TimestampedOffset, TimestampSearch } from './timestamp-search.ts';
 import type { AbortedTransaction } from './transactions.ts';
 
@@ -498,6 +507,7 @@ export class PartitionLog {
 
   setConfig(config: LogConfig): void {
     this.#state.config = config;
+    if (!config.erasure) this.#state.erasure = NOTHING_PENDING;
     if (this.#recoveredStart !== undefined) this.#state.startPersisted(this.#recoveredStart);
     this.#recoveredStart = undefined;
     this.keys.onConfig();
@@ -578,6 +588,67 @@ export class PartitionLog {
       await this.#deleteDropped();
     }
     if (this.gaps.affectsReads) await this.gaps.dropExpired(state.logStartOffset);
+  }
+
+  /** @internal Dates what waits for erasure, and closes the segment that compaction needs for it. */
+  observeErasure(nowWallMs: number): void {
+    const state = this.#state;
+    if (!state.config.erasure || this.isTruncating || this.#isClosed) return;
+    const { baseOffset } = state.dropped[0] ?? state.segments[0] ?? state.active;
+    const doneOffset = Math.min(
+      baseOffset,
+      this.tiers.remote?.storedOffset ?? baseOffset,
+      this.keys.firstRemoteOffset ?? baseOffset,
+      this.gaps.originalOffset ?? baseOffset,
+    );
+    observeErasure(state, { doneOffset, endOffset: this.logStartOffset }, nowWallMs);
+    if (state.failed !== undefined) return;
+    if (mustRollToErase(state, nowWallMs)) this.#roll(nowWallMs);
+    // Compaction waits for the snapshots that recovery has queued, and only a flush writes them.
+    else if (state.rolled.length > 0) this.flusher.request();
+  }
+
+  /** Returns the offset below which the erasure deadline requires deleted records to leave both tiers now. */
+  dueDeletedOffset(nowWallMs: number): number {
+    return dueDeletedOffset(this.#state, nowWallMs);
+  }
+
+  /** @internal Removes the records below the log start from the disk, if some of them are due. */
+  async eraseDeleted(nowWallMs: number, isStopping: () => boolean, throttle: Throttle): Promise<void> {
+    const state = this.#state;
+    if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
+    const dueOffset = this.dueDeletedOffset(nowWallMs);
+    if (state.active.baseOffset < dueOffset && state.active.sizeBytes > 0) this.#roll(nowWallMs);
+    state.dropBelowStart();
+    if (state.dropped.length > 0) await this.#deleteDropped();
+    const isDue = (state.segments[0] ?? state.active).baseOffset < dueOffset;
+    if (isDue && (await this.#trimmer.erase(nowWallMs, isStopping, throttle))) {
+      this.keys.onChange();
+      await this.#deleteDropped();
+    }
+    if (this.keys.isEnabled) await this.keys.removeStale(dueOffset);
+  }
+
+  /** @internal Returns why the log has missed the erasure deadline, if it has. */
+  overdueErasure(
+    nowWallMs: number,
+    others: () => Omit<Obstacles, 'hasGaps' | 'hasDeletedObjects'>,
+  ): string | undefined {
+    return overdueReason(this.#state, nowWallMs, () => {
+      const found = others();
+      return {
+        ...found,
+        lacksSpace: found.lacksSpace || this.#trimmer.lacksSpace,
+        hasGaps: this.gaps.salvaged.length > 0,
+        hasDeletedObjects: (this.tiers.remote?.storedOffset ?? this.logStartOffset) < this.logStartOffset,
+      };
+    });
+  }
+
+  #roll(nowWallMs: number): void {
+    this.#state.roll(nowWallMs);
+    this.flusher.request();
+    this.keys.onChange();
   }
 
   /** Returns the offset below which records would be deleted if retention were `fraction` of its configured value. */

@@ -18,6 +18,8 @@ export interface TimestampedOffset {
 export interface RemoteTier {
   /** The first offset that is not deleted. It may be inside a batch, and equals `endOffset` in an empty tier. */
   readonly startOffset: number;
+  /** The first offset that the objects in use may hold. It is below `startOffset` if they hold deleted records. */
+  readonly storedOffset: number;
   /** The first offset that is not uploaded. */
   readonly endOffset: number;
   /** The leader epoch of the record before `endOffset`, or -1 if unknown. */

@@ -1,5 +1,6 @@
 /**
- * Frees the start of a segment that is too large for retention to wait for, by copying its tail into a new segment.
+ * Frees the start of a segment that is too large for retention to wait for, or whose deleted records must be erased,
+ * by copying its tail into a new segment.
  *
  * The log start offset and a producer snapshot at the tail's base offset are durable before the tail gets its name.
  * If a crash leaves both files, recovery therefore deletes the old one like any other segment below the log start.
@@ -10,8 +11,9 @@
 import { assert } from '../../platform/assert.ts';
 import { DiskError } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { lastOffsetOf } from '../../protocol/record-batch.ts';
+import { lastOffsetOf, RecordBatchError, readBatchHeader } from '../../protocol/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
+import { batchFrom } from './compaction/rest-of-batch.ts';
 import { isDiskFull, unlessFull } from './file-helpers.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
@@ -24,12 +26,14 @@ import { Segment } from './segment.ts';
 import { type IndexEntry, indexedBatch, SegmentIndex } from './segment-index.ts';
 import { type ReadBatch, scanSegment } from './segment-scan.ts';
 import { SegmentShift } from './segment-shift.ts';
-import { Interrupted, Walk } from './segment-walk.ts';
+import { Interrupted, type Throttle, Walk } from './segment-walk.ts';
 
 /** Recovery deletes `.tmp` files. */
 const TAIL_FILE = 'tail.tmp';
 /** The copy may use the disk's reserve, but leaves some of it for the metadata log. */
 const FREE_SPACE_SHARE_MAX = 0.75;
+/** Each pass of a shift moves as many bytes as the shift frees, and costs two fsyncs. */
+const ERASING_PASSES_MAX = 1024;
 
 /** The callbacks of the log that a `SegmentTrimmer` trims. */
 interface TrimmedLog {
@@ -47,6 +51,19 @@ interface KeptTail {
   readonly producers: Uint8Array;
 }
 
+/** The first offset that a trim keeps, and the position of its batch. */
+interface TrimPoint extends IndexEntry {
+  readonly mayShift: boolean;
+  isStillWanted(): boolean;
+}
+
+/** What differs between a trim for retention and one for erasure. */
+interface TrimCause {
+  readonly throttle: Throttle;
+  locate(segment: Segment): Promise<TrimPoint | undefined>;
+  onFailure(error: Error): void;
+}
+
 class TailTooLarge extends Error {}
 
 export class SegmentTrimmer {
@@ -59,6 +76,7 @@ export class SegmentTrimmer {
   #running: Promise<unknown> | undefined;
   /** The limit at which a tail last did not fit, so that each limit causes one warning. */
   #warnedBytes: number | undefined;
+  #erasureFailure: { readonly error: Error; readonly atWallMs: number } | undefined;
 
   constructor(
     log: TrimmedLog,
@@ -98,7 +116,64 @@ export class SegmentTrimmer {
 
   /** Trims the oldest segment if it is due. Returns true if it did, which leaves that segment in `state.dropped`. */
   async run(nowWallMs: number, isStopping: () => boolean): Promise<boolean> {
-    if (this.#running || this.#log.retention().config.retentionBytes < 0) return false;
+    const { config, endOffset } = this.#log.retention();
+    if (config.retentionBytes < 0) return false;
+    return this.#run(nowWallMs, isStopping, {
+      throttle: { after: async () => {} },
+      onFailure: (error) => this.#warn(error),
+      locate: async () => {
+        const first = await this.plan(this.#state.segments, config, endOffset);
+        if (first === undefined) return undefined;
+        // During the copy, the limit may have been raised or a backup may have begun.
+        const isStillWanted = () => {
+          const now = this.#log.retention();
+          return now.config.retentionBytes === config.retentionBytes && now.endOffset >= first.offset;
+        };
+        return { ...first, mayShift: true, isStillWanted };
+      },
+    });
+  }
+
+  /** Like `run`, but trims exactly to the log start, even inside a batch, however little that frees. */
+  async erase(nowWallMs: number, isStopping: () => boolean, throttle: Throttle): Promise<boolean> {
+    const { config, logStartOffset: offset } = this.#state;
+    // A failed attempt may have read the whole segment.
+    const retryMs = (config.erasure?.batchMs ?? 0) / 8;
+    if (this.#erasureFailure && Math.abs(nowWallMs - this.#erasureFailure.atWallMs) < retryMs) return false;
+    const isTrimmed = await this.#run(nowWallMs, isStopping, {
+      throttle,
+      onFailure: (error) => {
+        if (!this.#erasureFailure)
+          this.#context.logger.warn(
+            { name: this.#log.name, reason: error.message },
+            'Could not erase deleted records; retrying',
+          );
+        this.#erasureFailure = { error, atWallMs: nowWallMs };
+      },
+      locate: async (segment) => {
+        if (offset <= segment.baseOffset || offset >= Math.min(segment.endOffset, this.#state.syncedOffset))
+          return undefined;
+        const found = await this.#reader.within(segment, async () => {
+          await this.#reader.index(segment);
+          return this.#reader.find(offset);
+        });
+        if (found === undefined) return undefined;
+        const { baseOffset, position } = found;
+        const mayShift = baseOffset === offset && position * ERASING_PASSES_MAX >= segment.sizeBytes;
+        return { offset, position, mayShift, isStillWanted: () => true };
+      },
+    });
+    if (isTrimmed) this.#erasureFailure = undefined;
+    return isTrimmed;
+  }
+
+  /** True if the last `erase` failed because its copy did not fit. */
+  get lacksSpace(): boolean {
+    return this.#erasureFailure !== undefined && !(this.#erasureFailure.error instanceof RecordBatchError);
+  }
+
+  async #run(nowWallMs: number, isStopping: () => boolean, cause: TrimCause): Promise<boolean> {
+    if (this.#running) return false;
     const state = this.#state;
     const { generation } = state;
     const isCancelled = () =>
@@ -109,8 +184,9 @@ export class SegmentTrimmer {
       state.generation !== generation;
     const trimming = this.#trim(
       nowWallMs,
-      new Walk(this.#reader, { after: async () => {} }, isCancelled),
+      new Walk(this.#reader, cause.throttle, isCancelled),
       isStopping,
+      cause,
     );
     this.#running = trimming.catch(() => {});
     try {
@@ -118,7 +194,8 @@ export class SegmentTrimmer {
     } catch (error) {
       // A reset replaces the log's directory without waiting for the copy.
       const isReset = error instanceof DiskError && error.code === 'ENOENT' && isCancelled();
-      if (error instanceof TailTooLarge || isDiskFull(error)) this.#warn(error);
+      if (error instanceof TailTooLarge || error instanceof RecordBatchError || isDiskFull(error))
+        cause.onFailure(error);
       else if (!(error instanceof Interrupted) && !isReset) throw error;
       return false;
     } finally {
@@ -135,12 +212,11 @@ export class SegmentTrimmer {
     return `${this.#files.directory}/${TAIL_FILE}`;
   }
 
-  async #trim(nowWallMs: number, walk: Walk, isStopping: () => boolean): Promise<boolean> {
+  async #trim(nowWallMs: number, walk: Walk, isStopping: () => boolean, cause: TrimCause): Promise<boolean> {
     const state = this.#state;
     const [segment] = state.segments;
     if (segment === undefined || walk.isCancelled()) return false;
-    const { config, endOffset } = this.#log.retention();
-    const first = await this.plan(state.segments, config, endOffset);
+    const first = await cause.locate(segment);
     if (first === undefined) return false;
     walk.check([segment]);
     if (segment === state.active) {
@@ -152,7 +228,7 @@ export class SegmentTrimmer {
     if (state.rolled.some((rolled) => rolled.segment === segment)) return false;
     walk.check([segment]);
     const shortage = await this.#shortageOf(segment.sizeBytes - first.position);
-    if (shortage && !(await this.#mayShift())) throw shortage;
+    if (shortage && !(first.mayShift && (await this.#mayShift()))) throw shortage;
     try {
       // A shift reads only the file, and no journal entry may refer to its old positions.
       if (shortage) await this.#writer.releaseJournal();
@@ -160,10 +236,7 @@ export class SegmentTrimmer {
         ? this.#scan(segment, first.offset, nowWallMs, walk)
         : this.#copy(segment, first.offset, nowWallMs, walk));
       await this.#writer.exclusively(async () => {
-        // During the copy, the limit may have been raised or a backup may have begun.
-        const now = this.#log.retention();
-        if (now.config.retentionBytes !== config.retentionBytes || now.endOffset < first.offset)
-          throw new Interrupted();
+        if (!first.isStillWanted()) throw new Interrupted();
         await this.#advanceStart(segment, tail, walk);
         if (shortage) await this.#shift(segment, tail.index, isStopping);
         else await this.#replace(segment, tail.index, walk);
@@ -221,9 +294,11 @@ export class SegmentTrimmer {
           producers.update(header, batch, nowWallMs);
           continue;
         }
-        index ??= new SegmentIndex(header.baseOffset, this.#state.config.indexIntervalBytes);
-        index.add(indexedBatch(header, batch, nowWallMs));
-        kept.push(batch);
+        const rest = index ? batch : await batchFrom(batch, offset);
+        const restHeader = rest === batch ? header : readBatchHeader(rest);
+        index ??= new SegmentIndex(restHeader.baseOffset, this.#state.config.indexIntervalBytes);
+        index.add(indexedBatch(restHeader, rest, nowWallMs));
+        kept.push(rest);
       }
       if (index) await onKept?.(position, kept, index.sizeBytes - position + leftBytes);
     }
@@ -306,7 +381,7 @@ export class SegmentTrimmer {
       { name: this.#log.name, offset: baseOffset, freedBytes, keptBytes: sizeBytes },
       'Deleting the start of a segment past retention',
     );
-    this.#context.events.trimmedBytes.add(freedBytes);
+    this.#context.events.trimmedBytes.add(Math.max(0, freedBytes));
     this.#warnedBytes = undefined;
   }
 

@@ -333,7 +333,7 @@ function tierBoundary(log: ReplicaLog, timestamp: number): number | undefined {
 function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
   const first = found.records[0];
   if (first === undefined || readInt64(first, FIELD.baseOffset) >= offset) return found;
-  return { ...found, records: [...restOfBatch(first, offset), ...found.records.slice(1)] };
+  return { ...found, records: [restOfBatch(first, offset), ...found.records.slice(1)] };
 }
 
 /**

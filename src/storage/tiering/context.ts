@@ -6,6 +6,7 @@ import { inOrder } from '../../cluster/metadata/in-order.ts';
 import { hasRemoteData, remoteLogIn, successorId } from '../../cluster/metadata/sections/remote-logs.ts';
 import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
+import type { Erasure } from '../../platform/erasure.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
@@ -24,6 +25,7 @@ import type { RemoteReader } from './read/remote-reader.ts';
 export interface TieringHost extends Pick<Platform, 'clock' | 'timers' | 'random' | 'logger' | 'crash'> {
   readonly meter?: Platform['meter'] | undefined;
   readonly nodeId: number;
+  readonly erasure?: Erasure | undefined;
   /** Undefined on a node without an object store. */
   readonly remote:
     | {

@@ -19,6 +19,8 @@ export class PartitionUploader {
   #waiting: { readonly offset: number; readonly sinceMs: number } | undefined;
   #failures = 0;
   #retryAtMs = Number.NEGATIVE_INFINITY;
+  /** An erasure has its own backoff, so that an unreadable object does not stop the uploads. */
+  #eraseAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: TieringContext, led: LedPartition) {
     this.#context = context;
@@ -43,7 +45,7 @@ export class PartitionUploader {
     if (log.highWatermark <= endOffset || (log.config.tiering?.isCopyDisabled && !this.#hasGap)) {
       this.#waiting = undefined;
       this.#failures = 0;
-      return false;
+      return this.#mustErase;
     }
     if (!this.#waiting || this.#waiting.offset <= endOffset)
       this.#waiting = { offset: log.highWatermark, sinceMs: nowMs };
@@ -55,6 +57,7 @@ export class PartitionUploader {
     const { log, remote, leaderEpoch } = this.led;
     const { clock, random } = this.#context.host;
     if (!remote.isLedIn(leaderEpoch) || !this.poll()) return false;
+    if (this.#mustErase) return this.#erase(resources);
     const fromOffset = remote.endOffset;
     try {
       const upload = new Upload(this.#context, this.led);
@@ -100,6 +103,30 @@ export class PartitionUploader {
     } catch (error) {
       this.#context.crashOnBug(error);
       if (remote.isLedIn(leaderEpoch)) this.#context.failed('retention', { topicId, partition }, error);
+    }
+  }
+
+  /** The commit moves the fence, which would give up the uploads that a quorum recovery has lost. */
+  get #mustErase(): boolean {
+    const { log, remote } = this.led;
+    const { clock } = this.#context.host;
+    const dueOffset = Math.min(log.dueDeletedOffset(clock.wallMs()), remote.startOffset);
+    return (
+      remote.storedOffset < dueOffset && clock.monotonicMs() >= this.#eraseAtMs && log.tiers.continuesRemote
+    );
+  }
+
+  async #erase(resources: UploadResources): Promise<boolean> {
+    const { log, remote, leaderEpoch } = this.led;
+    try {
+      await new Upload(this.#context, this.led).eraseDeleted(resources);
+      return true;
+    } catch (error) {
+      this.#context.crashOnBug(error);
+      this.#eraseAtMs = this.#context.host.clock.monotonicMs() + (log.config.erasure?.batchMs ?? 0) / 8;
+      if (remote.isLedIn(leaderEpoch))
+        this.#context.failed('retention', { topicId: log.topicId, partition: log.partition }, error);
+      return false;
     }
   }
 

@@ -57,6 +57,10 @@ export class RemoteLog implements RemoteTier {
     return this.state.startOffset;
   }
 
+  get storedOffset(): number {
+    return this.state.entries[0]?.baseOffset ?? Number.POSITIVE_INFINITY;
+  }
+
   get endOffset(): number {
     return this.state.endOffset;
   }
@@ -252,11 +256,14 @@ export class RemoteLog implements RemoteTier {
 
   /** Reports corrupt and missing objects as `RemoteTier` requires. */
   async #reading<T>(read: () => Promise<T>): Promise<T> {
+    const { storedOffset } = this;
     try {
       return await read();
     } catch (cause) {
       this.#context.crashOnBug(cause);
       if (!isStoreError(cause) || cause.kind === 'unavailable' || cause.kind === 'denied') throw cause;
+      // An erasure may have replaced the object during the read.
+      if (cause.kind === 'not-found' && this.storedOffset > storedOffset) throw cause;
       // In the wrong bucket or an unmounted directory every object is missing, but nothing is lost.
       if (cause.kind === 'not-found') await this.#context.readMarker();
       throw new KafkaError('CORRUPT_MESSAGE', cause.message, { cause });

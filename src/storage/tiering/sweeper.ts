@@ -10,6 +10,7 @@ import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { inOrder } from '../../cluster/metadata/in-order.ts';
 import { remoteLogIn } from '../../cluster/metadata/sections/remote-logs.ts';
 import { assert } from '../../platform/assert.ts';
+import type { OverdueErasure } from '../../platform/erasure.ts';
 import { isStoreError } from '../object-store/object-store.ts';
 import type { TieringContext } from './context.ts';
 import { isReferenced } from './entry-tree.ts';
@@ -39,21 +40,35 @@ export class Sweeper {
   async run(isController: () => boolean): Promise<void> {
     const { host, signal } = this.#context;
     let last: { readonly image: MetadataImage; readonly fullMs: number } | undefined;
+    let sweptMs = host.clock.monotonicMs();
+    host.erasure?.watch(() => this.#overdue(sweptMs));
     while (!signal.aborted) {
       // Using an image of this age lets reads of newly deleted records finish.
       const image = host.image();
       await this.#context.wait(host.limits.retentionCheckMs);
       const nowMs = host.clock.monotonicMs();
+      if (!isController()) sweptMs = nowMs;
       if (last && (!isController() || nowMs - last.fullMs >= host.limits.tieredSweepIntervalMs))
         last = undefined;
       if (!isController() || image.index === 0 || signal.aborted || this.#ownership?.suspension) continue;
       try {
         await (last ? this.#sweepChanges(last.image, image) : this.sweepAll(image));
         last = { image, fullMs: last?.fullMs ?? nowMs };
+        sweptMs = nowMs;
       } catch (error) {
         if (!(error instanceof Suspended)) this.#context.failed('sweep', {}, error);
       }
     }
+  }
+
+  /** An object becomes unused up to half a deadline after its records were deleted. */
+  #overdue(sweptMs: number): OverdueErasure[] {
+    const { clock, erasure } = this.#context.host;
+    if (!erasure || clock.monotonicMs() - sweptMs <= erasure.deadlineMs / 2) return [];
+    const reason = this.#ownership?.suspension
+      ? 'deletions are suspended, because a copy of the cluster may use the store; confirm its owner'
+      : 'unused objects cannot be deleted; see the warnings about the store';
+    return [{ what: 'tiered storage', reason }];
   }
 
   /** Deletes all of this cluster's objects that are unused according to `image`, which must be committed. */
@@ -82,8 +97,9 @@ export class Sweeper {
         if (!first && !hasUploaded) continue;
         if (state.entries.length === 0 || state.endOffset < old.endOffset) await this.#sweep(after, prefix);
         else if (
-          state.startOffset > old.startOffset &&
-          (first?.level !== 0 || first.endOffset <= state.startOffset)
+          (first && first.baseOffset !== state.entries[0]?.baseOffset) ||
+          (state.startOffset > old.startOffset &&
+            (first?.level !== 0 || first.endOffset <= state.startOffset))
         ) {
           const narrowed = prefixBetween(prefix, first?.baseOffset ?? old.startOffset, state.startOffset);
           await this.#sweep(after, narrowed, state.startOffset);

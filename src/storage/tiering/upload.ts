@@ -9,7 +9,9 @@ import { assert } from '../../platform/assert.ts';
 import { pooledBytes } from '../../platform/node-bytes.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { splitBatches } from '../../protocol/record-batch.ts';
 import { decodeProducers } from '../log/checkpoint-format.ts';
+import { batchFrom } from '../log/compaction/rest-of-batch.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import { isPlausible } from '../log/retention.ts';
 import type { SegmentFooter, SegmentState } from '../log/segment-object/footer.ts';
@@ -18,7 +20,7 @@ import { writeSegmentObject } from '../log/segment-object/writer.ts';
 import type { TieringContext } from './context.ts';
 import { trimmed, withSegment } from './entry-tree.ts';
 import { TIERING_METRICS } from './metrics.ts';
-import { nameOf, newObjectId, parseName } from './object-names.ts';
+import { nameOf, newObjectId, parseName, segmentRefOf } from './object-names.ts';
 import type { RemoteLog } from './remote-log.ts';
 
 /** Limits the work that a failure or a leader change wastes. */
@@ -115,6 +117,60 @@ export class Upload {
     );
   }
 
+  /** Replaces the oldest entry with one that has no deleted records. The sweeper then deletes its objects. */
+  async eraseDeleted(resources: UploadResources): Promise<void> {
+    const { remote, leaderEpoch } = this.#led;
+    const [oldest] = this.#before.entries;
+    if (!oldest) return;
+    this.#context.checkOwner();
+    const storeId = await this.#context.verifyStore();
+    remote.onUploadBegun();
+    const rest = await this.#restOf(oldest, resources);
+    await remote.commit(
+      leaderEpoch,
+      (state) =>
+        state.fenceIndex <= this.#beginIndex && state.entries[0]?.id === oldest.id
+          ? { ...state, entries: state.entries.with(0, rest) }
+          : undefined,
+      () => ({ storeId, beginIndex: this.#beginIndex }),
+    );
+  }
+
+  /** Writes the part of an entry from the start offset on: at most one segment, and one manifest of each level. */
+  async #restOf(entry: RemoteEntry, resources: UploadResources): Promise<RemoteEntry> {
+    const { startOffset } = this.#before;
+    if (entry.baseOffset >= startOffset) return entry;
+    const { host, signal } = this.#context;
+    const { store, reader, manifests } = this.#context.remote;
+    const { prefix, childrenOf } = this.#led.remote;
+    const id = newObjectId(this.#beginIndex, host.random);
+    if (entry.level > 0) {
+      const [first, ...others] = (await childrenOf(entry)).filter(({ endOffset }) => endOffset > startOffset);
+      assert(first, 'a manifest in use reaches the start offset');
+      return manifests.write(prefix, id, [await this.#restOf(first, resources), ...others]);
+    }
+    const source = segmentRefOf(prefix, entry);
+    async function* runs(): AsyncGenerator<Uint8Array> {
+      for (let offset = startOffset; offset < entry.endOffset; ) {
+        const { records, nextOffset } = await reader.read(source, offset, READ_BYTES, entry.endOffset);
+        const run = copyOf(await startingAt(offset, records));
+        await resources.throttle(run.length);
+        yield run;
+        offset = nextOffset;
+      }
+    }
+    const footer = await reader.footer(source);
+    const state = {
+      ...footer,
+      aborted: footer.aborted.filter(({ lastOffset }) => lastOffset >= startOffset),
+    };
+    const name = nameOf(prefix, { level: 0, id, baseOffset: startOffset });
+    const written = await writeSegmentObject(store, name, runs(), () => state, { signal });
+    host.meter?.counter(TIERING_METRICS.uploadedBytes).add(written.sizeBytes);
+    const { endOffset, writtenMs } = entry;
+    return { ...this.#entryOf(id, startOffset, written.sizeBytes, written), endOffset, writtenMs };
+  }
+
   async *#runs(endOffset: number, { slabs, throttle }: UploadResources): AsyncGenerator<Uint8Array> {
     const { log, remote, leaderEpoch } = this.#led;
     const targetBytes = objectBytesOf(log);
@@ -129,7 +185,7 @@ export class Upload {
       const last = records.at(-1);
       if (!last) throw new KafkaError('OFFSET_OUT_OF_RANGE', `the log has no batch at offset ${offset}`);
       // The store keeps the bytes until it has sent them, so they must not be in memory that the log reuses.
-      const run = copyOf(records);
+      const run = copyOf(bytes === 0 ? await startingAt(offset, records) : records);
       slabs.release(last);
       if (bytes > 0 && bytes + run.length > log.config.segmentBytes) return;
       offset = nextOffset;
@@ -234,6 +290,13 @@ export class Upload {
       if (isFenced(remote.state)) return;
     }
   }
+}
+
+/** DeleteRecords can move the log start into a batch, whose earlier records must not be uploaded. */
+async function startingAt(offset: number, records: readonly Uint8Array[]): Promise<Uint8Array[]> {
+  const [first, ...others] = records.flatMap(splitBatches);
+  if (!first) throw new KafkaError('OFFSET_OUT_OF_RANGE', `there is no batch at offset ${offset}`);
+  return [await batchFrom(first, offset), ...others];
 }
 
 function copyOf(parts: readonly Uint8Array[]): Uint8Array {

@@ -14,6 +14,7 @@ export class MemoryTier implements RemoteTier {
   endOffset = 0;
   lastEpoch = -1;
   mayLackUploads = false;
+  storedOffset = Number.POSITIVE_INFINITY;
   sizeBytes = 0;
   maxTimestamp = -1;
   requests = 0;

@@ -1,6 +1,6 @@
 /** Collects a health report from the brokers. A broker that does not respond leaves gaps but causes no error. */
 
-import { OPEN_LISTENERS } from '../../../protocol/messages/describe-configs.ts';
+import { OPEN_LISTENERS, OVERDUE_ERASURES } from '../../../protocol/messages/describe-configs.ts';
 import type { TopicPartition } from '../../consumer/options.ts';
 import { partitionName } from '../../topic-partition.ts';
 import type { ClusterHealth } from '../operation-types.ts';
@@ -38,6 +38,7 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
   const brokers = cluster.brokers.map((broker) => {
     const dirs = logs.get(broker.id);
     const open = configs.get(broker.id)?.find(({ name }) => name === OPEN_LISTENERS)?.value;
+    const overdue = configs.get(broker.id)?.find(({ name }) => name === OVERDUE_ERASURES)?.value;
     return {
       ...broker,
       leaderCount: partitions.filter(({ leader }) => leader === broker.id).length,
@@ -48,6 +49,7 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
       isDiskFull: dirs?.some(({ isFull }) => isFull) ?? false,
       isCordoned: dirs?.some(({ isCordoned }) => isCordoned) ?? false,
       openListeners: open ? open.split(',') : [],
+      ...(overdue && { overdueErasures: overdue.split('\n') }),
     };
   });
   const { clusterId, controllerId = null } = cluster;

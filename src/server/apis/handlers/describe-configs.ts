@@ -1,4 +1,5 @@
 import { ALL_BROKERS, BROKER_CONFIGS } from '../../../cluster/metadata/broker-configs.ts';
+import { erasingConfigOf } from '../../../cluster/metadata/erasing-config.ts';
 import { GROUP_CONFIGS } from '../../../cluster/metadata/group-config.ts';
 import { ownerValuesOf, valuesOfGroupConfig } from '../../../cluster/metadata/group-settings.ts';
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
@@ -12,6 +13,7 @@ import {
   DescribeConfigs,
   type DescribeConfigsRequest,
   type DescribeConfigsResponse,
+  OVERDUE_ERASURES,
 } from '../../../protocol/messages/describe-configs.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { loggerEntries, wrongNodeMessage } from '../broker-loggers.ts';
@@ -37,6 +39,11 @@ const GROUPS_MAX = 1_000;
 
 /** The wire code of each config type, as in Kafka's ConfigType. */
 const CONFIG_TYPE = { boolean: 1, enum: 2, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
+
+const SHORTENED_CONFIGS = new Map<string, 'deleteRetentionMs' | 'minCompactionLagMs'>([
+  ['delete.retention.ms', 'deleteRetentionMs'],
+  ['min.compaction.lag.ms', 'minCompactionLagMs'],
+]);
 
 type Resource = DescribeConfigsRequest['resources'][number];
 type Result = DescribeConfigsResponse['results'][number];
@@ -77,7 +84,7 @@ function describe(
       if (!topic)
         return respond('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
       return respond('NONE', null, [
-        ...topicEntries(topic, context.image().topicDefaults),
+        ...withErasure(topicEntries(topic, context.image().topicDefaults), topic, context),
         ...deletionEntries(context, from),
       ]);
     }
@@ -89,7 +96,11 @@ function describe(
           'INVALID_REQUEST',
           `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
         );
-      return respond('NONE', null, [...brokerEntries(context), ...listenerEntries(context)]);
+      return respond('NONE', null, [
+        ...brokerEntries(context),
+        ...listenerEntries(context),
+        ...overdueEntries(context),
+      ]);
     case BROKER_LOGGER_RESOURCE: {
       const wrongNode = wrongNodeMessage(context.nodeId, resourceName);
       if (wrongNode) return respond('INVALID_REQUEST', wrongNode);
@@ -132,6 +143,32 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
       documentation: definition.doc,
     };
   });
+}
+
+/** Shows a default that the erasure deadline shortens: readers use it to detect that they may have missed tombstones. */
+function withErasure(entries: Entry[], topic: TopicImage, { config, image }: BrokerContext): Entry[] {
+  // A backup or mirror could not create a delay or status topic with the shorter values.
+  if (!config.erasure || topic.config.holdsJobCopies) return entries;
+  const effective = erasingConfigOf(topic, image(), config.erasure);
+  return entries.map((entry) => {
+    const field = SHORTENED_CONFIGS.get(entry.name);
+    return field && effective[field] < topic.config[field]
+      ? { ...entry, value: String(effective[field]) }
+      : entry;
+  });
+}
+
+/** Lists the reasons without the partitions, because the caller may not be allowed to see every topic. */
+function overdueEntries({ config }: BrokerContext): Entry[] {
+  const counts = new Map<string, number>();
+  for (const { reason } of config.erasure?.overdue() ?? []) counts.set(reason, (counts.get(reason) ?? 0) + 1);
+  if (counts.size === 0) return [];
+  const value = Array.from(counts, ([reason, count]) => `${reason} (${count} affected)`)
+    .join('\n')
+    .slice(0, MESSAGE_LENGTH_MAX);
+  return [
+    staticEntry({ name: OVERDUE_ERASURES, value, type: 'string', isDefault: false, documentation: null }),
+  ];
 }
 
 /** Shows Odradek's client that a topic cannot be deleted, so that it does not delete a queue halfway. */

@@ -19,6 +19,7 @@ import {
 } from '../../../protocol/record-batch.ts';
 import type { RecordCursor } from '../../../protocol/record-cursor.ts';
 import { varintBytes, varlongBytes, writeVarint, writeVarlong } from '../../../protocol/varint.ts';
+import { addSequence } from '../producer-states.ts';
 import type { IndexedBatch } from '../segment-index.ts';
 
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
@@ -96,15 +97,23 @@ export class BatchPacker {
 
   /**
    * Rewrites the `source` batch with only the records that `keeps` accepts, possibly none. The new batch has
-   * the same offset range, producer and sequence numbers.
+   * the same offset range, producer and sequence numbers, from `baseOffset` on.
    */
-  rebuild(source: RecordCursor, attributes: number, horizonMs: number, keeps: () => boolean): void {
+  rebuild(
+    source: RecordCursor,
+    attributes: number,
+    horizonMs: number,
+    keeps: () => boolean,
+    baseOffset = source.header.baseOffset,
+  ): void {
     const { header } = source;
-    this.coverTo(header.baseOffset);
+    this.coverTo(baseOffset);
     const isAppendTime = (attributes & ATTRIBUTE.logAppendTime) !== 0;
     this.#shape = { attributes, appendMs: isAppendTime ? header.maxTimestamp : -1, horizonMs };
-    while (source.next()) if (keeps()) this.#write(source, header.baseOffset);
-    this.#finish(header.baseOffset, lastOffsetOf(header), header);
+    while (source.next()) if (keeps()) this.#write(source, baseOffset);
+    const { producerId, producerEpoch, baseSequence: first } = header;
+    const baseSequence = first < 0 ? first : addSequence(first, baseOffset - header.baseOffset);
+    this.#finish(baseOffset, lastOffsetOf(header), { producerId, producerEpoch, baseSequence });
   }
 
   /** Emits the offsets `[from, to)` of a batch with erased records, which must all stay marked. It drops the producer. */
@@ -167,7 +176,7 @@ export class BatchPacker {
 
   #reserve(end: number): void {
     if (end <= this.#bytes.length) return;
-    const grown = new Uint8Array(end);
+    const grown = new Uint8Array(Math.max(end, 2 * this.#bytes.length));
     grown.set(this.#bytes.subarray(0, this.#position));
     this.#bytes = grown;
   }

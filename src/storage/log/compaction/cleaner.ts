@@ -76,6 +76,11 @@ export class Cleaner implements CleanerHost {
     this.#bytesKept = meter.counter(M.compactionKeptBytes);
   }
 
+  /** True while compaction waits for disk space. */
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
   sample(sample: Sample): void {
     sample(M.dirtyRatio, this.#dirtyRatioMax);
     sample(M.compactionFailed, this.#failed.size);

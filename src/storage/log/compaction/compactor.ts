@@ -33,6 +33,11 @@ export interface CompactionRules {
   readonly endOffset: number;
   readonly nowWallMs: number;
   readonly deleteRetentionMs: number;
+  /**
+   * True under an erasure deadline. A last record that is a tombstone then expires too, which leaves an empty batch,
+   * and a lower `deleteRetentionMs` also applies to the tombstones that have a delete horizon already.
+   */
+  readonly isErasing?: boolean | undefined;
   /** If true, tombstones do not expire, because they may hide a value in another partition. */
   readonly keepsTombstones?: boolean | undefined;
   /**
@@ -73,6 +78,8 @@ export class Compactor {
   keylessRecords = 0;
   /** The latest delete horizon of the retained tombstones that a later pass can remove, or -1 if there are none. */
   deleteHorizonMs = -1;
+  /** The earliest of those horizons. */
+  firstHorizonMs = Number.POSITIVE_INFINITY;
   /**
    * Counts changes to batch contents, such as removed records. Regrouping the same records into other batches
    * does not count. The cleaner uses this to avoid replacing a segment with an equivalent copy.
@@ -111,13 +118,17 @@ export class Compactor {
   #isWorthTrimming(header: RecordBatchHeader, batch: Uint8Array): boolean {
     if ((header.attributes & (ATTRIBUTE.transactional | ATTRIBUTE.control)) !== 0) return false;
     const cursor = new RecordCursor(batch, header);
-    for (let left = header.recordCount; left > 1 && cursor.next(); left--)
+    for (let left = header.recordCount; left > (this.#rules.isErasing ? 0 : 1) && cursor.next(); left--)
       if (!cursor.hasKey || !cursor.hasValue || this.#isSuperseded(cursor)) return true;
     return false;
   }
 
   #addLastBatch(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {
     const cursor = new RecordCursor(batch, header);
+    if (this.#rules.isErasing) {
+      this.#rebuild(cursor, batch, packer, () => this.#keeps(cursor));
+      return;
+    }
     let left = header.recordCount;
     this.#rebuild(cursor, batch, packer, () => --left === 0 || this.#keeps(cursor));
     this.recordsKept++;
@@ -180,8 +191,10 @@ export class Compactor {
     if (this.#isSuperseded(cursor)) return false;
     if (!cursor.hasValue) {
       if (!this.#rules.keepsTombstones && this.#isPastDeleteHorizon(header)) return false;
-      if (!hasHorizon(header)) this.changes++;
-      this.deleteHorizonMs = Math.max(this.deleteHorizonMs, this.#horizonOf(header));
+      const horizonMs = this.#horizonOf(header);
+      if (!hasHorizon(header) || horizonMs !== header.baseTimestamp) this.changes++;
+      this.deleteHorizonMs = Math.max(this.deleteHorizonMs, horizonMs);
+      this.firstHorizonMs = Math.min(this.firstHorizonMs, horizonMs);
     }
     this.recordsKept++;
     return true;
@@ -212,7 +225,9 @@ export class Compactor {
    * them.
    */
   #horizonOf(header: RecordBatchHeader): number {
-    return hasHorizon(header) ? header.baseTimestamp : this.#rules.nowWallMs + this.#rules.deleteRetentionMs;
+    const { nowWallMs, deleteRetentionMs, isErasing } = this.#rules;
+    if (!hasHorizon(header)) return nowWallMs + deleteRetentionMs;
+    return isErasing ? Math.min(header.baseTimestamp, nowWallMs + deleteRetentionMs) : header.baseTimestamp;
   }
 
   #isPastDeleteHorizon(header: RecordBatchHeader): boolean {

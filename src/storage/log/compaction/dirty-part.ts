@@ -17,12 +17,14 @@ export interface DirtyPart {
   readonly dirtyRecords: number;
   /** The fraction of bytes that is dirty, from 0 to 1. */
   readonly dirtyRatio: number;
+  /** True if only the erasure deadline makes the part due, so that most of it is likely to stay unchanged. */
+  readonly isOnlyForErasure?: boolean;
 }
 
 /**
  * Returns the segments that can be compacted: they are closed, end at or below `settledOffset` (replicated,
  * with no open transaction), and are older than `min.compaction.lag.ms`. `cleanedOffset` is where the last
- * compaction ended.
+ * compaction ended. The records below `agedOffset` are old enough, whatever their timestamps.
  */
 export function dirtyPartOf(
   closed: readonly Segment[],
@@ -30,10 +32,11 @@ export function dirtyPartOf(
   cleanedOffset: number,
   settledOffset: number,
   nowWallMs: number,
+  agedOffset = 0,
 ): DirtyPart {
   const youngestMs = nowWallMs - config.minCompactionLagMs;
-  const isTooYoung = ({ maxTimestamp = youngestMs }: Segment) =>
-    config.minCompactionLagMs > 0 && maxTimestamp > youngestMs;
+  const isTooYoung = ({ maxTimestamp = youngestMs, endOffset }: Segment) =>
+    config.minCompactionLagMs > 0 && maxTimestamp > youngestMs && endOffset > agedOffset;
   const end = closed.findIndex(
     (segment) =>
       segment.endOffset > settledOffset || (segment.endOffset > cleanedOffset && isTooYoung(segment)),
@@ -96,6 +99,14 @@ export function groupsOf(segments: readonly Segment[], segmentBytes: number): Se
     else groups.push([segment]);
   }
   return groups;
+}
+
+/** Takes the large segments at the start out of a group, so that a few new records do not cause their rewrite. */
+export function splitOffLarge(group: readonly Segment[]): (readonly Segment[])[] {
+  const [first, ...rest] = group;
+  if (!first || rest.length === 0 || first.sizeBytes < Math.max(EARLY_BYTES_MIN, 2 * bytesOf(rest)))
+    return [group];
+  return [[first], ...splitOffLarge(rest)];
 }
 
 export function bytesOf(segments: readonly Segment[]): number {

@@ -7,10 +7,12 @@
 import { DiskError } from '../../../platform/ports.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { encodeProducers } from '../checkpoint-format.ts';
+import { closedOffset } from '../erasure-backlog.ts';
 import { isDiskFull } from '../file-helpers.ts';
 import type { KeyIndex } from '../keys/key-index.ts';
 import type { SegmentKeys } from '../keys/segment-keys.ts';
 import type { LogContext } from '../log-context.ts';
+import { mustCompactToErase } from '../log-erasure.ts';
 import type { LogFiles } from '../log-files.ts';
 import type { LogReader } from '../log-reader.ts';
 import type { LogState } from '../log-state.ts';
@@ -27,6 +29,7 @@ import {
   groupsOf,
   type LastCompaction,
   mayHoldFinishedJobs,
+  splitOffLarge,
 } from './dirty-part.ts';
 import type { WrittenSegment } from './segment-rewrite.ts';
 import { SegmentSwap } from './segment-swap.ts';
@@ -132,7 +135,8 @@ export class LogCleaner {
     const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished, keptFromOffset);
     const olderThan = (lagMs: number) => {
       const minCompactionLagMs = Math.max(config.minCompactionLagMs, lagMs);
-      return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs);
+      const agedOffset = closedOffset(state.erasure.uncompacted, nowWallMs - minCompactionLagMs);
+      return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs, agedOffset);
     };
     const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
     // For a backup, a log of state keeps the history that an ordinary log has in its active segment.
@@ -148,7 +152,9 @@ export class LogCleaner {
           this.#mayBeHalfDead(part.segments) ||
           (await this.#isOverdue(part, nowWallMs))
         : this.#hasExpiredTombstones(part, nowWallMs);
-    return { ...part, isDue };
+    if (isDue || part.segments.length === 0 || !mustCompactToErase(state, part.endOffset, nowWallMs))
+      return { ...part, isDue };
+    return { ...part, isDue: true, isOnlyForErasure: true };
   }
 
   /** Returns whether compacting a delay or status topic up to an offset is worthwhile, whatever its dirty ratio. */
@@ -283,6 +289,7 @@ export class LogCleaner {
       nowWallMs,
       deleteRetentionMs: config.deleteRetentionMs,
       keepsTombstones: config.keepsTombstones,
+      isErasing: config.erasure !== undefined,
       isOnAllReplicas: state.isOnAllReplicas,
       producers: state.producers.entriesBefore(endOffset),
     });
@@ -294,15 +301,22 @@ export class LogCleaner {
     const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
     const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
     let deleteHorizonMs = -1;
-    for (const group of groupsOf(cleaned, segmentBytesOf(config))) {
-      const written = await this.#cleanGroup(group, work, walk, host);
+    let firstHorizonMs = Number.POSITIVE_INFINITY;
+    const groups = groupsOf(cleaned, segmentBytesOf(config));
+    const isSparing = part.isOnlyForErasure || (config.erasure !== undefined && part.dirtyBytes === 0);
+    for (const group of isSparing ? groups.flatMap(splitOffLarge) : groups) {
+      const unchanged = isSparing ? await this.#ifUnchanged(group, work, walk) : undefined;
+      const written = unchanged ?? (await this.#cleanGroup(group, work, walk, host));
       sum.bytesRead += bytesOf(group);
       sum.bytesKept += written.sizeBytes;
       sum.recordsRead += written.recordsRead;
       sum.recordsKept += written.recordsKept;
       sum.keylessRecords += written.keylessRecords;
       deleteHorizonMs = Math.max(deleteHorizonMs, written.deleteHorizonMs);
+      firstHorizonMs = Math.min(firstHorizonMs, written.firstHorizonMs);
     }
+    if (config.erasure)
+      state.erasure = { ...state.erasure, horizonMs: deleteHorizonMs < 0 ? -1 : firstHorizonMs };
     this.#deleteHorizonMs = deleteHorizonMs;
     this.#last = { atWallMs: nowWallMs, recordsKept: sum.recordsKept };
     this.#deadShare.onCompacted(part.dirtyBytes, sum);
@@ -368,6 +382,21 @@ export class LogCleaner {
       }
     }
     return endOffset;
+  }
+
+  /** Reads a single segment up to its first change, and writes nothing. Returns its statistics if it has none. */
+  async #ifUnchanged(
+    [segment, ...others]: readonly Segment[],
+    work: CompactionWork,
+    walk: Walk,
+  ): Promise<WrittenSegment | undefined> {
+    if (segment === undefined || others.length > 0) return undefined;
+    const { baseOffset: from, endOffset: to } = segment;
+    const { indexIntervalBytes } = this.#state.config;
+    await work.open({ path: undefined, from, to, batchBytesMax: PACKED_BYTES_MAX, indexIntervalBytes });
+    for await (const _ of walk.steps(segment, (at) => work.read(from, at)))
+      if ((await work.rewrite()) > 0) return undefined;
+    return work.close();
   }
 
   /** Rewrites a group of segments as one and swaps it in. */

@@ -1,21 +1,28 @@
-import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../../protocol/record-batch.ts';
+import { loadCodec, loadCompressor } from '../../../protocol/compression.ts';
+import { ATTRIBUTE, compressionOf, readBatchHeader } from '../../../protocol/record-batch.ts';
 import { RecordCursor } from '../../../protocol/record-cursor.ts';
 import { BatchPacker } from './batch-packer.ts';
 
-const BATCH_BYTES_MAX = 64 * 2 ** 10;
-
 /**
- * Returns the part of a batch from `fromOffset` on. Compaction merges batches, so a follower's log can end in
- * the middle of a batch that the leader now has.
+ * Returns the part of a batch from `fromOffset` on, for a log that starts or ends inside it. The records keep their
+ * producer, sequence numbers and transaction: otherwise aborted ones would count as committed.
  */
-export function restOfBatch(batch: Uint8Array, fromOffset: number): Uint8Array[] {
+export function restOfBatch(batch: Uint8Array, fromOffset: number): Uint8Array {
   const header = readBatchHeader(batch);
-  const rest: Uint8Array[] = [];
-  const packer = new BatchPacker(fromOffset, BATCH_BYTES_MAX, (part) => rest.push(part));
+  let rest = batch;
+  const packer = new BatchPacker(fromOffset, batch.length, (part) => (rest = part));
   packer.enter(header);
   const horizonMs = (header.attributes & ATTRIBUTE.deleteHorizon) === 0 ? -1 : header.baseTimestamp;
+  const attributes = header.attributes & ~ATTRIBUTE.deleteHorizon;
   const cursor = new RecordCursor(batch, header);
-  while (cursor.next()) if (cursor.offset >= fromOffset) packer.add(cursor, horizonMs);
-  packer.coverTo(lastOffsetOf(header) + 1);
+  packer.rebuild(cursor, attributes, horizonMs, () => cursor.offset >= fromOffset, fromOffset);
   return rest;
+}
+
+/** Like `restOfBatch`, but loads the codec, and accepts a batch that has nothing before `fromOffset`. */
+export async function batchFrom(batch: Uint8Array, fromOffset: number): Promise<Uint8Array> {
+  if (readBatchHeader(batch).baseOffset >= fromOffset) return batch;
+  // The use of a codec that is missing reports the error.
+  await Promise.allSettled([loadCodec(compressionOf(batch)), loadCompressor(compressionOf(batch))]);
+  return restOfBatch(batch, fromOffset);
 }

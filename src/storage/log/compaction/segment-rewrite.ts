@@ -8,7 +8,8 @@ import { type CompactionRules, Compactor } from './compactor.ts';
 
 /** Describes the segment that will replace the segments between the offsets `from` and `to`. */
 export interface NewSegment {
-  readonly path: string;
+  /** Without a path, nothing is written. That finds out whether anything would change. */
+  readonly path: string | undefined;
   readonly from: number;
   readonly to: number;
   readonly batchBytesMax: number;
@@ -27,10 +28,11 @@ export interface WrittenSegment {
   readonly keylessRecords: number;
   /** From `Compactor.deleteHorizonMs`. */
   readonly deleteHorizonMs: number;
+  readonly firstHorizonMs: number;
 }
 
 export class SegmentRewrite {
-  readonly #file: DiskFile;
+  readonly #file: DiskFile | undefined;
   readonly #endOffset: number;
   readonly #compactor: Compactor;
   readonly #packer: BatchPacker;
@@ -40,13 +42,13 @@ export class SegmentRewrite {
   #position = 0;
 
   static async begin(disk: Disk, segment: NewSegment, rules: CompactionRules): Promise<SegmentRewrite> {
-    const file = await disk.open(segment.path, { create: true });
-    await file.truncate(0);
+    const file = segment.path === undefined ? undefined : await disk.open(segment.path, { create: true });
+    await file?.truncate(0);
     return new SegmentRewrite(file, segment, rules);
   }
 
   private constructor(
-    file: DiskFile,
+    file: DiskFile | undefined,
     { from, to, batchBytesMax, indexIntervalBytes }: NewSegment,
     rules: CompactionRules,
   ) {
@@ -60,9 +62,11 @@ export class SegmentRewrite {
     });
   }
 
-  async add(batches: readonly ReadBatch[]): Promise<void> {
+  /** Returns the number of changes so far. */
+  async add(batches: readonly ReadBatch[]): Promise<number> {
     for (const { header, batch } of batches) this.#compactor.add(header, batch, this.#packer);
     await this.#write();
+    return this.#compactor.changes;
   }
 
   /** Writes the remaining batches and returns the segment's index and statistics. */
@@ -73,11 +77,12 @@ export class SegmentRewrite {
     const { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs } =
       this.#compactor;
     const counts = { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs };
-    return { sizeBytes, maxTimestamp, index: this.#index.encode(), ...counts };
+    const { firstHorizonMs } = this.#compactor;
+    return { sizeBytes, maxTimestamp, firstHorizonMs, index: this.#index.encode(), ...counts };
   }
 
-  close(): Promise<void> {
-    return this.#file.close();
+  async close(): Promise<void> {
+    await this.#file?.close();
   }
 
   /**
@@ -87,7 +92,7 @@ export class SegmentRewrite {
   async #write(): Promise<void> {
     const parts = this.#parts;
     this.#parts = [];
-    if (parts.length > 0) await this.#file.writeDurably(this.#position, parts);
+    if (parts.length > 0) await this.#file?.writeDurably(this.#position, parts);
     for (const { length } of parts) this.#position += length;
   }
 }

@@ -45,8 +45,8 @@ export interface CompactionWork {
   decide(rules: RunRules): Promise<void>;
   /** Creates the new segment file to which `rewrite` appends the retained records. */
   open(segment: NewSegment): Promise<void>;
-  /** Appends the retained records of the batches just read to the new segment. */
-  rewrite(): Promise<void>;
+  /** Appends the retained records of the batches just read to the new segment. Returns its changes so far. */
+  rewrite(): Promise<number>;
   /** Completes and fsyncs the new segment. `SegmentSwap` then makes it part of the log. */
   close(): Promise<WrittenSegment>;
   /** Releases files and memory. It may be called after any step. */
@@ -115,10 +115,10 @@ export class LocalWork implements CompactionWork {
     this.#rewrite = await SegmentRewrite.begin(this.#disk, segment, this.#rules);
   }
 
-  async rewrite(): Promise<void> {
+  async rewrite(): Promise<number> {
     const used = new Set(this.#batches.map(({ batch }) => compressionOf(batch)));
     await Promise.allSettled([...used].map(loadCompressor));
-    await this.#rewrite?.add(this.#batches);
+    return (await this.#rewrite?.add(this.#batches)) ?? 0;
   }
 
   async close(): Promise<WrittenSegment> {

@@ -304,10 +304,15 @@ export class KeyIndex implements IndexedLog {
     if (prepared && ![...this.#segments.values()].includes(prepared)) prepared.dropFrom(() => true);
   }
 
-  /** Deletes the files of the runs whose records are gone. */
-  async removeStale(): Promise<void> {
+  /** The first offset that the index of the remote tier covers. */
+  get firstRemoteOffset(): number | undefined {
+    return this.#remote?.chains[0]?.baseOffset;
+  }
+
+  /** Deletes the files of the runs whose records are gone, and of the remote ones that begin below `erasedOffset`. */
+  async removeStale(erasedOffset = 0): Promise<void> {
     this.#follow();
-    this.#remote?.trim();
+    this.#remote?.trim(erasedOffset);
     await this.#host?.store.removed();
   }
 

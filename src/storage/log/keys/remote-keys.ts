@@ -81,15 +81,16 @@ export class RemoteKeys {
     return true;
   }
 
-  /** Drops the chains whose records have all expired. */
-  trim(): void {
+  /** Drops the chains whose records have all expired, and those with a key below `erasedOffset`. */
+  trim(erasedOffset = 0): void {
     if (this.chains.length === 0) return;
     const { state, tiers } = this.#options;
     const isUsed = state.config.tiering && state.config.hasKeyIndex;
     // The bounds of the remote tier are unknown until the metadata has been applied.
     if (isUsed && !tiers.remote) return;
     const startOffset = isUsed ? tiers.startOffset : Number.POSITIVE_INFINITY;
-    const isExpired = (keys: SegmentKeys) => keys.endOffset <= startOffset && keys.baseOffset < startOffset;
+    const isExpired = (keys: SegmentKeys) =>
+      keys.baseOffset < startOffset && (keys.endOffset <= startOffset || keys.baseOffset < erasedOffset);
     for (const keys of this.chains.filter(isExpired)) {
       keys.dropFrom(() => true);
       this.#unmerged.delete(keys);

@@ -1,0 +1,18 @@
+import { expect, test } from 'vitest';
+import { decodeOffsets, encodeOffsets } from '../../src/storage/log/checkpoint-format.ts';
+
+/** The offsets checkpoint of a node with an erasure deadline. */
+const FIXTURE = 'offsets 1\nt-0 9 9 2 sync 5 2:1000:1500;7:1100:1600,9:1700:-1;2500\ncrc32c 85efd72d\n';
+
+test('the dates of a pending erasure are read and written', () => {
+  const entries = decodeOffsets(new TextEncoder().encode(FIXTURE)) ?? [];
+  expect(entries[0]?.erasure).toEqual({
+    deleted: [{ endOffset: 2, sinceMs: 1000, closedMs: 1500 }],
+    uncompacted: [
+      { endOffset: 7, sinceMs: 1100, closedMs: 1600 },
+      { endOffset: 9, sinceMs: 1700, closedMs: -1 },
+    ],
+    horizonMs: 2500,
+  });
+  expect(new TextDecoder().decode(encodeOffsets(entries))).toBe(FIXTURE);
+});
