@@ -8,6 +8,7 @@ import type { ErasureSchedule, OverdueErasure } from '../platform/erasure.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { JobTracker } from '../queues/jobs/tracker.ts';
+import type { Scheduler } from '../queues/scheduler/scheduler.ts';
 import { type CleanerTuning, LogDirectory, type LogPolicy } from '../storage/log/log-directory.ts';
 import type { Tiering } from '../storage/tiering/tiering.ts';
 import { backupHolds } from './backup-holds.ts';
@@ -34,10 +35,11 @@ interface LogOwner {
   link(): ControllerLink;
   tiering(): Tiering;
   jobs(): JobTracker;
+  scheduler(): Scheduler;
 }
 
 function policyOf(
-  { image, link, tiering, jobs }: LogOwner,
+  { image, link, tiering, jobs, scheduler }: LogOwner,
   platform: Platform,
   erasure: ErasureSchedule | undefined,
 ): LogPolicy {
@@ -56,6 +58,8 @@ function policyOf(
       Math.min(
         holds.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
         jobs().stores.uncompactedFromOffset(log.topicId),
+        // A short deadline lets tombstones expire sooner than a load ends.
+        erasure && scheduler().isLoading(log.topicId) ? 0 : Number.POSITIVE_INFINITY,
       ),
   };
 }

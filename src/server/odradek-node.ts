@@ -154,6 +154,7 @@ export class OdradekNode {
       link: () => node.#link,
       tiering: () => node.#tiering,
       jobs: () => node.jobs,
+      scheduler: () => node.scheduler,
     };
     const logs = await openLogs(config, platformFor(platform, 'storage'), owner, diskHealth.partitions);
     const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs, diskHealth);

@@ -11,6 +11,10 @@ const SOURCE_HISTORY_MS = 604_800_000;
 
 export type ErasingConfig = TopicImage['config'] & { readonly erasure: ErasureSchedule };
 
+/** Unlike `holdsJobCopies`, this is also true for a standby's copy. */
+export const isDelayOrStatusTopic = (configs: TopicImage['configs']): boolean =>
+  Boolean(configs.get('job.targets') || configs.get('delay.targets'));
+
 /**
  * Shortens the defaults that would keep data for too long, and the configs that Odradek gives its own
  * topics. A value that a user has chosen stays, because consumers may rely on it. The log then reports what is overdue.
@@ -22,7 +26,7 @@ export function erasingConfigOf(
 ): ErasingConfig {
   const { holdMs } = erasure;
   const isSetByOdradek =
-    config.holdsJobCopies ||
+    isDelayOrStatusTopic(configs) ||
     (config.minCompactionLagMs === SOURCE_HISTORY_MS && config.deleteRetentionMs === SOURCE_HISTORY_MS);
   const limited = (name: string, valueMs: number): number =>
     !isSetByOdradek && (configs.get(name) ?? topicDefaults.get(name)) !== undefined

@@ -144,6 +144,11 @@ export class Scheduler {
     );
   }
 
+  /** True while this node reads a delay topic into its index, and so must still find the tombstones of what it has read. */
+  isLoading(topicId: string): boolean {
+    return this.#topics.assigned.get(topicId)?.log.isLoaded === false;
+  }
+
   /** Returns the counts of a delay topic, or undefined unless this node leads it and has loaded its index. */
   stats(topicId: string): DelayStats | undefined {
     const log = this.#topics.sync(topicId)?.log;

@@ -1,5 +1,5 @@
 import { ALL_BROKERS, BROKER_CONFIGS } from '../../../cluster/metadata/broker-configs.ts';
-import { erasingConfigOf } from '../../../cluster/metadata/erasing-config.ts';
+import { erasingConfigOf, isDelayOrStatusTopic } from '../../../cluster/metadata/erasing-config.ts';
 import { GROUP_CONFIGS } from '../../../cluster/metadata/group-config.ts';
 import { ownerValuesOf, valuesOfGroupConfig } from '../../../cluster/metadata/group-settings.ts';
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
@@ -148,7 +148,7 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
 /** Shows a default that the erasure deadline shortens: readers use it to detect that they may have missed tombstones. */
 function withErasure(entries: Entry[], topic: TopicImage, { config, image }: BrokerContext): Entry[] {
   // A backup or mirror could not create a delay or status topic with the shorter values.
-  if (!config.erasure || topic.config.holdsJobCopies) return entries;
+  if (!config.erasure || isDelayOrStatusTopic(topic.configs)) return entries;
   const effective = erasingConfigOf(topic, image(), config.erasure);
   return entries.map((entry) => {
     const field = SHORTENED_CONFIGS.get(entry.name);
