@@ -1,5 +1,6 @@
 /** Prints text, JSON and aligned tables to the standard output. */
 
+import { withoutPasswords } from '../platform/text/passwords.ts';
 import { printable, printableJson, printableLines } from '../platform/text/printable.ts';
 import { aroundColours } from './style.ts';
 
@@ -34,7 +35,7 @@ export const forTerminal = (text: string): string => aroundColours(text, printab
 
 /** Prints one line on the standard error. */
 export function note(text: string): void {
-  process.stderr.write(`odradek: ${printable(text)}\n`);
+  process.stderr.write(`odradek: ${printable(withoutPasswords(text))}\n`);
 }
 
 /** Returns a `note` function that prints each message only once. It keeps every distinct message in memory. */

@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
 import { nearest } from '../platform/text/nearest.ts';
+import { mayHoldPassword, withoutPasswords } from '../platform/text/passwords.ts';
 import { printable, printableLines } from '../platform/text/printable.ts';
 import { watchOutput } from './output.ts';
 
@@ -65,6 +66,13 @@ function rewordUsageError(message: string, options: readonly string[]): string {
   const [, unknown] = /^Unknown arguments?: ([^,]+)/.exec(message) ?? [];
   if (unknown !== undefined && process.argv.some((argument) => argument.startsWith(`--${unknown}`)))
     return unknownOption(unknown, options);
+  if (unknown !== undefined) {
+    const args = process.argv.slice(2);
+    // yargs lists each letter of `-pPASSWORD`.
+    if (unknown.length === 1) return `Unknown argument: ${unknown}`;
+    const mayBePassword = args.some(mayHoldPassword) || (args[0] === 'users' && args[1] !== unknown);
+    if (mayBePassword) return 'there is an unknown argument, which is not shown because it may be a password';
+  }
   const [, lacking] = /^Not enough arguments following: (.+)/.exec(message) ?? [];
   if (lacking !== undefined) return `${lacking.length > 1 ? '--' : '-'}${lacking} requires a value`;
   return message.startsWith('Not enough non-option arguments')
@@ -87,7 +95,7 @@ export async function run(
     await command();
   } catch (error) {
     const hasLines = error instanceof UsageError || error instanceof MultilineError;
-    const text = (hasLines ? printableLines : escapeError)(asError(error).message);
+    const text = (hasLines ? printableLines : escapeError)(withoutPasswords(asError(error).message));
     process.stderr.write(`${name}: ${text}\n`);
     if (error instanceof UsageError)
       process.stderr.write(`${error.advice ?? `Run "${name} --help" for usage.`}\n`);

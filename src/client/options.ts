@@ -1,5 +1,6 @@
 import type { EditionOption } from '../platform/editions.ts';
 import type { Logger } from '../platform/ports.ts';
+import { parseUrl, quotedUrl } from '../platform/text/passwords.ts';
 import type { ClusterLimits } from './cluster/cluster.ts';
 import { ClientError } from './errors.ts';
 import type { JsonOptions } from './json-options.ts';
@@ -130,9 +131,12 @@ export function addressesOf(
     .filter((address) => address !== '');
   if (list.length === 0) throw new ClientError('INVALID_CONFIG', 'bootstrap: give the address of a node');
   return list.map((address) => {
-    const url = URL.canParse(address) ? new URL(address) : undefined;
+    const url = parseUrl(address);
     if (url?.protocol !== 'ws:' && url?.protocol !== 'wss:') {
-      throw new ClientError('INVALID_CONFIG', `bootstrap: ${JSON.stringify(address)} is not ws://host:port`);
+      throw new ClientError(
+        'INVALID_CONFIG',
+        `bootstrap: ${quotedUrl(address, `${list}`)} is not ws://host:port`,
+      );
     }
     return `${url.protocol}//${url.host}${url.pathname.replace(/\/+$/, '')}`;
   });

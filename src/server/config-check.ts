@@ -1,5 +1,6 @@
 import type * as z from 'zod';
 import { nearest } from '../platform/text/nearest.ts';
+import { HIDDEN, keyWithoutValue, mayHoldPassword, withoutPasswords } from '../platform/text/passwords.ts';
 import { configSchema, type NodeConfig } from './config.ts';
 import { type ConfigKey, configKey, keysIn, nearestKey } from './config-keys.ts';
 import { unitsOf } from './config-values.ts';
@@ -8,6 +9,10 @@ import { unitsOf } from './config-values.ts';
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly code = 'INVALID_CONFIG';
+
+  constructor(message: string, options?: ErrorOptions) {
+    super(withoutPasswords(message), options);
+  }
 }
 
 /** A validation error for one config key. */
@@ -37,7 +42,7 @@ export function unknownKey(name: string): string {
   const [inside] = keysIn(name);
   if (inside !== undefined) return `${name} is a section; one of its keys is ${inside}`;
   const similar = nearestKey(name);
-  return `${name} is an unknown key${similar === undefined ? '' : `; did you mean ${similar}?`}`;
+  return `${keyWithoutValue(name)} is an unknown key${similar === undefined ? '' : `; did you mean ${similar}?`}`;
 }
 
 function problems(issue: z.core.$ZodIssue, input: unknown): ConfigProblem[] {
@@ -55,8 +60,13 @@ function problems(issue: z.core.$ZodIssue, input: unknown): ConfigProblem[] {
     return [{ name, message: `${name || 'a config'}${problem}` }];
   }
   const { name } = key;
-  if (issue.code === 'custom') return [{ name, message: `${name}: ${issue.message}` }];
   const value = valueAt(input, name);
+  if (issue.code === 'custom') {
+    const message = mayHoldPassword(`${JSON.stringify(value)}`)
+      ? issue.message.replace(/".*"/s, HIDDEN)
+      : issue.message;
+    return [{ name, message: `${name}: ${message}` }];
+  }
   return [{ name, message: value === undefined ? missing(key) : wrongValue(key, value, issue) }];
 }
 
@@ -83,11 +93,13 @@ function missing({ name, env, description }: ConfigKey): string {
 
 function wrongValue(key: ConfigKey, value: unknown, issue: z.core.$ZodIssue): string {
   const { name, type, expects } = key;
-  const shown = key.isSecret ? 'the given value' : JSON.stringify(value);
+  const isHidden = key.isSecret || mayHoldPassword(`${JSON.stringify(value)}`);
+  const shown = isHidden ? 'the given value' : JSON.stringify(value);
   const nearby = nearestValue(key, value);
   const rest = nearby === undefined ? '' : `; did you mean ${nearby}?`;
   if (type === 'text' || type === 'list') {
-    const quoted = typeof value === 'number' || typeof value === 'boolean' ? `; write "${value}"` : '';
+    const isUnquoted = typeof value === 'number' || typeof value === 'boolean';
+    const quoted = isUnquoted ? `; write ${isHidden ? 'it in quotes' : `"${value}"`}` : '';
     const detail = issue.code === 'invalid_type' ? '' : ` (${issue.message})`;
     return `${name} must be ${expects}, not ${shown}${detail}${quoted}`;
   }

@@ -13,12 +13,12 @@ import {
   withVariables,
 } from '../platform/text/config-yaml.ts';
 import { didYouMean } from '../platform/text/nearest.ts';
+import { HIDDEN, keyWithoutValue, mayHoldPassword } from '../platform/text/passwords.ts';
 import type { NodeConfig, Placeholders } from './config.ts';
 import { ConfigError, checkConfig, unknownKey } from './config-check.ts';
 import { configKey, configKeys, ENV_PREFIX, keyOfVariable, keysIn, nearestKey } from './config-keys.ts';
 import { type DirectoryKind, placeholdersOf, placeholderWarnings } from './config-placeholders.ts';
 import { expandHome, valueOfText } from './config-values.ts';
-import { HIDDEN } from './written-config.ts';
 
 /** The environment variable with the path of the config file. It is not a config key. */
 export const CONFIG_FILE_ENV = `${ENV_PREFIX}CONFIG`;
@@ -228,14 +228,15 @@ function isServiceLink(text: string): boolean {
 
 function setSetting(written: string): Setting {
   const at = written.indexOf('=');
-  if (at < 1) throw new ConfigError(`--set ${written}: expected key=value, such as port=7001`);
+  if (at < 1 || /[\s:]/.test(written.slice(0, at)))
+    throw new ConfigError(`--set ${keyWithoutValue(written)}: expected key=value, such as port=7001`);
   const name = written.slice(0, at);
   const text = written.slice(at + 1);
   const key = configKey(name);
   // The origin is printed. A misspelled key or a URL with a password must not reveal a secret either.
   const isSecret =
     ((key ?? configKey(nearestKey(name) ?? ''))?.isSecret ?? keysIn(name).length === 0) ||
-    /:\/\/.*@/.test(text);
+    mayHoldPassword(text);
   const origin = `--set ${name}=${isSecret ? HIDDEN : text}`;
   return { name, value: key && text !== '' ? valueOfText(key, text) : undefined, origin };
 }

@@ -1,16 +1,14 @@
 import { addressText } from '../platform/text/address.ts';
+import { HIDDEN, withoutPasswords } from '../platform/text/passwords.ts';
 import type { NodeConfig } from './config.ts';
 import { configKey } from './config-keys.ts';
-
-/** The placeholder shown instead of a secret. */
-export const HIDDEN = '(hidden)';
 
 /** Lists every key that has a value, formatted as `--set` accepts it. Secrets are masked. */
 export function writtenConfig(config: NodeConfig): [name: string, value: string][] {
   const voters = config.voters.map(({ id, host, port }) => `${id}@${addressText(host, port)}`);
   return flatten({ ...config, voters, placeholders: undefined }).map(([name, value]) => [
     name,
-    configKey(name)?.isSecret && value !== '' ? HIDDEN : value,
+    configKey(name)?.isSecret && value !== '' ? HIDDEN : withoutPasswords(value),
   ]);
 }
 

@@ -9,7 +9,7 @@ import { decodeRecords, type MetadataRecord } from '../../cluster/metadata/recor
 import { decodeSnapshotRecords } from '../../cluster/metadata/snapshot.ts';
 import type { WalRecord } from '../../cluster/raft/wal-format.ts';
 import { asError } from '../../platform/as-error.ts';
-import { HIDDEN } from '../../server/written-config.ts';
+import { HIDDEN } from '../../platform/text/passwords.ts';
 import type { JsonLines } from './json-lines.ts';
 import { imageOf, type RaftDirectory, type ReadSnapshot, type ReadWal } from './raft-directory.ts';
 

@@ -19,10 +19,13 @@ const ATTEMPTS: ReadonlyMap<string, readonly boolean[]> = new Map([
 ]);
 
 /** Matches a URL with a password, and with an `@` after the end of its host that is not in a parameter's value. */
-const SPLIT_PASSWORD = /^postgres(?:ql)?:\/\/[^/?#@]*:[^/?#]*(?:[/?#][^=]*|[/#][^?]*)@[^@]*[:/]/;
+const SPLIT_PASSWORD = /^[\w+.-]+:\/\/[^/?#@]*:[^/?#]*(?:[/?#][^=]*|[/#][^?]*)@[^@]*[:/]/;
 
 /** The driver would take a part of a password that is not percent-encoded for the host, and print it in its error. */
 export function checkEncoding(url: string): void {
+  // The driver would take all of such a text for the name of the database, which the server quotes.
+  if (!/^([\w+.-]+:\/\/|\/|socket:)/.test(url) && /^[^?]*(@|password\s*=)|:[^=]*@/.test(url))
+    throw invalidUrl('it must start with postgres://');
   if (SPLIT_PASSWORD.test(url))
     throw invalidUrl('percent-encode the characters @ / ? # % in the user name, password and database name');
 }

@@ -3,6 +3,7 @@
 import * as z from 'zod';
 import { EDITION } from '../../platform/editions.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
+import { keyWithoutValue } from '../../platform/text/passwords.ts';
 
 export const editionKey = z
   .int()
@@ -69,7 +70,7 @@ function problemsOf(issue: z.core.$ZodIssue, known: readonly string[], input: un
     return issue.keys.map((key) =>
       key === 'bootstrap'
         ? 'bootstrap is an unknown key; give the address of the cluster with --bootstrap or ODRADEK_BOOTSTRAP'
-        : `${key} is an unknown key${didYouMean(key, known)}`,
+        : `${keyWithoutValue(key)} is an unknown key${didYouMean(key, known)}`,
     );
   const [key] = issue.path.map(String);
   if (key === undefined) return ['the config must be a map of keys and values'];

@@ -1,6 +1,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { checkPeer } from '../../platform/process/peers.ts';
+import { withoutPasswords } from '../../platform/text/passwords.ts';
 
 /** The errors that stop a connector. */
 
@@ -15,7 +16,7 @@ export class ConnectorError<Code extends string = string> extends Error {
 
   /** Creates an error with a code and its remedy. */
   constructor(code: Code, message: string, advice: string, options: ErrorOptions = {}) {
-    super(message, options);
+    super(withoutPasswords(message), options);
     this.code = code;
     this.advice = advice;
   }

@@ -1,6 +1,7 @@
 import { type DestinationStream, type Level, pino } from 'pino';
 import { isError } from '../as-error.ts';
 import type { Logger } from '../ports.ts';
+import { withoutPasswords } from '../text/passwords.ts';
 import { printable, printableStack } from '../text/printable.ts';
 import { LogOutput } from './log-output.ts';
 
@@ -26,7 +27,8 @@ export function createLogger(options: LoggerOptions): Logger {
  */
 function errorText(error: unknown): unknown {
   if (!isError(error)) return error;
-  return 'code' in error && error.code !== '' ? `${error.code}: ${error.message}` : error.message;
+  const message = withoutPasswords(error.message);
+  return 'code' in error && error.code !== '' ? `${error.code}: ${message}` : message;
 }
 
 /** Returns a stream for `createLogger` that prints human-readable lines instead of JSON. */

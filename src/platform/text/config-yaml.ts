@@ -1,7 +1,8 @@
 /** Reads the YAML of all config files, and replaces the environment variables in their values. */
 
 // The import is static: the library is CommonJS, so the bundler would not resolve its named exports otherwise.
-import { type Document, LineCounter, parseDocument } from 'yaml';
+import { type Document, isScalar, LineCounter, parseDocument, visit, type YAMLError } from 'yaml';
+import { mayHoldPassword } from './passwords.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -27,15 +28,43 @@ export function parseYaml(written: string): ConfigYaml {
   // A lone CR is a line break (YAML 1.2, section 5.4), but the parser would continue a comment past it.
   const text = written.replace(/\r\n?/g, '\n');
   const lineCounter = new LineCounter();
-  const document = parseDocument(text, { lineCounter, prettyErrors: false });
+  const document = parseDocument(text, { lineCounter, prettyErrors: false, logLevel: 'error' });
   const lineAt = (position: number): number => lineCounter.linePos(position).line;
   const [error] = document.errors;
-  if (error === undefined) return { document, lineAt };
+  if (error === undefined) {
+    checkQuotes({ document, lineAt }, text);
+    return { document, lineAt };
+  }
   const [position] = error.pos;
   const hint = text.startsWith('${', position - 1)
     ? `; a variable between brackets or braces must be in quotes: ['\${NAME}']`
     : '';
-  throw new ConfigTextError(`invalid YAML: ${error.message}${hint}`, lineAt(position));
+  throw new ConfigTextError(`invalid YAML: ${problemOf(error)}${hint}`, lineAt(position));
+}
+
+const QUOTE_IT = 'put a value with special characters in single quotes';
+
+/** The parser's messages quote the text in these two cases, and otherwise after a colon. */
+function problemOf({ code, message }: YAMLError): string {
+  if (code === 'BAD_DQ_ESCAPE') return `an invalid escape sequence; ${QUOTE_IT}`;
+  if (code === 'TAG_RESOLVE_FAILED') return `an unknown tag; ${QUOTE_IT}`;
+  return message.replace(/(?<=\w): .*/s, '');
+}
+
+/** Rejects the passwords that YAML takes for syntax, before a later error names them as an alias or an unknown key. */
+function checkQuotes({ document, lineAt }: ConfigYaml, text: string): void {
+  const invalid = (problem: string, position = 0) =>
+    new ConfigTextError(`invalid YAML: ${problem}; ${QUOTE_IT}`, lineAt(position));
+  visit(document, {
+    Alias(_, alias) {
+      if (!alias.resolve(document)) throw invalid('an alias has no anchor', alias.range?.[0]);
+    },
+    Map(_, { flow, items, range }) {
+      if (!flow || !mayHoldPassword(text.slice(range?.[0], range?.[1]))) return;
+      if (items.some(({ key, value }) => value === null || !isScalar(key)))
+        throw invalid('an item between braces is not "key: value"', range?.[0]);
+    },
+  });
 }
 
 /** Matches `${NAME}`, and `${NAME:-default}` and `${NAME:?message}` as in a shell or Docker Compose. A default can name another variable. */

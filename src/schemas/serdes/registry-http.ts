@@ -2,6 +2,7 @@
 
 import { bounded, type CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
+import { parseUrl, quotedUrl } from '../../platform/text/passwords.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import { bytesOf, toBase64 } from '../../protocol/scram.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from '../registry/cluster-header.ts';
@@ -77,7 +78,7 @@ export class RegistryHttp {
 
   constructor(options: RegistryOptions) {
     this.#options = options;
-    const urls = options.url.split(',').map((each) => urlOf(each.trim()));
+    const urls = options.url.split(',').map((each) => urlOf(each.trim(), options.url));
     const { username, password } = urls[0] as URL;
     this.#urls = urls.map(
       ({ protocol, host, pathname }) => `${protocol}//${host}${pathname.replace(/\/$/, '')}`,
@@ -201,10 +202,12 @@ export const limited = <T>(
 ): Promise<T> =>
   bounded({ runtime: options?.session?.time ?? PORTABLE_TIME }, options, ({ signal }) => call(signal));
 
-function urlOf(text: string): URL {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
+function urlOf(text: string, list: string): URL {
+  const url = parseUrl(text);
   if (url && /^https?:$/.test(url.protocol)) return url;
-  throw new TypeError(`registry: "${text}" is not a schema registry URL, such as http://127.0.0.1:8081`);
+  throw new TypeError(
+    `registry: ${quotedUrl(text, list)} is not a schema registry URL, such as http://127.0.0.1:8081`,
+  );
 }
 
 /**
