@@ -45,6 +45,9 @@ export const JOB_DUE_HEADER = 'odradek.job.due';
 /** Keeps a job at its offset through long backoffs, because its schedule watches that offset. */
 export const JOB_EXCLUSIVE_HEADER = 'odradek.job.exclusive';
 
+/** Schedules and jobs share the keys of the delay topic. This prefix keeps their ids apart. */
+export const SCHEDULE_PREFIX = 'odradek.schedule:';
+
 /** The bounds of a schedule's interval: a tenth of a second, and ten years. */
 export const EVERY_MS = { min: 100, max: 315_576_000_000 } as const;
 /** The maximum size of an id, which is the key of a record in a delay topic. */

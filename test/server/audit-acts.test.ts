@@ -3,6 +3,8 @@ import { Queue, Worker } from 'bullmq';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Odradek } from '../../src/client/node.ts';
 import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
+import { commandRecord } from '../../src/protocol/job-tracking.ts';
+import { JOB_COMMAND } from '../../src/protocol/messages/update-jobs.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { owner, security } from './support/owner.ts';
@@ -67,6 +69,15 @@ test('jobs that are cancelled, changed, drained and cleaned', async () => {
   expect(await logged(() => queue.clean({ state: 'cancelled', olderThanMs: 0 }))).toEqual([
     'clean own.status',
   ]);
+  expect(await logged(() => queue.schedule('daily', PAYLOAD, { everyMs: 86_400_000 }))).toContain(
+    'setSchedule own.delayed',
+  );
+  expect(await logged(() => queue.unschedule('daily'))).toContain('removeSchedule own.delayed');
+  const producer = client.producer({ transactionalId: 'cancelling' });
+  const record = commandRecord('one', { type: JOB_COMMAND.cancel, id: 'tracked', token: 'one' });
+  expect(
+    await logged(() => producer.transaction(() => producer.send({ topic: 'own.status', ...record }))),
+  ).toEqual(['cancel own.status']);
   expect(await logged(() => queue.pause())).toEqual(['IncrementalAlterConfigs own']);
   await queue.add(PAYLOAD, { delayMs: 600_000, deduplication: { id: 'http' } });
   expect(await logged(() => post('/v1/topics/own.delayed/records', { key: 'http', value: null }))).toEqual([

@@ -5,7 +5,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { DELAY_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
+import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls } from '../admin/calls.ts';
@@ -55,7 +55,6 @@ import {
   jobInstructions,
   needsTracking,
   placeOf,
-  SCHEDULE_PREFIX,
   scheduleInstructions,
   storedOptionsOf,
   timingOf,

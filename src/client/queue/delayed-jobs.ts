@@ -1,7 +1,7 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
 import { jsonSafe } from '../../platform/text/json-safe.ts';
-import { DELAY_HEADER, DELAY_HEADER_PREFIX } from '../../protocol/delay-headers.ts';
+import { DELAY_HEADER, DELAY_HEADER_PREFIX, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import {
   contentOf,
@@ -16,7 +16,6 @@ import { batchesOf, joined, type Page, type Pages } from '../admin/queues/pages.
 import type { DelayedJob, JobSchedule } from './add-types.ts';
 import { ClaimableDelays } from './claims/claimable-delays.ts';
 import type { QueueContext } from './context.ts';
-import { SCHEDULE_PREFIX } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
 
 export function listDelayed<V>(

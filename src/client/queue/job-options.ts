@@ -37,8 +37,6 @@ import type { JobPriority } from './types.ts';
 /** Header values by name. */
 export type Instructions = Record<string, string>;
 
-/** Schedules and jobs share the keys of the delay topic. This prefix keeps their ids apart. */
-export const SCHEDULE_PREFIX = 'odradek.schedule:';
 const RESERVED_PREFIX = 'odradek.';
 const DEDUPLICATION_MS = 300_000;
 const PRIORITY_MAX = 2 ** 31 - 1;

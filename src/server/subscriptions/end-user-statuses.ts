@@ -4,7 +4,6 @@ import { warnOfDefault } from '../../platform/editions.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { textBytes } from '../../protocol/job-tracking.ts';
 import type { LookupPage } from '../../protocol/messages/lookup-keys.ts';
-import { parseJson } from '../../queues/jobs/job-format.ts';
 import { Delivery } from './delivery.ts';
 import { publicBatch, publicPage } from './status-feed.ts';
 
@@ -38,6 +37,15 @@ const decoder = new TextDecoder();
 
 const picked = (from: Readonly<Record<string, unknown>>, names: readonly string[]): object =>
   Object.fromEntries(names.map((name) => [name, from[name]]));
+
+/** Any producer can write to a status topic. A malformed status shows none of its fields. */
+function fieldsOf(json: string): ReturnType<typeof JSON.parse> {
+  try {
+    return Object(JSON.parse(json));
+  } catch {
+    return {};
+  }
+}
 
 export class EndUserStatuses {
   readonly #errors: 'public' | 'all' | undefined;
@@ -74,7 +82,7 @@ export class EndUserStatuses {
     // A queue may have adopted a topic with other records.
     if (!text.includes('"tracking":')) return value;
     const outputAt = text.search(OUTPUT_START);
-    const stored = Object(parseJson(outputAt < 0 ? text : `${text.slice(0, outputAt)}}`));
+    const stored = fieldsOf(outputAt < 0 ? text : `${text.slice(0, outputAt)}}`);
     const shown = JSON.stringify({
       ...picked(stored, PUBLIC_FIELDS),
       error: typeof stored.error === 'string' ? this.#errorOf(stored) : undefined,

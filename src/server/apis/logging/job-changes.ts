@@ -4,6 +4,7 @@ import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../../../protocol/actions.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import type { Decompressor } from '../../../protocol/decompression.ts';
+import { SCHEDULE_PREFIX } from '../../../protocol/delay-headers.ts';
 import { SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
 import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/job-tracking.ts';
 import {
@@ -138,9 +139,8 @@ export function changesInBatch(
   try {
     const cursor = new RecordCursor(batch, readBatchHeader(batch), decompressor);
     while (cursor.next()) {
-      if (config.delay) {
-        if (!cursor.hasValue) addKeyed(changes, 'cancel', cursor);
-      } else if (config.jobs) addStatusRecord(changes, cursor);
+      if (config.delay) addDelayed(changes, cursor);
+      else if (config.jobs) addStatusRecord(changes, cursor);
       else if (name === SCHEMAS_TOPIC) addKeyed(changes, 'write', cursor);
       else addRemoval(changes, cursor);
     }
@@ -158,6 +158,15 @@ const keyOf = ({ bytes, keyStart, keyEnd }: RecordCursor): string =>
 function addKeyed(changes: JobChanges, call: string, cursor: RecordCursor): void {
   const id = keyOf(cursor);
   changes.add(call, () => ({ id }));
+}
+
+function addDelayed(changes: JobChanges, cursor: RecordCursor): void {
+  // The first byte spares nearly every delayed job the decoding of its key.
+  const isSchedule =
+    cursor.bytes[cursor.keyStart] === SCHEDULE_PREFIX.charCodeAt(0) &&
+    keyOf(cursor).startsWith(SCHEDULE_PREFIX);
+  if (isSchedule) addKeyed(changes, cursor.hasValue ? 'setSchedule' : 'removeSchedule', cursor);
+  else if (!cursor.hasValue) addKeyed(changes, 'cancel', cursor);
 }
 
 /** A record that is not a command overwrites what the owner of the queue has stored. */
