@@ -29,6 +29,8 @@ export interface ApiAction {
   manages?(request: never): boolean;
   /** True for a repeated step of a longer operation. The audit log records its use, but not each request. */
   readonly isStep?: true;
+  /** True if the items in the lists of a request are not changes of their own. The audit line omits them. */
+  readonly isOneChange?: true;
   /** True if the response reveals users or permissions. The audit log records its use. */
   readonly isSensitive?: true;
 }
@@ -157,7 +159,7 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   RetireStandby: 'manage',
   ReverseMirror: 'manage',
   RewindMirror: 'manage',
-  RotatePassword: 'manage',
+  RotatePassword: { action: 'manage', isOneChange: true },
   RunJobCalls: 'add',
   SaslAuthenticate: 'session',
   SaslHandshake: 'session',

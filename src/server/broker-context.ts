@@ -116,6 +116,7 @@ export function brokerContext(
     formerSecret: parts.formerSecret,
     image: () => node.store.image,
   });
+  authenticator.observe((event) => audit.onSession(event));
   return {
     ...ports,
     logLevels,

@@ -1,5 +1,6 @@
 /** Tests that what an operator does is logged with her name, whichever calls the client composes it from. */
 import { Queue, Worker } from 'bullmq';
+import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Odradek } from '../../src/client/node.ts';
 import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
@@ -30,10 +31,13 @@ async function logged(act: () => Promise<unknown>): Promise<string[]> {
     .map(({ api, call, resource }) => `${call ?? api} ${resource}`);
 }
 
-const post = (path: string, body: object, password = sasl.password) =>
+const post = (path: string, body: object, { username, password } = sasl) =>
   fetch(`${cluster.bootstrap.split(',')[0]?.replace('ws', 'http')}${path}`, {
     method: 'POST',
-    headers: { authorization: `Basic ${btoa(`admin:${password}`)}`, 'content-type': 'application/json' },
+    headers: {
+      authorization: `Basic ${btoa(`${username}:${password}`)}`,
+      'content-type': 'application/json',
+    },
     body: JSON.stringify(body),
   }).then((response) => response.text());
 
@@ -154,3 +158,53 @@ test('a change of a log level, which cannot stop the audit log', async () => {
   );
   await expect(set({ audit: 'WARN' })).rejects.toThrow('auditLog: byLevel');
 });
+
+test('logins and failed logins on every protocol', async () => {
+  const overKafka = async (username: string, password: string) => {
+    const admin = new Kafka({
+      brokers: cluster.kafkaBootstrap.split(','),
+      sasl: { mechanism: 'plain', username, password },
+      retry: { retries: 0 },
+      logLevel: logLevel.NOTHING,
+    }).admin();
+    await admin.connect().finally(() => admin.disconnect());
+  };
+  const overWebSocket = async (username: string, password: string) => {
+    const other = cluster.client({ sasl: { username, password } });
+    await other
+      .admin()
+      .listTopics()
+      .finally(() => other.close());
+  };
+  const overHttp = (username: string, password: string) =>
+    post('/v1/topics/hooks/values', {}, { username, password });
+  for (const [index, logIn] of [overKafka, overWebSocket, overHttp].entries()) {
+    const password = `${sasl.password} ${index}`;
+    await client.admin().setPassword(`guest${index}`, password);
+    await untilApplied(cluster);
+    lines.length = 0;
+    await logIn(`guest${index}`, password);
+    await logIn(`guest${index}`, sasl.password).catch(() => {});
+    expect(trail('login')).toContainEqual(
+      expect.objectContaining({ principal: `User:guest${index}`, address: '127.0.0.1' }),
+    );
+    expect(trail('loginFailed')[0]).toMatchObject({ principal: 'User:ANONYMOUS', claimed: `guest${index}` });
+    expect(JSON.stringify(lines)).not.toContain(sasl.password);
+  }
+}, 60_000);
+
+test('a rotated password, and the end of the sessions of a removed user', async () => {
+  const admin = client.admin();
+  await admin.setPassword('eve', sasl.password);
+  await untilApplied(cluster);
+  await cluster
+    .client({ sasl: { ...sasl, username: 'eve' } })
+    .admin()
+    .listTopics();
+  await logged(() => admin.addPassword('eve', `${sasl.password} 2`));
+  expect(trail('changed')).toMatchObject([{ api: 'RotatePassword', detail: { user: 'eve' } }]);
+  await admin.deleteUser('eve');
+  await expect
+    .poll(() => trail('sessionEnded'), { timeout: 20_000 })
+    .toContainEqual(expect.objectContaining({ principal: 'User:eve', reason: expect.any(String) }));
+}, 60_000);

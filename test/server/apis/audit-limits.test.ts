@@ -70,6 +70,7 @@ test('failed logins under any number of names and addresses are bounded, and all
     audit.onSession({
       ...user('ANONYMOUS', `[2001:db8::${n}]:1`),
       type: 'loginFailed',
+      mechanism: 'PLAIN',
       principal: `User:${n}`,
     });
   audit.close();

@@ -109,6 +109,7 @@ export class HttpAccess {
     const from = senderOf(request);
     const rejection = await this.#authorize(from, request, action);
     if (rejection) return reword(rejection);
+    await this.#context.audit.backlogOf(from);
     const endReason = () => this.#context.authenticator.sessions.endReasonOf(from.caller);
     if (endReason() === ISOLATED) return reword({ status: 503, body: `${ISOLATED}\n` });
     const response = await execute(async (...limits) => {

@@ -9,6 +9,7 @@ import type { Operation, Resource } from '../../../protocol/access.ts';
 import type { CallAction } from '../../../protocol/actions.ts';
 import { ANONYMOUS, NODE, principalText } from '../../../security/principal.ts';
 import { PrincipalLogLimiter } from '../../../security/principal-log-limiter.ts';
+import type { SessionEvent } from '../auth/authenticator.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { isPeer, type RequestContext } from '../request-context.ts';
 import { loggable } from './loggable.ts';
@@ -38,15 +39,6 @@ export interface DataChange extends Omit<Change, 'detail'> {
 }
 
 type Sender = Pick<RequestContext, 'caller' | 'clientId'>;
-
-export interface AuditedSession extends Sender {
-  readonly type: 'login' | 'loginFailed' | 'sessionEnded';
-  readonly mechanism?: string | undefined;
-  /** After a failure, this is the name that the client claimed. */
-  readonly principal?: string | undefined;
-  readonly reason?: string | undefined;
-  readonly isRenewal?: boolean | undefined;
-}
 
 export interface AuditOptions {
   readonly clock: Clock;
@@ -89,7 +81,7 @@ export const AUDIT_EVENTS: Readonly<Record<Kind, RepeatLimits & { readonly messa
   sessionEnded: { message: 'A session was ended', ...SESSION_LIMITS },
 };
 
-type Kind = 'changed' | 'accessed' | 'denied' | AuditedSession['type'];
+type Kind = 'changed' | 'accessed' | 'denied' | SessionEvent['type'];
 
 export const AUDIT_WINDOW_MS = 60_000;
 /** A principal that causes more lines about changes has to wait. Omitting them would let it hide one among many. */
@@ -172,7 +164,7 @@ export class Audit {
       this.#write('accessed', { api, ...callerOf(from), action, ...target });
   }
 
-  onSession(event: AuditedSession): void {
+  onSession(event: SessionEvent): void {
     const { type, caller, mechanism, principal, reason, isRenewal } = event;
     const address = addressOf(event);
     const fields = { ...callerOf(event), listener: caller.listener, mechanism, reason };

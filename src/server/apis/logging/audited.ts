@@ -25,7 +25,7 @@ export interface Auditor {
 /** Returns undefined if no request of the API is audited here. Produce reports its own in `produce-admission.ts`. */
 export function auditorOf(api: AnyApi): Auditor | undefined {
   const { name } = api;
-  const { action, manages, isStep, isSensitive } = apiActionOf(api);
+  const { action, manages, isStep, isSensitive, isOneChange } = apiActionOf(api);
   const jobs = JOB_APIS[name];
   if (jobs)
     return {
@@ -51,7 +51,7 @@ export function auditorOf(api: AnyApi): Auditor | undefined {
     report(context, request, response, from) {
       const { audit } = context;
       if (rule) {
-        for (const change of changesIn(rule, request, response))
+        for (const change of changesIn(rule, isOneChange ? withoutLists(request) : request, response))
           audit.changed(name, from, change, manages ? 'manage' : action);
         return;
       }
@@ -85,6 +85,9 @@ export function audited(api: AnyApi, handler: Handler): Handler {
       ? handler(context, request, from)
       : reporting(context, request, from);
 }
+
+const withoutLists = (request: Fields): Fields =>
+  Object.fromEntries(Object.entries(request).filter(([, value]) => !Array.isArray(value)));
 
 /** Returns the first resource that the whole request is about. */
 function targetOf({ access }: AnyApi, request: Fields): Action {
