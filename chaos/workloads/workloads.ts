@@ -8,6 +8,7 @@ import { backups } from './backups/index.ts';
 import { restores } from './backups/restores.ts';
 import { claimableJobs } from './claimable-jobs.ts';
 import { ClientMachine } from './client-machine.ts';
+import { consoleUser } from './console-user.ts';
 import { journalDrill } from './drills/journal-drill.ts';
 import { erasure } from './erasure.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
@@ -148,10 +149,10 @@ export class Workloads {
   start({ workloadSeed, pausesMs }: WorkloadRates): void {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
-    const [intrusionMs] = intruder.pausesMs;
-    const kinds = [...WORKLOAD_KINDS, ...(sasl ? [intruder] : [])];
-    for (const { name, start } of kinds) {
-      const pauseMs = (name === intruder.name ? intrusionMs : pausesMs[name]) ?? 0;
+    const ofLogins = sasl ? [intruder, consoleUser] : [];
+    for (const kind of [...WORKLOAD_KINDS, ...ofLogins]) {
+      const { name, start } = kind;
+      const pauseMs = (ofLogins.includes(kind) ? kind.pausesMs[0] : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;
       const context: WorkloadContext = {
         world,

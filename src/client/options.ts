@@ -17,8 +17,6 @@ export interface SaslOptions {
    * the nodes share. Default `SCRAM-SHA-256`.
    */
   readonly mechanism?: 'SCRAM-SHA-256' | 'ODRADEK-CLUSTER-SECRET';
-  /** @internal SCRAM's cache of salted passwords, which the console keeps instead of the password. */
-  readonly saltedPasswords?: Map<string, string>;
 }
 
 /** The credentials for SASL/SCRAM authentication with a password that changes. */

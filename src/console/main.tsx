@@ -7,8 +7,17 @@
  */
 import { render } from 'preact';
 import { nodes } from './feeds.ts';
-import { logOutIfRejected, restoreLogin } from './session.ts';
+import { loadLogin } from './login/login-button.tsx';
+import { logOutIfRejected, restoreSession } from './session.ts';
 import { Shell } from './shell.tsx';
 
 nodes.error.subscribe((error) => logOutIfRejected(error, nodes.value.peek()?.brokers ?? []));
-void restoreLogin().then(() => render(<Shell />, document.body));
+restoreSession();
+
+const start = () => render(<Shell />, document.body);
+// An OpenID Connect provider sends the user back with these parameters.
+if (/[?&](code|error)=/.test(location.search))
+  void loadLogin()
+    .then(({ finishSingleSignOn }) => finishSingleSignOn())
+    .finally(start);
+else start();

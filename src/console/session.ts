@@ -1,9 +1,8 @@
 /** The shared cluster client and the current user. */
 import { signal } from '@preact/signals';
 import { type ClusterDescription, Odradek, type SaslOptions } from '../client/browser.ts';
-import { SALTED_PASSWORD } from '../protocol/scram.ts';
 import { originsOf } from './origins.ts';
-import { storedLogin, storeLogin } from './stored-login.ts';
+import { type Session, storedSession, storeSession } from './stored-login.ts';
 
 const CLIENT_ID = 'odradek-console';
 /** The timeout of admin requests. It is short so that errors appear quickly; pages retry on their next poll. */
@@ -17,21 +16,28 @@ type Credentials = SaslOptions | { readonly token: () => string };
 /** The current user's display name. */
 export const user = signal<string | undefined>(undefined);
 
-/** The history state with which a page tells its successor why it reloaded. */
-const REJECTED = 'login rejected';
+const EXPIRED = 'Your login has expired or was ended. Log in again to continue.';
 
-/** True if the cluster has rejected the previous login, usually because its token has expired. */
-export const isLoginExpired = signal(history.state === REJECTED);
-if (isLoginExpired.value) history.replaceState(null, '');
+/** Why the user has to log in again. A page that reloads passes it to its successor in the history state. */
+export const loginProblem = signal<string | undefined>(history.state?.loginProblem);
+if (loginProblem.value) history.replaceState(null, '');
+
+export const isLoginShown = signal(false);
+
+export function showLogin(isShown: boolean): void {
+  isLoginShown.value = isShown;
+}
 
 let credentials: Credentials | undefined;
+/** Undefined if the page holds the user's own password or token instead. */
+let session: Session | undefined;
 let client = connect();
 
 /**
  * Connects through the node that served the page, which proxies requests for other nodes. If that node is
  * down, the client tries the other nodes directly.
  */
-function connect(sasl?: Credentials): Odradek {
+export function connect(sasl?: Credentials): Odradek {
   const bootstrap = origin.replace(/^http/, 'ws');
   return new Odradek({
     bootstrap,
@@ -45,39 +51,25 @@ function connect(sasl?: Credentials): Odradek {
 
 export const theClient = (): Odradek => client;
 
-export const admin = () => client.admin({ timeoutMs: TIMEOUT_MS });
+export const admin = (of = client) => of.admin({ timeoutMs: TIMEOUT_MS });
 
-/**
- * Authenticates with a password or token, and replaces the shared client on success.
- * @throws KafkaError if authentication fails
- */
-export async function logIn(
-  secret: Pick<SaslOptions, 'username' | 'password'> | { readonly token: string },
-  isKept: boolean,
-): Promise<void> {
-  const saltedPasswords = new Map<string, string>();
-  const name = 'token' in secret ? 'token' : secret.username;
-  const sasl = 'token' in secret ? { token: () => secret.token } : { ...secret, saltedPasswords };
-  await authenticate(name, sasl, () => true);
-  if (isKept)
-    storeLogin(origin, { name, ...('token' in secret ? secret : { saltedPasswords: [...saltedPasswords] }) });
+/** Replaces the shared client by one with these credentials. */
+export function actAs(name: string, sasl: Credentials): void {
+  void client.close();
+  [client, credentials, loginProblem.value, user.value] = [connect(sasl), sasl, undefined, name];
 }
 
-/** Continues the login from before a reload. If the cluster rejects it, the page starts logged out. */
-export async function restoreLogin(): Promise<void> {
-  const login = storedLogin(origin);
-  if (!login) return;
-  try {
-    const sasl =
-      'token' in login
-        ? { token: () => login.token }
-        : { username: login.name, password: '', saltedPasswords: new Map(login.saltedPasswords) };
-    // An outage says nothing about the credentials.
-    await authenticate(login.name, sasl, isRejection);
-  } catch {
-    storeLogin(origin, undefined);
-    isLoginExpired.value = true;
-  }
+export function enterSession(entered: Session, isKept: boolean): void {
+  const { name, username, password } = entered;
+  session = entered;
+  storeSession(origin, isKept ? entered : undefined);
+  actAs(name, { username, password });
+}
+
+/** Continues the session from before a reload. If it has ended, the first poll leads to `logOutIfRejected`. */
+export function restoreSession(): void {
+  const stored = storedSession(origin);
+  if (stored) enterSession(stored, true);
 }
 
 /** The client retries an expired token for a while, so its rejection may be only the cause of a timeout. */
@@ -86,40 +78,42 @@ function isRejection(error: unknown): boolean {
   return /SASL/.test(code) || (cause !== undefined && isRejection(cause));
 }
 
-async function authenticate(
-  name: string,
-  sasl: Credentials,
-  isFatal: (error: unknown) => boolean,
+/** Ends the session with `end`, and reloads the page to discard the credentials and all data that the user loaded. */
+export async function logOut(
+  brokers: ClusterDescription['brokers'],
+  end: () => Promise<void>,
 ): Promise<void> {
-  const next = connect(sasl);
+  forget();
   try {
-    await next.admin({ timeoutMs: TIMEOUT_MS }).describeCluster();
+    if (session) await end();
   } catch (error) {
-    if (isFatal(error)) {
-      void next.close();
-      throw error;
-    }
+    if (!isRejection(error))
+      return reload(
+        brokers,
+        'This tab is logged out, but the cluster did not confirm the end of its session.',
+      );
   }
-  void client.close();
-  [client, credentials, isLoginExpired.value, user.value] = [next, sasl, false, name];
-}
-
-/** Removes the stored login, and reloads the page to discard the credentials and all data that the user loaded. */
-export async function logOut(): Promise<void> {
-  storeLogin(origin, undefined);
-  reload(await origins().catch(() => []));
+  if (!session?.logoutUrl) return reload(brokers);
+  // The back button could otherwise restore the page with its data.
+  addEventListener('pageshow', () => location.reload());
+  location.replace(session.logoutUrl);
 }
 
 /** Logs out if `error` means that the cluster no longer accepts the login. `brokers` are the last known nodes. */
 export function logOutIfRejected(error: unknown, brokers: ClusterDescription['brokers']): void {
   if (!credentials || !isRejection(error)) return;
-  credentials = undefined;
-  storeLogin(origin, undefined);
-  history.replaceState(REJECTED, '');
-  reload(originsOf(origin, brokers));
+  forget();
+  reload(brokers, EXPIRED);
 }
 
-function reload([first = origin]: readonly string[]): void {
+function forget(): void {
+  credentials = undefined;
+  storeSession(origin, undefined);
+}
+
+function reload(brokers: ClusterDescription['brokers'], loginProblem?: string): void {
+  const [first = origin] = originsOf(origin, brokers);
+  history.replaceState({ loginProblem }, '');
   if (first === origin) location.reload();
   else location.assign(`${first}/${location.hash}`);
 }
@@ -138,7 +132,6 @@ export async function registry(): Promise<{ url: string; headers: Record<string,
 
 function authorization(sasl: Credentials): string {
   if ('token' in sasl) return `Bearer ${sasl.token()}`;
-  const [salted] = sasl.saltedPasswords?.values() ?? [];
-  const bytes = new TextEncoder().encode(`${sasl.username}:${sasl.password || SALTED_PASSWORD + salted}`);
+  const bytes = new TextEncoder().encode(`${sasl.username}:${sasl.password}`);
   return `Basic ${btoa(String.fromCharCode(...bytes))}`;
 }

@@ -6,7 +6,7 @@ import { ClusterPage } from './cluster/cluster-page.tsx';
 import { ConnectionBanner } from './connection-banner.tsx';
 import { useFeeds } from './feed.ts';
 import { logs, nodes, topics } from './feeds.ts';
-import { Login } from './login.tsx';
+import { Login } from './login/login-button.tsx';
 import { route } from './navigation.ts';
 import { may } from './permissions.ts';
 import { linkTo } from './route.ts';

@@ -1,37 +1,36 @@
-/**
- * Keeps a login across reloads, in the storage of this browser tab. It never stores a password. It stores SCRAM's salted
- * password instead, which only this cluster accepts, and only until the user's password is set again.
- */
+/** Keeps a login across reloads, in the storage of this browser tab. It never stores a user's password or token. */
 
-export type Login = { readonly name: string } & (
-  | { readonly token: string }
-  | { readonly saltedPasswords: readonly [string, string][] }
-);
-
-/** Browsers restore the storage of a closed tab, so a login also ends this long after it began. */
-const LIFETIME_MS = 12 * 3_600_000;
+/** A console session: a random SCRAM credential, which expires in the cluster and can be revoked there. */
+export interface Session {
+  /** The user's display name. */
+  readonly name: string;
+  readonly username: string;
+  readonly password: string;
+  /** The page that logs the user out of the OpenID Connect provider. */
+  readonly logoutUrl?: string;
+}
 
 /** A proxy can serve the consoles of several clusters under one origin. */
 const keyOf = (url: string) => `odradek.login ${url}`;
 
-/** Stores the login for the console at `url`, or removes it. */
-export function storeLogin(url: string, login: Login | undefined): void {
+/** Stores the session for the console at `url`, or removes it. */
+export function storeSession(url: string, session: Session | undefined): void {
   try {
-    if (login)
-      sessionStorage.setItem(keyOf(url), JSON.stringify({ ...login, untilMs: Date.now() + LIFETIME_MS }));
+    if (session) sessionStorage.setItem(keyOf(url), JSON.stringify(session));
     else sessionStorage.removeItem(keyOf(url));
   } catch {
-    // The browser blocks storage, so a reload asks for the password again.
+    // The browser blocks storage, so a reload asks for a login again.
   }
 }
 
-export function storedLogin(url: string): Login | undefined {
+export function storedSession(url: string): Session | undefined {
   try {
-    const login = JSON.parse(sessionStorage.getItem(keyOf(url)) ?? '{}');
-    if (Date.now() < login.untilMs) return login;
+    const session = JSON.parse(sessionStorage.getItem(keyOf(url)) ?? '{}');
+    if (session.username) return session;
   } catch {
-    // Unreadable storage holds no login.
+    // Unreadable storage holds no session.
   }
-  storeLogin(url, undefined);
+  // This also removes the salted password or token that an earlier release stored.
+  storeSession(url, undefined);
   return undefined;
 }

@@ -46,7 +46,7 @@ export function scramKeys(
 }
 
 /**
- * Marks a PLAIN or HTTP Basic password as a salted password in base64, which the console keeps instead of the password.
+ * Marks a PLAIN or HTTP Basic password as a salted password in base64, which the consoles of earlier releases send.
  * It grants nothing new, because it is all that a SCRAM client needs. Nodes do not store it.
  */
 export const SALTED_PASSWORD = '$salted$';

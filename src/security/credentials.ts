@@ -1,16 +1,32 @@
 /** Decides from the metadata whether the credential of a session is still valid. */
 
 import type { MetadataImage } from '../cluster/metadata/image.ts';
+import type { ConsoleSession } from '../cluster/metadata/sections/console-sessions.ts';
 import { credentialKey, passwordsOf } from '../cluster/metadata/sections/scram-credentials.ts';
-import { type Principal, principalText } from './principal.ts';
+import { isEqual } from '../protocol/scram.ts';
+import { type Principal, parsePrincipal, principalText } from './principal.ts';
 
 /** True if no credential can have ended between two images. */
 export const hasSameCredentials = (a: MetadataImage, b: MetadataImage): boolean =>
-  a.scramCredentials === b.scramCredentials && a.sessionEnds === b.sessionEnds;
+  a.scramCredentials === b.scramCredentials &&
+  a.sessionEnds === b.sessionEnds &&
+  a.consoleSessions === b.consoleSessions;
 
 /** Returns when an operator last ended the sessions of a principal or of its whole namespace, or 0. */
 export const lastEndMs = ({ sessionEnds }: MetadataImage, principal: Principal): number =>
   Math.max(sessionEnds.get(principalText(principal)) ?? 0, sessionEnds.get(`${principal.type}:*`) ?? 0);
+
+/** Returns the principal as which a console session acts. */
+export const consolePrincipal = ({ username, principal, groups, password }: ConsoleSession): Principal => ({
+  ...parsePrincipal(principal),
+  ...(groups.length > 0 && { groups }),
+  // Without claims, the name would count as the claim `sub`, which the token may have set differently.
+  ...(!password && { claims: new Map() }),
+  credential: { kind: 'console', consoleSession: username, ...(password && { password }) },
+});
+
+export const isSessionRevoked = (image: MetadataImage, session: ConsoleSession): boolean =>
+  endOf(image, consolePrincipal(session)) !== undefined;
 
 /**
  * Returns why a principal's credential is no longer valid, if it is not.
@@ -22,7 +38,8 @@ export function endOf(
   principal: Principal,
   knownEndMs = Number.POSITIVE_INFINITY,
 ): string | undefined {
-  const { password, issuedAtMs = Number.POSITIVE_INFINITY } = principal.credential ?? {};
+  const { password, consoleSession, issuedAtMs = Number.POSITIVE_INFINITY } = principal.credential ?? {};
+  const issued = consoleSession === undefined ? undefined : image.consoleSessions.get(consoleSession);
   if (password) {
     const stored = image.scramCredentials.get(
       credentialKey({ user: principal.name, mechanism: password.mechanism }),
@@ -30,9 +47,14 @@ export function endOf(
     if (!stored) return 'the user was removed';
     if (!passwordsOf(stored).some(({ passwordId = 0 }) => passwordId === password.id))
       return 'the password was revoked';
+    // Without the edition, a new password keeps the id, for the sake of open connections. A stored login must end.
+    const usedKey = issued?.password?.storedKey;
+    if (usedKey && !passwordsOf(stored).some(({ storedKey }) => isEqual(storedKey, usedKey)))
+      return 'the password was replaced';
   }
+  if (consoleSession !== undefined && !issued) return 'the console session has ended';
   const endMs = lastEndMs(image, principal);
-  if (endMs > knownEndMs) return 'an operator ended the session';
+  if (endMs > (issued?.knownEndMs ?? knownEndMs)) return 'an operator ended the session';
   return endMs > 0 && issuedAtMs <= endMs
     ? 'the credential was issued before an operator ended the sessions of its user'
     : undefined;

@@ -11,6 +11,8 @@ export interface Credential {
   readonly password?: { readonly mechanism: number; readonly id: number };
   /** The wall-clock time at which it was issued. If set, ending the principal's sessions later also revokes it. */
   readonly issuedAtMs?: number;
+  /** The SCRAM user name of a console session. `password` is then the one with which its user logged in. */
+  readonly consoleSession?: string;
 }
 
 /**

@@ -16,8 +16,6 @@ import {
 export interface Login {
   readonly username: string;
   readonly password: string;
-  /** The cache of salted passwords in base64, by salt and iteration count. With a hit, `password` is not used. */
-  readonly saltedPasswords?: Map<string, string>;
 }
 
 const NONCE_BYTES = 18;
@@ -38,12 +36,11 @@ export class ScramClient {
   readonly #random: Random;
   readonly #hash: 'sha256' | 'sha512';
   /** Caches salted passwords, because computing one takes milliseconds. */
-  readonly #salted: Map<string, string>;
+  readonly #salted = new Map<string, Uint8Array>();
 
   constructor(login: Login, digests: Digests, random: Random, hash: 'sha256' | 'sha512' = 'sha256') {
     this.#hash = hash;
     this.#login = login;
-    this.#salted = login.saltedPasswords ?? new Map();
     this.#digests = digests;
     this.#random = random;
   }
@@ -79,7 +76,7 @@ export class ScramClient {
       throw new ProtocolError(`the server requested an unsupported count of ${iterations} iterations`);
     const by = `${salt} ${iterations}`;
     const known = this.#salted.get(by);
-    if (known) return fromBase64(known);
+    if (known) return known;
     if (this.#salted.size >= SALTS_KEPT) this.#salted.clear();
     const salted = this.#digests.pbkdf2(
       this.#hash,
@@ -87,7 +84,7 @@ export class ScramClient {
       fromBase64(salt),
       iterations,
     );
-    this.#salted.set(by, toBase64(salted));
+    this.#salted.set(by, salted);
     return salted;
   }
 }

@@ -20,6 +20,7 @@ import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
+import { isSessionRevoked } from '../security/credentials.ts';
 import type { AccessControl } from './apis/auth/access-control.ts';
 import type { NodeConfig } from './config.ts';
 import { erasureOf } from './erasure.ts';
@@ -76,6 +77,7 @@ export class ActiveController {
     this.controller = new Controller({
       ...ports,
       logger,
+      isSessionRevoked,
       propose: (payload) => raft.propose(payload),
       confirmLeadership: (isUrgent) => raft.confirmLeadership(isUrgent),
       clusterId: () => raft.quorumId ?? '',

@@ -114,6 +114,8 @@ export function brokerContext(
     ...ports,
     ...authenticationOptions(node.config, node.platform),
     formerSecret: parts.formerSecret,
+    consoleSessionLifetimeMs: node.config.security.console.sessionLifetimeMs,
+    confirmMetadata: () => parts.catchUp.confirm(),
     image: () => node.store.image,
   });
   authenticator.observe((event) => audit.onSession(event));

@@ -8,6 +8,7 @@ import { EDITION } from '../platform/editions.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import { subnetOf } from '../transport/tcp/trusted-proxies.ts';
+import { checkConsoleLogin, consoleLogin } from './console-login/config.ts';
 import { count, limits, ms } from './limits-config.ts';
 import {
   additionalListeners,
@@ -187,6 +188,7 @@ const security = z.strictObject({
     .describe(
       'A node that has had no contact with the metadata quorum for this long ends the sessions of users, because it would not learn of a removal. 0 keeps them. Defaults to 0, and with edition 2027 to 3 s or three election timeouts, whichever is longer.',
     ),
+  console: consoleLogin.prefault({}).describe('Sessions and single sign-on of the web console.'),
   connectionsMaxReauthMs: ms(0, 400 * 24 * 3600 * 1000)
     .default(0)
     .describe(
@@ -360,6 +362,7 @@ export const configSchema = z
     checkTopicPolicy(config, (key, message) => reject(['topicDefaults', key], message));
     const { acls, superUsers, allowEveryoneIfNoAclFound, clusterSecret, acceptUnprovenNodes } =
       config.security;
+    checkConsoleLogin(config.security, (path, message) => reject(['security', ...path], message));
     checkIssuers(config, (path, message) => reject(['security', ...path], message));
     const { certFile, keyFile, ...others } = config.security.tls;
     if ((certFile === undefined) !== (keyFile === undefined))

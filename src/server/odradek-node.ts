@@ -46,6 +46,7 @@ import { assignmentDelta, copyRateOf, removeStrayLogs } from './assignments.ts';
 import { brokerContext } from './broker-context.ts';
 import { BrokerLifecycle } from './broker-lifecycle.ts';
 import { auditModeOf, type NodeConfig } from './config.ts';
+import { consoleLoginRoutes } from './console-login/routes.ts';
 import { ControllerLink } from './controller-link.ts';
 import { ErasureMonitor } from './erasure.ts';
 import { DiskHealth } from './health/disk-health.ts';
@@ -279,6 +280,7 @@ export class OdradekNode {
     this.schemaValidator = context.schemaValidator;
     this.httpAccess = new HttpAccess(context, platform.clock);
     this.http = new HttpRouter();
+    this.http.add(...consoleLoginRoutes(config, context));
     this.#onHttp = httpHandler({
       config,
       platform,

@@ -85,8 +85,8 @@ test.skipIf(!chromium)('a login survives a reload without the password, until it
 
   await logIn({ withToken: true });
   await expectLoggedIn();
-  await page.clock.setSystemTime(Date.now() + 13 * 3_600_000);
-  await page.reload();
+  expect(await stored()).not.toContain('eyJhbGci');
+  await admin.endSessions('User:alice');
   await expectLoggedOut();
 });
 

@@ -95,27 +95,19 @@ describe('SCRAM', () => {
   });
 });
 
-test('a salted password replaces the password in SCRAM and PLAIN, until the password is set again', async () => {
+test('a salted password replaces the password in PLAIN, until the password is set again', async () => {
   const newCredential = (password = 'secret') =>
     scramCredential(nodeDigests, 'sha256', password, nodeRandom.bytes(16));
   const credential = newCredential();
-  const saltedPasswords = new Map<string, string>();
-  const withScram = (password: string, stored = credential) => {
-    const exchange = scramExchange('sha256', () => [stored], crypto);
-    exchange.next();
-    return authenticate({ username: 'alice', password, saltedPasswords }, exchange);
-  };
   const withPlain = async (password: string, stored = credential) => {
     const exchange = plainExchange(() => [{ ...stored, hash: 'sha256' }], nodeDigests, backgroundPbkdf2);
     void exchange.next();
     return (await exchange.next(bytesOf(`\0alice\0${password}`))).value;
   };
-  expect([withScram('secret'), withScram('')]).toEqual(['alice', 'alice']);
-  const salted = SALTED_PASSWORD + [...saltedPasswords.values()][0];
+  const salted = SALTED_PASSWORD + toBase64(credential.saltedPassword);
   expect(await withPlain(salted)).toMatchObject({ user: 'alice' });
   expect(await withPlain(salted, newCredential(salted))).toMatchObject({ user: 'alice' });
 
-  expect(() => withScram('', newCredential())).toThrow('invalid username or password');
   await expect(withPlain(salted, newCredential())).rejects.toThrow('invalid username or password');
   // What the nodes store is no substitute.
   for (const key of [credential.storedKey, credential.serverKey, new Uint8Array(0)])

@@ -24,6 +24,14 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
     ...COMMON,
   },
   {
+    name: 'a new console session is judged by stale metadata',
+    file: 'src/server/apis/auth/authenticator.ts',
+    replace: 'if (catchingUp) await catchingUp;',
+    by: 'catchingUp?.catch(() => {});',
+    ...COMMON,
+    trips: 'a valid console session was rejected',
+  },
+  {
     name: 'nodes known by their names alone',
     file: 'src/server/apis/auth/access-control.ts',
     replace: 'if (!hasNodeCredentials || acceptUnprovenNodes) return isPeer(from);',

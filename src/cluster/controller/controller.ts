@@ -22,6 +22,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
+import { type RevocationCheck, removeEndedSessions } from './console-sessions.ts';
 import {
   ControllerEvents,
   sampleCluster,
@@ -37,6 +38,7 @@ import type { Entropy } from './topics.ts';
 import { raiseMinIsr, topicsWithoutMinIsr } from './unset-min-isr.ts';
 
 const MIN_ISR_REVIEW_MS = 5_000;
+const CONSOLE_SESSIONS_REVIEW_MS = 5_000;
 
 const TOPIC_ID_BYTES = 16;
 
@@ -58,6 +60,7 @@ export interface ControllerShellOptions {
   readonly timers: Timers;
   readonly random: Random;
   readonly logger: Logger;
+  readonly isSessionRevoked?: RevocationCheck;
   readonly meter?: Meter | undefined;
   /**
    * Exits the process. The controller calls it after a bug that replacing its core cannot undo, so that an invalid
@@ -90,6 +93,7 @@ export class Controller {
   readonly #events: ControllerEvents;
   readonly #leadership: Leadership<Term>;
   #nextMinIsrReviewMs = 0;
+  #nextConsoleSessionsReviewMs = 0;
 
   constructor(options: ControllerShellOptions) {
     this.#options = options;
@@ -114,6 +118,7 @@ export class Controller {
       sample(CONTROLLER_METRICS.active, term ? 1 : 0);
       if (term) sampleCluster(term.applied, term.pending.size, sample);
       if (term) sampleRedundancy(term.applied, options.voterIds?.() ?? [], term.core.dead.ids, sample);
+      if (term) sample(CONTROLLER_METRICS.consoleSessions, term.applied.consoleSessions.size);
       if (term) sampleFreezes(term.applied, options.clock.wallMs(), sample);
       if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
     });
@@ -251,12 +256,19 @@ export class Controller {
     pending.expire(nowMs);
     this.#act(({ speculative }) => core.tick(speculative, nowMs));
     if (nowMs >= this.#nextMinIsrReviewMs) this.#reviewMinIsr(nowMs);
+    if (nowMs >= this.#nextConsoleSessionsReviewMs) this.#reviewConsoleSessions(nowMs);
     if (!this.#leadership.isCurrent(term)) return;
     const reason = core.reasonToResign(term.applied);
     if (reason !== undefined) this.#options.resign?.(reason);
     // An entry that is in flight makes the disks sync just as well.
     else if (term.speculative === term.applied && core.degraded.isComparisonDue(term.applied))
       this.#act(({ speculative }) => new Draft(speculative), true);
+  }
+
+  #reviewConsoleSessions(nowMs: number): void {
+    const { clock, isSessionRevoked } = this.#options;
+    this.#nextConsoleSessionsReviewMs = nowMs + CONSOLE_SESSIONS_REVIEW_MS;
+    this.#act(({ speculative }) => removeEndedSessions(speculative, clock.wallMs(), isSessionRevoked));
   }
 
   #reviewMinIsr(nowMs: number): void {

@@ -20,6 +20,7 @@ import { AlterRemoteLog } from '../../protocol/messages/alter-remote-log.ts';
 import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { BrokerHeartbeat } from '../../protocol/messages/broker-heartbeat.ts';
 import { BrokerRegistration } from '../../protocol/messages/broker-registration.ts';
+import { AlterConsoleSessions } from '../../protocol/messages/console-sessions.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
@@ -53,6 +54,7 @@ import { createAcls, deleteAcls } from './acls.ts';
 import { Brokers } from './brokers.ts';
 import { alterClientQuotas } from './client-quotas.ts';
 import type { ControllerConfig } from './config.ts';
+import { alterConsoleSessions } from './console-sessions.ts';
 import { DeadBrokers } from './dead-brokers.ts';
 import { DegradedBrokers } from './degraded-brokers.ts';
 import { type Decision, Draft } from './draft.ts';
@@ -167,6 +169,7 @@ export class ControllerCore {
       decider(ElectLeaders, electLeaders),
       decider(AlterPartition, alterPartition),
       decider(AlterRemoteLog, alterRemoteLog),
+      decider(AlterConsoleSessions, alterConsoleSessions),
       decider(AlterPartitionReassignments, (image, request) =>
         alterReassignments(image, request, config.topicPolicy),
       ),

@@ -18,6 +18,12 @@ export const CONTROLLER_METRICS = {
     help: 'Registered brokers by state (active or fenced). Reported by the active controller',
     worry: 'any broker is fenced',
   },
+  consoleSessions: {
+    name: 'odradek_controller_console_sessions',
+    type: 'gauge',
+    help: 'Valid sessions of the web console, including those of closed tabs. Reported by the active controller',
+    worry: 'it nears the limit of 2,000',
+  },
   degraded: {
     name: 'odradek_controller_broker_degraded',
     type: 'gauge',

@@ -34,7 +34,7 @@ interface FormProps {
   readonly action: string;
   readonly isDanger?: boolean;
   readonly isReady?: boolean;
-  readonly children: ComponentChildren;
+  readonly children?: ComponentChildren;
 }
 
 /** A form with a submit button and an error message. */

@@ -4,6 +4,7 @@ import { backups } from './backups.ts';
 import { brokerConfigs } from './broker-configs.ts';
 import { brokers } from './brokers.ts';
 import { clientQuotas } from './client-quotas.ts';
+import { consoleSessions } from './console-sessions.ts';
 import { featureLevel } from './feature-level.ts';
 import { freezes } from './freezes.ts';
 import { groupConfigs } from './group-configs.ts';
@@ -40,6 +41,7 @@ export const SECTIONS = [
   acls,
   scramCredentials,
   sessionEnds,
+  consoleSessions,
   backups,
   groupConfigs,
   shareState,

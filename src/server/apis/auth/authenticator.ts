@@ -39,14 +39,10 @@ import {
   USER,
 } from '../../../security/principal.ts';
 import { BEARER } from '../../../security/token-client.ts';
-import {
-  bearerExchange,
-  type TokenCheck,
-  type TokenRules,
-  TokenUncheckedError,
-} from '../../../security/tokens.ts';
+import { bearerExchange, type TokenCheck, TokenUncheckedError } from '../../../security/tokens.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import type { RequestContext } from '../request-context.ts';
+import { ConsoleSessions, type ConsoleSessionsOptions, SessionUncheckedError } from './console-sessions.ts';
 import { FailureLimiter, TooManyFailuresError } from './failure-limiter.ts';
 import { CERTIFICATE, Sessions } from './sessions.ts';
 
@@ -57,7 +53,7 @@ export interface PlaintextRule {
   readonly configKey: string;
 }
 
-export interface AuthenticatorOptions {
+export interface AuthenticatorOptions extends ConsoleSessionsOptions {
   /** The accepted cluster secrets. A caller that authenticates with one of them has full access. */
   readonly clusterSecrets: readonly string[];
   /** A further cluster secret, which is accepted only during an upgrade. */
@@ -128,6 +124,7 @@ const SCRAM_NAMES = Object.keys(SCRAM_MECHANISMS) as ScramMechanism[];
  */
 export class Authenticator {
   readonly sessions: Sessions;
+  readonly consoleSessions: ConsoleSessions;
   readonly #options: AuthenticatorOptions;
   readonly #crypto: Crypto;
   readonly #attempts = new WeakMap<Caller, Attempt>();
@@ -155,11 +152,12 @@ export class Authenticator {
     this.#fakes = new FakeCredentials(nodeDigests, random.bytes(SALT_BYTES));
     this.#limiter = new FailureLimiter(clock, limits.loginFailureRatePerAddressMax);
     this.#logger = boundedLogger(options.logger, clock);
+    this.consoleSessions = new ConsoleSessions(options);
     this.sessions = new Sessions({
       ...options,
       logger: this.#logger,
       onEnded: (caller, { principal, mechanism, clientId }, reason) =>
-        this.#emit({
+        this.emit({
           type: 'sessionEnded',
           caller,
           clientId,
@@ -170,7 +168,7 @@ export class Authenticator {
     });
   }
 
-  get issuers(): readonly TokenRules[] {
+  get issuers(): TokenCheck['issuers'] {
     return this.#options.tokens?.issuers ?? [];
   }
 
@@ -178,7 +176,7 @@ export class Authenticator {
     this.#observers.push(observer);
   }
 
-  #emit(event: SessionEvent): void {
+  emit(event: SessionEvent): void {
     for (const observer of this.#observers) observer(event);
   }
 
@@ -187,7 +185,7 @@ export class Authenticator {
     const login = { mechanism: CERTIFICATE, clientId: null };
     const { principal } = caller;
     this.sessions.begin(caller, { ...login, principal, expiresAtMs: Number.POSITIVE_INFINITY });
-    this.#emit({ ...login, type: 'login', caller, principal: principalText(principal) });
+    this.emit({ ...login, type: 'login', caller, principal: principalText(principal) });
   }
 
   /** Starts a SASL exchange. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
@@ -250,11 +248,13 @@ export class Authenticator {
     this.#checking.add(caller);
     try {
       const step = await this.#check(caller, attempt, message);
-      if (step.done) return this.#accept(from, attempt.mechanism, step.value);
+      if (step.done) return this.#accept(from, attempt.mechanism, this.consoleSessions.resolve(step.value));
       this.#attempts.set(caller, attempt);
       return { response: step.value, sessionLifetimeMs: 0 };
     } catch (error) {
       if (error instanceof TokenUncheckedError) this.#postponed(from, error);
+      // Clients retry after a disconnect.
+      else if (error instanceof SessionUncheckedError) caller.close(error.message);
       else await this.#failed(from, attempt.mechanism, error);
       throw error;
     } finally {
@@ -279,6 +279,8 @@ export class Authenticator {
     // A signature cannot be guessed, and checking one costs about as much as the connection that each attempt
     // needs. A limit would only let a stranger lock out the other users of its address.
     if (mechanism === BEARER) return check();
+    const catchingUp = this.consoleSessions.catchUpFor(message);
+    if (catchingUp) await catchingUp;
     // Failed authentications are rate-limited per IP address, separately for nodes and users. Otherwise a
     // client with a wrong password could lock out a node that runs on the same host.
     const kind = mechanism === CLUSTER_SECRET ? NODE : USER;
@@ -328,7 +330,7 @@ export class Authenticator {
     caller.identify(principal);
     const { type, name } = principal;
     logger.debug({ type, name, mechanism, remote: caller.remote }, 'A caller authenticated');
-    this.#emit({
+    this.emit({
       type: 'login',
       caller,
       clientId,
@@ -371,6 +373,8 @@ export class Authenticator {
   }
 
   #passwordsOf(user: string, mechanism: ScramMechanism): [ScramCredential, ...ScramCredential[]] {
+    const session = mechanism === 'SCRAM-SHA-256' && this.consoleSessions.credentialOf(user);
+    if (session) return [session];
     const image = this.#options.image();
     const { number } = SCRAM_MECHANISMS[mechanism];
     // A fake credential, used for unknown users, is computed for existing users too, so that timing does not
@@ -411,7 +415,7 @@ export class Authenticator {
       fields,
       isUnchecked ? 'Authentication was rejected by the rate limit' : 'Authentication failed',
     );
-    this.#emit({ type: 'loginFailed', caller, clientId, mechanism, principal: user, reason });
+    this.emit({ type: 'loginFailed', caller, clientId, mechanism, principal: user, reason });
     await sleep(timers, FAILURE_DELAY_MS);
     // A rate-limited attempt may have valid credentials, so disconnect: clients retry after a disconnect, but
     // give up after an error response.

@@ -9,6 +9,7 @@ import type { BrokerContext } from '../context.ts';
 import type { Action } from '../logging/audit.ts';
 import type { RequestContext } from '../request-context.ts';
 import { MechanismUnavailableError } from './authenticator.ts';
+import { SessionUncheckedError } from './console-sessions.ts';
 import { TooManyFailuresError } from './failure-limiter.ts';
 import { ISOLATED, type Session } from './sessions.ts';
 
@@ -177,7 +178,7 @@ export class HttpAccess {
       lifetimeMs = (await authenticator.next(from, message)).sessionLifetimeMs || Number.POSITIVE_INFINITY;
     } catch (error) {
       if (error instanceof MechanismUnavailableError) return unauthorized(headers, `${error.message}\n`);
-      const isUnchecked = error instanceof TokenUncheckedError;
+      const isUnchecked = error instanceof TokenUncheckedError || error instanceof SessionUncheckedError;
       if (!isUnchecked && !(error instanceof TooManyFailuresError)) return unauthorized(headers);
       return { status: isUnchecked ? 503 : 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
     }
@@ -208,7 +209,7 @@ function split(bytes: string): readonly [name: string, password: string] {
  * Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. The registry and the
  * metrics follow the keys under `security`, or those of a listener named `http`, on which deployments may rely.
  */
-function senderOf(request: HttpCaller, listener = 'http'): RequestContext {
+export function senderOf(request: HttpCaller, listener = 'http'): RequestContext {
   const { remote, isEncrypted } = request;
   let { principal = ANONYMOUS } = request;
   let isClosed = false;

@@ -15,6 +15,7 @@ export {
   readBackupRecords,
   renewBackup,
 } from './backups.ts';
+export * from './console-sessions.ts';
 export { consumerGroupDescribe } from './consumer-group-describe.ts';
 export { consumerGroupHeartbeat } from './consumer-group-heartbeat.ts';
 export * from './controller-table.ts';

@@ -1,45 +1,40 @@
 import { useEffect, useState } from 'preact/hooks';
-import { isLoginExpired, logIn, logOut, user } from './session.ts';
-import { Dialog, Field, Form } from './ui/dialog.tsx';
-import { Icon } from './ui/icons.tsx';
+import { loginProblem, showLogin } from '../session.ts';
+import { Dialog, Field, Form } from '../ui/dialog.tsx';
+import { Failure } from '../ui/failure.tsx';
+import { logIn } from './sessions.ts';
+import { beginSingleSignOn, providerName } from './single-sign-on.ts';
 
-/** The login button, or the logout button with the current user's name. */
-export function Login({ isNeeded }: { readonly isNeeded: boolean }) {
-  const [isOpen, setOpen] = useState(isLoginExpired.value);
-  useEffect(() => {
-    if (isNeeded && !user.value) setOpen(true);
-  }, [isNeeded]);
-  return (
-    <>
-      {user.value ? (
-        <button type="button" class="quiet login" onClick={() => void logOut()} title="Log out">
-          <Icon name="leave" />
-          <span>Log out {user.value}</span>
-        </button>
-      ) : (
-        <button type="button" class="quiet login" onClick={() => setOpen(true)} title="Log in">
-          <Icon name="enter" />
-          <span>Log in</span>
-        </button>
-      )}
-      {isOpen && <LoginDialog close={() => setOpen(false)} />}
-    </>
-  );
-}
+// The first page loads all code for logins on demand, as one chunk.
+export { endSession } from './sessions.ts';
+export { finishSingleSignOn } from './single-sign-on.ts';
 
-function LoginDialog({ close }: { readonly close: () => void }) {
+const close = () => showLogin(false);
+
+export function LoginDialog() {
   const [isToken, setToken] = useState(false);
   const [username, setUsername] = useState('');
   const [secret, setSecret] = useState('');
   const [isKept, setKept] = useState(true);
+  const [provider, setProvider] = useState<string | undefined>(undefined);
+  useEffect(() => void providerName().then(setProvider), []);
   const submit = async () => {
     await logIn(isToken ? { token: secret.trim() } : { username, password: secret }, isKept);
     close();
   };
   return (
     <Dialog title="Log in to the cluster" close={close}>
+      {loginProblem.value && (
+        <div class="login-problem">
+          <Failure error={{ message: loginProblem.value }} />
+        </div>
+      )}
+      {provider && (
+        <div class="single-sign-on">
+          <Form submit={() => beginSingleSignOn(isKept)} action={`Continue with ${provider}`} />
+        </div>
+      )}
       <Form submit={submit} action="Log in" isReady={(isToken || username !== '') && secret !== ''}>
-        {isLoginExpired.value && <p>Your login has expired. Log in again to continue.</p>}
         <Field label="Method">
           <select
             value={String(isToken)}

@@ -1,0 +1,137 @@
+/** Turns a login at an OpenID Connect provider into a console session, under the rules of its issuer. */
+
+import * as z from 'zod';
+import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../platform/metrics/silent-meter.ts';
+import type { Logger } from '../../platform/ports.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
+import { textOf } from '../../protocol/scram.ts';
+import { claimOf, claimsOf } from '../../security/claims.ts';
+import { ANONYMOUS, type Principal, principalText } from '../../security/principal.ts';
+import { BEARER } from '../../security/token-client.ts';
+import { type TokenCheck, tokenPrincipal } from '../../security/tokens.ts';
+import type { HttpCall } from '../../transport/http/http-router.ts';
+import { addressOf } from '../../transport/limits/connection-limiter.ts';
+import { FailureLimiter, TooManyFailuresError } from '../apis/auth/failure-limiter.ts';
+import { senderOf } from '../apis/auth/http-access.ts';
+import { storeConsoleSession } from '../apis/console-session-store.ts';
+import type { BrokerContext } from '../apis/context.ts';
+import { BROKER_METRICS } from '../apis/metrics.ts';
+import type { NodeConfig } from '../config.ts';
+import { NODE_LISTENER } from '../listener-config.ts';
+import { Provider, type ProviderLogin, reasonOf } from './provider.ts';
+
+const REQUEST = z.object({
+  redirectUri: z.url({ protocol: /^https?$/ }),
+  verifier: z.string().default(''),
+  query: z.string().default(''),
+});
+const NEEDS_TLS =
+  'single sign-on requires HTTPS. If TLS ends at a proxy, list the proxy in security.trustedProxies, and have it send X-Forwarded-Proto';
+/** The logins of one address wait for each other, so a slow provider must not let them pile up. */
+const WAIT_MS_MAX = 10_000;
+
+export class SingleSignOn {
+  readonly #context: BrokerContext;
+  readonly #issuer: TokenCheck['issuers'][number];
+  readonly #provider: Provider;
+  readonly #logoutUrl: string | undefined;
+  readonly #limiter: FailureLimiter;
+  readonly #logger: Logger;
+
+  constructor({ security, limits }: NodeConfig, context: BrokerContext) {
+    const { clientId, clientSecret, scopes, logoutUrl } = security.console;
+    const { authenticator, clock, logger } = context;
+    const issuer = authenticator.issuers.find(({ name }) => name === security.console.issuer);
+    if (!issuer?.expectedIssuer || !clientId) throw new Error('security.console was not validated');
+    this.#context = context;
+    this.#issuer = issuer;
+    this.#logoutUrl = logoutUrl;
+    this.#provider = new Provider({
+      issuerUrl: issuer.expectedIssuer,
+      clientId,
+      clientSecret,
+      scopes: [...new Set(['openid', scopes, issuer.requiredScope ?? []].flat())],
+      clock,
+    });
+    this.#limiter = new FailureLimiter(clock, limits.loginFailureRatePerAddressMax);
+    this.#logger = boundedLogger(logger, clock);
+  }
+
+  async handle(step: 'begin' | 'finish', call: HttpCall): Promise<[status: number, body: object]> {
+    const { authenticator, image, meter = silentMeter } = this.#context;
+    const { caller } = senderOf(call, NODE_LISTENER);
+    // The response holds the session's password, so the rule for tokens applies.
+    if (!authenticator.offeredTo(caller).includes(BEARER)) return [403, { message: NEEDS_TLS }];
+    const request = requestIn(call.body);
+    if (!request) return [400, { message: 'the body must be a JSON object with a redirectUri' }];
+    const event = { caller, clientId: null, mechanism: 'OIDC' };
+    try {
+      requireLevel(image(), FEATURE_LEVEL.sessions, 'single sign-on requires');
+      if (step === 'begin') return [200, await this.#provider.begin(request.redirectUri)];
+      const principal = await this.#authenticate(request, call.remote);
+      const session = await this.#createSession(principal);
+      caller.identify(principal);
+      authenticator.emit({ ...event, type: 'login', principal: principalText(principal) });
+      return [200, session];
+    } catch (error) {
+      const reason = reasonOf(error);
+      this.#logger.warn(
+        { remote: call.remote, reason, configKey: 'security.console' },
+        'Single sign-on failed',
+      );
+      if (error instanceof TooManyFailuresError) return [429, { message: reason }];
+      if (step === 'begin' || error instanceof KafkaError) return [503, { message: reason }];
+      meter.counter(BROKER_METRICS.failedAuthentications, 'credentials').add();
+      authenticator.emit({ ...event, type: 'loginFailed', reason });
+      return [403, { message: reason }];
+    }
+  }
+
+  #authenticate(request: z.output<typeof REQUEST>, remote: string): Promise<Principal> {
+    const { clock } = this.#context;
+    const deadlineMs = clock.monotonicMs() + WAIT_MS_MAX;
+    return this.#limiter.check(addressOf(remote), async () => {
+      if (clock.monotonicMs() > deadlineMs)
+        throw new KafkaError('REQUEST_TIMED_OUT', 'the provider is responding slowly; try again');
+      return this.#principalOf(await this.#provider.finish(request, request.query));
+    });
+  }
+
+  /** The identity comes from the ID token, because the access token may be opaque or meant for another service. */
+  async #principalOf({ idToken, claims, grantedScopes, userInfo }: ProviderLogin): Promise<Principal> {
+    const { keys, requiredScope, subClaimName, groupsClaimName } = this.#issuer;
+    const { compactVerify } = await import('jose');
+    await compactVerify(idToken, keys);
+    if (requiredScope !== undefined && !grantedScopes.includes(requiredScope))
+      throw new Error(`the provider did not grant the scope ${requiredScope}`);
+    const holder = { ...ANONYMOUS, claims: claimsOf(claims) };
+    const isComplete = [subClaimName, groupsClaimName].every((name) => !name || claimOf(holder, name));
+    const all = isComplete ? claims : { ...(await userInfo()), ...claims };
+    // Amazon Cognito sends the flag as a string.
+    if (subClaimName === 'email' && String(all.email_verified) === 'false')
+      throw new Error('the provider has not verified the email address');
+    try {
+      return tokenPrincipal(this.#issuer, all);
+    } catch (error) {
+      throw new Error(`invalid ID token: ${reasonOf(error)}`);
+    }
+  }
+
+  async #createSession(principal: Principal): Promise<object> {
+    // An earlier end of the user's sessions, which this node has yet to learn of, would end the new one too.
+    await this.#context.catchUp.confirm();
+    const { session, password } = this.#context.authenticator.consoleSessions.issue(principal);
+    await storeConsoleSession(this.#context, { added: session });
+    return { name: principal.name, username: session.username, password, logoutUrl: this.#logoutUrl };
+  }
+}
+
+function requestIn(body: Uint8Array): z.output<typeof REQUEST> | undefined {
+  try {
+    return REQUEST.parse(JSON.parse(textOf(body)));
+  } catch {
+    return undefined;
+  }
+}

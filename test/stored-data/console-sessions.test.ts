@@ -1,0 +1,71 @@
+/** The records of console sessions, which a later release must read as they are, and the limits on them. */
+
+import { expect, test } from 'vitest';
+import {
+  alterConsoleSessions,
+  removeEndedSessions,
+  SESSIONS_MAX,
+  SESSIONS_PER_PRINCIPAL_MAX,
+} from '../../src/cluster/controller/console-sessions.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
+import { isSessionRevoked } from '../../src/security/credentials.ts';
+
+const SESSION = {
+  type: 'ConsoleSession',
+  username: 's',
+  principal: 'User:a',
+  groups: ['g'] as string[],
+  password: { mechanism: 1, id: 2, storedKey: Uint8Array.of(8) },
+  knownEndMs: 3,
+  createdAtMs: 4,
+  expiresAtMs: 5,
+  storedKey: Uint8Array.of(6),
+  serverKey: Uint8Array.of(7),
+} as const;
+const removalOf = (username: string) => ({ type: 'RemoveConsoleSession', username }) as const;
+const STORED = '9292cce199a173a6557365723a6191a167930102c40108030405c40106c4010792cce291a173';
+
+test('the records have a fixed encoding', () => {
+  const records = [SESSION, removalOf('s')];
+  expect(Buffer.from(encodeRecords(records, 24)).toString('hex')).toBe(STORED);
+  expect(decodeRecords(new Uint8Array(Buffer.from(STORED, 'hex')))).toEqual(records);
+});
+
+const imageWith = (length: number, principalOf: (at: number) => string) =>
+  MetadataImage.EMPTY.apply(
+    Array.from({ length }, (_, at) => ({
+      ...SESSION,
+      username: `${at}`,
+      createdAtMs: at,
+      principal: principalOf(at),
+      password: null,
+    })),
+    1,
+  );
+const add = (image: MetadataImage, change = {}) =>
+  alterConsoleSessions(image, { added: { ...SESSION, ...change }, removed: null }).draft.records;
+
+test('at a limit, the oldest session of the largest user makes room, but never the only one of another', () => {
+  expect(add(imageWith(SESSIONS_PER_PRINCIPAL_MAX, () => 'User:a'))).toEqual([removalOf('0'), SESSION]);
+  expect(add(imageWith(SESSIONS_PER_PRINCIPAL_MAX, () => 'User:b'))).toEqual([SESSION]);
+  expect(add(imageWith(SESSIONS_MAX, (at) => `User:${at === 9 ? 7 : at}`))).toEqual([
+    removalOf('7'),
+    SESSION,
+  ]);
+  const full = imageWith(SESSIONS_MAX, (at) => `User:${at}`);
+  expect(add(full, { principal: 'User:5' })[0]).toEqual(removalOf('5'));
+  expect(() => add(full)).toThrow('sessionLifetimeMs');
+  expect(() => add(MetadataImage.EMPTY, { groups: ['g'.repeat(20_000)] })).toThrow('groups exceed');
+});
+
+test('the controller removes a session that has expired or lost its credential', () => {
+  const image = imageWith(1, () => 'User:a');
+  expect(removeEndedSessions(image, 4, isSessionRevoked).records).toEqual([]);
+  expect(removeEndedSessions(image, 5).records).toEqual([removalOf('0')]);
+  const ended = image.apply([{ type: 'SessionEnd', principal: 'User:a', atMs: 4 }], 2);
+  expect(removeEndedSessions(ended, 4, isSessionRevoked).records).toEqual([removalOf('0')]);
+  expect(removeEndedSessions(image.apply([SESSION], 2), 4, isSessionRevoked).records).toEqual([
+    removalOf('s'),
+  ]);
+});
