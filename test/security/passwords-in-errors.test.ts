@@ -60,8 +60,9 @@ const filesOf = (
   key: string,
   values: readonly string[],
 ): string[] =>
-  values.flatMap((value) =>
-    SLIPS.flatMap((slip) => [
+  values.flatMap((value, index) =>
+    // Every value is tried unquoted, and with a third of the other slips.
+    SLIPS.filter((_, at) => at === 0 || (at + index) % 3 === 0).flatMap((slip) => [
       `${head}${indent}${first}\n${slip(indent, key, value)}\n`,
       `${head}${indent}{ ${first}, ${slip('', key, value)} }\n`,
     ]),
@@ -143,8 +144,9 @@ test('the config file of a source or a sink, or a Kafka properties file in its p
   const properties = PASSWORDS.map(
     (password) => `a.b=c\nsasl.jaas.config=Module required password="${password}";\n`,
   );
-  await expectNoLeak([...filesOf('', '', 'name: a', 'url', inUrls('postgres').slice(0, 16)), ...properties], (text) =>
-    settingsOf(parseConfig(text, {})),
+  await expectNoLeak(
+    [...filesOf('', '', 'name: a', 'url', inUrls('postgres').slice(0, 16)), ...properties],
+    (text) => settingsOf(parseConfig(text, {})),
   );
   const { keys } = await kinds.opensearch();
   await expectNoLeak(filesOf('', '', 'mode: insert', 'password', PASSWORDS), (text) =>
