@@ -53,8 +53,8 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     ...DRILL,
     name: 'journal replayed into a compacted segment',
     file: 'src/storage/log/compaction/log-cleaner.ts',
-    replace: 'await this.#writer.releaseJournal();',
-    by: "await this.#context.journal.writeBack(directory.split('/').at(-1) ?? '');",
+    replace: 'await this.#writer.releaseJournal();\n    const aborted',
+    by: "await this.#context.journal.writeBack(directory.split('/').at(-1) ?? '');\n    const aborted",
   },
   {
     ...DRILL,
