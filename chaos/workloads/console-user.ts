@@ -5,6 +5,7 @@ import {
   EndConsoleSession,
   sessionPassword,
 } from '../../src/protocol/messages/console-sessions.ts';
+import { DescribeFreezes } from '../../src/protocol/messages/freeze.ts';
 import { scramCredential } from '../../src/protocol/scram.ts';
 import { type Login, ScramClient } from '../../src/security/scram-client.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
@@ -16,7 +17,7 @@ import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const TIMEOUT_MS = 3000;
 
-/** Gets a console session from one node, and at once logs out at another. No node may take it for a wrong password. */
+/** Gets a console session from one node, uses it at once on all, and logs out. No node may take it for a wrong password. */
 export const consoleUser: WorkloadKind = {
   name: 'console user',
   pausesMs: [1500],
@@ -40,20 +41,29 @@ class ConsoleUser implements Workload {
     const { username, seed, salt, iterations } = created;
     const { serverKey } = scramCredential(nodeDigests, 'sha256', CLIENT.password, salt, iterations);
     const password = sessionPassword(nodeDigests, seed, serverKey);
-    await this.#call({ username, password }, EndConsoleSession).catch((error: Error) => {
+    const { cluster, recorder } = this.#context;
+    const check = (error: Error) => {
       if (error.message.includes('invalid username or password'))
-        this.#context.recorder.unexpected.push(new Error('a valid console session was rejected'));
-    });
+        recorder.unexpected.push(new Error('a valid console session was rejected'));
+    };
+    await Promise.all(
+      cluster.bootstrap.map((url) => this.#call({ username, password }, DescribeFreezes, url).catch(check)),
+    );
+    await this.#call({ username, password }, EndConsoleSession).catch(check);
   }
 
-  #call<Response>(login: Login, api: Api<object, Response>): Promise<Response> {
+  #call<Response>(
+    login: Login,
+    api: Api<object, Response>,
+    url = this.#context.random.pick(this.#context.cluster.bootstrap),
+  ): Promise<Response> {
     const { network: dialer, clock, timers, random } = this.#machine.machine.platform;
     const scram = new ScramClient(login, nodeDigests, random);
     const client = new RpcClient({
       dialer,
       clock,
       timers,
-      url: this.#context.random.pick(this.#context.cluster.bootstrap),
+      url,
       requestTimeoutMs: TIMEOUT_MS,
       clientId: 'console',
       login: saslAuthenticator({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() }),

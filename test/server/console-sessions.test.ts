@@ -1,9 +1,13 @@
 /** Console sessions, as their clients see them. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import type { Odradek } from '../../src/client/node.ts';
 import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
+import { nodeRandom } from '../../src/platform/crypto/random.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import {
   CreateConsoleSession,
@@ -11,7 +15,9 @@ import {
   sessionPassword,
 } from '../../src/protocol/messages/console-sessions.ts';
 import { scramCredential, toBase64 } from '../../src/protocol/scram.ts';
-import { SESSIONS_PER_MINUTE_MAX } from '../../src/server/apis/auth/console-sessions.ts';
+import { Authenticator } from '../../src/server/apis/auth/authenticator.ts';
+import { ConsoleSessions, SESSIONS_PER_MINUTE_MAX } from '../../src/server/apis/auth/console-sessions.ts';
+import { senderOf } from '../../src/server/apis/auth/http-access.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { oauthBearer, originOf, tokenOf } from './http/support.ts';
 import { owner, security } from './support/owner.ts';
@@ -115,4 +121,55 @@ test('an end user gets no session', async () => {
   ]);
   const client = cluster.client({ sasl: { token: () => tokenOf('customer') } });
   await expect(send(client, CreateConsoleSession)).rejects.toThrow('end users');
+});
+
+test('a node rejects a stored session once it has expired, or its issuer is no longer trusted', () => {
+  let image = cluster.node(1).image ?? expect.unreachable();
+  const nodeAt = (wallMs: number, issuer: object = {}) => {
+    const clock = { wallMs: () => wallMs, monotonicMs: () => 0 };
+    const rules = { name: 'staff', expectedAudience: [], scopeClaimName: 'scope', subClaimName: 'sub' };
+    const tokens = { clock, issuers: [{ ...rules, keys: () => new Uint8Array(0), ...issuer }] };
+    return new ConsoleSessions({
+      clock,
+      tokens,
+      random: nodeRandom,
+      image: () => image,
+      consoleSessionLifetimeMs: 1000,
+    });
+  };
+  const { session } = nodeAt(0).issue({ type: 'User@staff', name: 'ada' });
+  image = image.apply([{ type: 'ConsoleSession', ...session }], image.index + 1);
+  const verified = { user: session.username, storedKey: session.storedKey, response: new Uint8Array(0) };
+  expect(nodeAt(999).resolve(verified)).toMatchObject({ principal: { name: 'ada' }, untilMs: 1000 });
+  expect(() => nodeAt(1000).resolve(verified)).toThrow('has expired');
+  for (const issuer of [{ name: 'other' }, { endUsersOnly: true }])
+    expect(() => nodeAt(0, issuer).resolve(verified)).toThrow('no longer trusted');
+});
+
+test('a node that has not seen a session yet catches up, or else has the client retry', async () => {
+  await admin().setPassword('admin', 'secret');
+  let image = cluster.node(1).image ?? expect.unreachable();
+  const { username, password } = await sessionOf('admin');
+  const logIn = (confirmMetadata: () => Promise<void>) => {
+    const ports = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger: silentLogger };
+    const lagging = new Authenticator({
+      ...ports,
+      clusterSecrets: [],
+      connectionsMaxReauthMs: 0,
+      image: () => image,
+      confirmMetadata,
+    });
+    const from = senderOf({ remote: '127.0.0.1:1', isEncrypted: true, headers: {} });
+    lagging.begin(from, 'PLAIN');
+    return lagging.next(from, Buffer.from(`\0${username}\0${password}`)).then(
+      () => from.caller.principal.name,
+      ({ code }) => code,
+    );
+  };
+  expect(await logIn(() => Promise.reject(new Error('no controller')))).toBe('BROKER_NOT_AVAILABLE');
+  const catchUp = async () => {
+    await new Promise(setImmediate);
+    image = cluster.node(1).image ?? image;
+  };
+  expect(await logIn(catchUp)).toBe('admin');
 });

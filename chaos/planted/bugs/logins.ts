@@ -28,8 +28,10 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
     file: 'src/server/apis/auth/authenticator.ts',
     replace: 'if (catchingUp) await catchingUp;',
     by: 'catchingUp?.catch(() => {});',
-    ...COMMON,
-    trips: 'a valid console session was rejected',
+    row: COMMON.row,
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: { file: 'test/server/console-sessions.test.ts', title: 'has not seen a session yet' },
   },
   {
     name: 'nodes known by their names alone',

@@ -31,7 +31,14 @@ const DENIALS = [
 ];
 
 /** The APIs that require no permission, because clients need them to bootstrap and authenticate. */
-const OPEN = ['ApiVersions', 'DescribeCluster', 'SaslAuthenticate', 'SaslHandshake'];
+const OPEN = [
+  'ApiVersions',
+  'DescribeCluster',
+  'SaslAuthenticate',
+  'SaslHandshake',
+  'CreateConsoleSession',
+  'EndConsoleSession',
+];
 /** The messages of a subscription, which the same connection must have opened with Subscribe. */
 const SUBSCRIBED = ['GrantCredit', 'Push', 'Unsubscribe'];
 /** The APIs that filter their response instead of rejecting the request. */

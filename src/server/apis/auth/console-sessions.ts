@@ -9,6 +9,7 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { type AlterConsoleSessions, sessionPassword } from '../../../protocol/messages/console-sessions.ts';
 import { bytesOf, isEqual, type ScramCredential, scramCredential, textOf } from '../../../protocol/scram.ts';
+import { uuidFrom } from '../../../protocol/uuid.ts';
 import { consolePrincipal, lastEndMs } from '../../../security/credentials.ts';
 import { type Authenticated, AuthenticationError } from '../../../security/mechanisms.ts';
 import { type Principal, principalText, typeAt, USER } from '../../../security/principal.ts';
@@ -16,7 +17,7 @@ import type { TokenCheck } from '../../../security/tokens.ts';
 
 export const CONSOLE_SESSION_LIFETIME_MS = 12 * 3_600_000;
 
-const USERNAME = /\$session\$[\da-f]{32}/;
+const USERNAME = /\$session\$[\w-]{22}/;
 /** The first message of SCRAM and of PLAIN begins with the user name. */
 const USERNAME_WITHIN_BYTES = 64;
 /** A random password cannot be guessed, so hashing it slowly gains nothing. */
@@ -67,7 +68,7 @@ export class ConsoleSessions {
     const { random, clock, image, consoleSessionLifetimeMs = CONSOLE_SESSION_LIFETIME_MS } = this.#options;
     requireLevel(image(), FEATURE_LEVEL.sessions, 'console sessions require');
     this.#count(principalText(principal));
-    const username = `$session$${Buffer.from(random.bytes(16)).toString('hex')}`;
+    const username = `$session$${uuidFrom(random.bytes(16))}`;
     const seed = random.bytes(32);
     const password = sessionPassword(nodeDigests, seed, used?.serverKey);
     const keys = scramCredential(nodeDigests, 'sha256', password, bytesOf(username), ITERATIONS);
