@@ -198,7 +198,10 @@ export class ReplicaWatch implements Invariant {
       if (image) this.#safe(image, validEnd, 'below the high watermark');
       if (partition.led) this.#checkMaximalIsr(replica, partition.led, highWatermark);
       // Replicas compact independently, so the `compacted` workload compares such logs instead.
-      const isComparable = !log.config.isCompacted && !member.machine.disk.isRotten;
+      // They also erase single jobs independently, and the checker of queues notices a lost one.
+      const { isCompacted, erasure, queueGroup, holdsDeadLetters } = log.config;
+      const isRewritten = isCompacted || (erasure && (queueGroup !== undefined || holdsDeadLetters));
+      const isComparable = !isRewritten && !member.machine.disk.isRotten;
       if (isComparable && !this.#copies.mayLack(log.name, member.id))
         replica.durable?.readTo(Math.min(validEnd, durableOffsetOf(log)), logStartOffset);
     } else if (!log.failed && (logStartOffset > highWatermark || logEndOffset < highWatermark)) {

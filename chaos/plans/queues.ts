@@ -92,6 +92,8 @@ export const QUEUES = {
   queueFairness: busy('fairQueue'),
   /** Like `queueOrder`, with keys that take turns. */
   queueFairOrder: busy('fairOrderedQueue'),
+  /** Like `queueFailovers`, while an erasure deadline removes the finished jobs between unfinished ones. */
+  queueErasure: withAnyQueue(failovers, { erasure: 2_000 }),
   /** Like `queueFailovers`, with backoffs that move jobs to the delay topic. */
   queueBackoffs: busy('longBackoffQueue'),
   /** Like `queueFailovers`, with long handlers that must run once unless their worker exits. */

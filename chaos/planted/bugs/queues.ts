@@ -143,4 +143,23 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     seedsMax: 20,
     trips: 'enqueued twice',
   },
+  {
+    name: 'single records: erased beyond the cut of a standby',
+    row: 'a forced promotion undoes a redrive',
+    file: 'src/server/copies/copy-eraser.ts',
+    replace: 'if (!removal.isFinal(image)) return REASONS.standby;',
+    by: '',
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: { file: 'test/server/copies/single-records.test.ts', title: 'what a forced promotion brings back' },
+  },
+  {
+    name: 'single records: a whole batch is erased',
+    row: 'a finished job can share its batch with unfinished ones',
+    file: 'src/storage/log/compaction/compactor.ts',
+    replace: '() => !unwanted.has(cursor.offset)',
+    by: '() => false',
+    scenario: 'queueErasure',
+    seedsMax: 20,
+  },
 ];

@@ -2,6 +2,7 @@
 
 import type { ErasureSchedule } from '../../platform/erasure.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
+import { TOPIC_CONFIGS } from './topic-config.ts';
 
 /** Bounds the files of a topic whose retention is far longer than the deadline. */
 const SEGMENTS_PER_RETENTION_MAX = 1000;
@@ -20,7 +21,7 @@ export const isDelayOrStatusTopic = (configs: TopicImage['configs']): boolean =>
  * topics. A value that a user has chosen stays, because consumers may rely on it. The log then reports what is overdue.
  */
 export function erasingConfigOf(
-  { config, configs }: TopicImage,
+  { config, configs, isMirrored }: TopicImage,
   { topicDefaults }: Pick<MetadataImage, 'topicDefaults'>,
   erasure: ErasureSchedule,
 ): ErasingConfig {
@@ -28,8 +29,11 @@ export function erasingConfigOf(
   const isSetByOdradek =
     isDelayOrStatusTopic(configs) ||
     (config.minCompactionLagMs === SOURCE_HISTORY_MS && config.deleteRetentionMs === SOURCE_HISTORY_MS);
+  // A mirror sets `delete.retention.ms` on every copy, even if its source has the default.
+  const isCopiedDefault = (name: string) =>
+    isMirrored && configs.get(name) === TOPIC_CONFIGS.get(name)?.default;
   const limited = (name: string, valueMs: number): number =>
-    !isSetByOdradek && (configs.get(name) ?? topicDefaults.get(name)) !== undefined
+    !isSetByOdradek && !isCopiedDefault(name) && (configs.get(name) ?? topicDefaults.get(name)) !== undefined
       ? valueMs
       : Math.min(valueMs, holdMs);
   // An expired record stays until the newest record of its segment expires.

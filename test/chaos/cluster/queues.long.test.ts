@@ -15,6 +15,10 @@ test('long jobs run once through failovers and connection resets', { timeout: TI
   await simulate('queues', ['--scenario', 'queueLeases', '--seeds', '2']);
 });
 
+test('an erasure deadline loses no unfinished job', { timeout: TIMEOUT_MS }, async () => {
+  await simulate('queues', ['--scenario', 'queueErasure', '--seeds', '2']);
+});
+
 test('tracked jobs keep their statuses while nodes and workers crash', { timeout: TIMEOUT_MS }, async () => {
   const output = await simulate('queues', ['--scenario', 'trackedJobs', '--seeds', '10']);
   expect(TRACKED_JOB_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);

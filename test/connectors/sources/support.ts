@@ -16,7 +16,7 @@ import { endOffsets } from '../../../src/connectors/sources/topic-keys.ts';
 import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
 import { nodeClock } from '../../../src/platform/time/clock.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { type ClusterOptions, startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { Postgres } from '../../counterparts/postgres.ts';
 
 interface Read {
@@ -207,11 +207,11 @@ interface Servers {
 }
 
 /** Runs PostgreSQL and a cluster for the current suite. */
-export function useServers(nodes: 1 | 3 = 1): Servers {
+export function useServers(nodes: 1 | 3 = 1, options: ClusterOptions = {}): Servers {
   let postgres: Postgres;
   let cluster: TestCluster;
   beforeAll(async () => {
-    [postgres, cluster] = await Promise.all([Postgres.start(), startCluster({ nodes })]);
+    [postgres, cluster] = await Promise.all([Postgres.start(), startCluster({ nodes, ...options })]);
   });
   afterAll(() => Promise.all([postgres.stop(), cluster.stop()]));
   return {

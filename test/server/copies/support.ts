@@ -2,7 +2,7 @@ import type { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 
 export const MARKER = 'ADA-LOVELACE';
 export const DEADLINE_MS = 32_000;
-export const ERASING = { erasureDeadlineMs: DEADLINE_MS, limits: { compactionCheckMs: 500 } };
+export const ERASING = { erasureDeadlineMs: DEADLINE_MS };
 
 /** Returns the files of all nodes that have the marker, with the names of topics in place of their ids. */
 export function filesWithMarker({ nodes }: SimCluster): string[] {

@@ -59,6 +59,8 @@ export class Cleaner implements CleanerHost {
   readonly #bytesKept: Counter;
   /** The logs that failed to compact, each with the time of its next attempt. */
   readonly #failed = new Map<PartitionLog, number>();
+  /** The same for the erasure of single records. */
+  readonly #erasureRetryMs = new WeakMap<PartitionLog, number>();
   #dirtyRatioMax = 0;
   #isPaused = false;
   /**
@@ -123,8 +125,9 @@ export class Cleaner implements CleanerHost {
     this.#pause(undefined);
   }
 
-  /** Erases the single records that a higher layer has asked for. That layer repeats a request that fails. */
+  /** Erases the single records that a higher layer has asked for. */
   async #erase(log: PartitionLog, nowWallMs: number): Promise<void> {
+    if (nowWallMs < (this.#erasureRetryMs.get(log) ?? 0)) return;
     const { hasRoom, logger } = this.#options;
     const { name, cleaner } = log;
     const { request } = cleaner.unwanted;
@@ -139,7 +142,7 @@ export class Cleaner implements CleanerHost {
     } catch (error) {
       if (!(isDiskFull(error) || error instanceof KafkaError || error instanceof RecordBatchError))
         throw error;
-      cleaner.unwanted.request = undefined;
+      this.#erasureRetryMs.set(log, nowWallMs + RETRY_MS);
       logger.warn({ name, reason: asError(error).message }, 'Could not erase single records of a log');
     }
   }
