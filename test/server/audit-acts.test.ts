@@ -100,9 +100,15 @@ test('dead letters that are redriven and purged', async () => {
   expect(await logged(() => admin.redriveDeadLetters('dead', first))).toEqual([
     'removeDeadLetters dlq.dead.removed',
   ]);
+  expect(trail('changed').find(({ call }) => call)).toMatchObject({
+    detail: { calls: [{ reason: 'redrive', letters: 1 }] },
+  });
   expect(await logged(() => admin.purgeDeadLetters('dead', 'all'))).toEqual([
     'removeDeadLetters dlq.dead.removed',
   ]);
+  expect(trail('changed').find(({ call }) => call)).toMatchObject({
+    detail: { calls: [{ reason: 'purge', letters: 1 }] },
+  });
 }, 60_000);
 
 test("BullMQ's calls, but not its adding and working", async () => {

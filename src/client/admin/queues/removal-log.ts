@@ -199,8 +199,13 @@ export class RemovalLog {
         topicId: this.#dead.topicId,
         partitions: partitions.map(({ removed }) => removed),
       });
+      // The audit log shows these.
+      const headers = {
+        'odradek.removal': jobs.length > 0 ? 'redrive' : 'purge',
+        'odradek.removal.count': String(count),
+      };
       // The conditional write also protects against a state that was read from a deposed leader.
-      await producer.send({ topic: this.#name, partition: 0, value, expectedEndOffset: end });
+      await producer.send({ topic: this.#name, partition: 0, value, headers, expectedEndOffset: end });
       await producer.sendMany(await notices(await producer.sendMany(jobs)));
       throwIfAborted(calls.signal);
       await producer.commit();
