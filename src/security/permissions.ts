@@ -14,7 +14,15 @@ import {
   WILDCARD,
 } from '../protocol/access.ts';
 import { hasKeys, type KeyScope, NO_KEYS, type ScopeProblem, type ScopeRules, scopeOf } from './key-scope.ts';
-import { type Principal, principalText, sharesKeysOfUsers, USER, wildcardsOf } from './principal.ts';
+import {
+  DEFAULT_ISSUER,
+  type Principal,
+  principalText,
+  sharesKeysOfUsers,
+  typeAt,
+  USER,
+  wildcardsOf,
+} from './principal.ts';
 import { escapedTwice, fromJavaSpelling } from './subject-names.ts';
 
 /** The principal and host of a request, which ACLs are matched against. */
@@ -131,6 +139,8 @@ function obtain<Key, Value>(map: Map<Key, Value>, key: Key, create: () => Value)
 interface Identities {
   readonly isSuperUser: boolean;
   readonly grantees: readonly string[];
+  /** Without the edition, a user of `security.oauthBearer` is `User:NAME`. Adopting it must not lift a DENY entry. */
+  readonly formerGrantees: readonly string[];
 }
 
 export class Permissions {
@@ -199,7 +209,7 @@ export class Permissions {
    * restriction. DENY takes precedence over ALLOW.
    */
   keyScope(sender: Sender, operation: Operation, resource: Resource, name: string): KeyScope | undefined {
-    const { isSuperUser, grantees } = this.#identitiesOf(sender);
+    const { isSuperUser, grantees, formerGrantees } = this.#identitiesOf(sender);
     if (isSuperUser) return undefined;
     const { isEndUser = false } = sender.principal;
     const covering = this.#entriesOf(resource).covering(name);
@@ -210,6 +220,7 @@ export class Permissions {
         : NO_KEYS;
     let [allowed, denied] = [0, 0];
     for (const grants of covering) {
+      for (const grantee of formerGrantees) denied |= grants.get(grantee)?.denied ?? 0;
       for (const grantee of grantees) {
         const grant = grants.get(grantee);
         allowed |= grant?.allowed ?? 0;
@@ -231,10 +242,12 @@ export class Permissions {
 
   /** Returns whether a DENY entry applies, so that no ALLOW entry would help. */
   isForbidden(sender: Sender, operation: Operation, resource: Resource, name: string): boolean {
-    const { grantees } = this.#identitiesOf(sender);
+    const { grantees, formerGrantees } = this.#identitiesOf(sender);
     return this.#entriesOf(resource)
       .covering(name)
-      .some((grants) => grantees.some((each) => (grants.get(each)?.denied ?? 0) & denying(operation)));
+      .some((grants) =>
+        [...grantees, ...formerGrantees].some((each) => (grants.get(each)?.denied ?? 0) & denying(operation)),
+      );
   }
 
   #scopeOf(principal: Principal, topic: string, byKey: readonly KeyGrant[], wanted: number): KeyScope {
@@ -288,6 +301,10 @@ export class Permissions {
     const names = [...spellings, ...(principal.groups ?? [])];
     const identities = {
       host,
+      formerGrantees:
+        principal.type === typeAt(USER, DEFAULT_ISSUER)
+          ? [host, WILDCARD].map((each) => granteeOf(fromJavaSpelling(`${USER}:${principal.name}`), each))
+          : [],
       isSuperUser: !principal.isEndUser && names.some((each) => this.#superUsers.has(each)),
       grantees: [...names, ...wildcardsOf(principal)].flatMap((each) => [
         granteeOf(each, host),

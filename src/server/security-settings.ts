@@ -3,7 +3,7 @@ import { editionAdvice } from '../platform/editions.ts';
 import type { Logger, Platform, Random } from '../platform/ports.ts';
 import { isLoopback } from '../platform/text/address.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
-import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principal.ts';
+import { CLUSTER_SECRET, DEFAULT_ISSUER, NODE, type Principal, USER } from '../security/principal.ts';
 import { ScramClient } from '../security/scram-client.ts';
 import { escapedTwice } from '../security/subject-names.ts';
 import type { TokenCheck } from '../security/tokens.ts';
@@ -133,6 +133,11 @@ export const isolatedSessionMsOf = ({ edition, security, limits }: NodeConfig): 
   security.isolatedSessionMsMax ?? (edition === undefined ? 0 : Math.max(3000, 3 * limits.electionTimeoutMs));
 
 export function warnOfSharedNames(config: NodeConfig, logger: Logger): void {
+  if (config.security.acls && issuersOf(config).some(({ name }) => name === DEFAULT_ISSUER))
+    logger.info(
+      { configKey: 'security.oauthBearer' },
+      'ACLs and security.superUsers must name the user of a token as User@oauth:NAME',
+    );
   if (config.security.acls && issuersOf(config).some(({ name }) => name === undefined))
     logger.warn(
       { configKey: 'security.oauthBearer', advice: editionAdvice('security.issuers instead') },

@@ -158,6 +158,8 @@ test.each([undefined, 2027])('security.oauthBearer with the edition %s', async (
   const { admin, write, messages } = await start({ edition, security: { oauthBearer } });
   await admin.createAcls([{ ...WRITE, principal: 'User:*', keys: '{sub}' }]);
   expect(await write(tokenOf('ann'), 'ann')).toBe(200);
+  await admin.createAcls([{ ...WRITE, principal: 'User:ann', permission: 'deny' }]);
+  expect(await write(tokenOf('ann'), 'ann')).toBe(403);
   expect(await write(tokenOf('admin'))).toBe(edition ? 403 : 200);
   expect(messages().includes('A token can name any user, including a super user')).toBe(!edition);
 });

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { entriesOf } from '../../src/client/admin/roles.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { AlterUserScramCredentials } from '../../src/protocol/messages/alter-user-scram-credentials.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
+import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
 import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
@@ -19,7 +19,7 @@ import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const basic = (password: string) => ({ authorization: `Basic ${btoa(`admin:${password}`)}` });
 const isServed = (raw: RawClient) =>
-  raw.call(ListGroups, { statesFilter: [], typesFilter: [] }).then(
+  raw.call(DescribeUserScramCredentials, { users: null }).then(
     ({ errorCode }) => errorCode === 0,
     () => false,
   );

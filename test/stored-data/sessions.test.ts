@@ -1,0 +1,65 @@
+/** The records of password rotations and ended sessions. A later release must read them as they are. */
+
+import { expect, test } from 'vitest';
+import { Draft } from '../../src/cluster/controller/draft.ts';
+import { endSessions } from '../../src/cluster/controller/session-ends.ts';
+import { followUser } from '../../src/cluster/controller/standbys/access.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { decodeRecords, encodeRecords, type RecordOf } from '../../src/cluster/metadata/records.ts';
+import {
+  credentialsOf,
+  passwordsOf,
+  scramCredentials,
+} from '../../src/cluster/metadata/sections/scram-credentials.ts';
+import { sessionEnds } from '../../src/cluster/metadata/sections/session-ends.ts';
+
+const keys = (byte: number) => ({ storedKey: Uint8Array.of(byte), serverKey: Uint8Array.of(byte + 1) });
+const USER = {
+  type: 'ScramCredential',
+  user: 'a',
+  mechanism: 1,
+  salt: Uint8Array.of(1),
+  iterations: 4096,
+} as const;
+const ROTATING = { ...USER, ...keys(2), passwordId: 7, previous: { ...keys(4), passwordId: 6 } };
+const END = { type: 'SessionEnd', principal: 'User:a', atMs: 8 } as const;
+const RECORDS = [ROTATING, END, { type: 'RemoveSessionEnd', principal: 'User:b' }] as const;
+const STORED =
+  '93922098a16101c40101cd1000c40102c401030793c40104c401050692ccdc92a6557365723a610892ccdd91a6557365723a62';
+const EMPTY = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: 24 }], 1);
+
+test('the records have a fixed encoding, and are part of a snapshot', () => {
+  expect(Buffer.from(encodeRecords(RECORDS, 24)).toString('hex')).toBe(STORED);
+  const image = EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(STORED, 'hex'))), 2);
+  expect([...scramCredentials.recordsOf(image), ...sessionEnds.recordsOf(image)]).toEqual([ROTATING, END]);
+});
+
+test('a standby follows a rotation, and keeps the id of each password', () => {
+  let image = EMPTY;
+  const follow = (record: RecordOf<'ScramCredential'>) => {
+    const draft = new Draft(image);
+    followUser(draft, record, { isRemoved: false, isOwn: false, isKept: () => false });
+    image = image.apply(draft.records, image.index + 1);
+    return credentialsOf(image, 'a')
+      .flatMap(passwordsOf)
+      .map(({ passwordId }) => passwordId);
+  };
+  expect([{ ...USER, ...keys(4) }, ROTATING, { ...USER, ...keys(2) }].map(follow)).toEqual([
+    [2],
+    [3, 2],
+    [3],
+  ]);
+});
+
+test('ends are bounded, and their times increase despite the clock', () => {
+  const full = EMPTY.apply(
+    Array.from({ length: 10_000 }, (_, at) => ({ ...END, principal: `User:${at}`, atMs: at + 1 })),
+    2,
+  );
+  expect(() => endSessions(full, 'User:new', 20_000)).toThrow('User@ISSUER:*');
+  expect(endSessions(full, 'User:*', 5).draft.records).toMatchObject([{ atMs: 10_001 }]);
+  expect(endSessions(full, 'User:new', 31 * 86_400_000).draft.records).toMatchObject([
+    { principal: 'User:0' },
+    { principal: 'User:new' },
+  ]);
+});
