@@ -4,8 +4,8 @@ import type { Admin, ClusterDescription, Odradek, OdradekOptions, TopicDescripti
 import { withEdition } from '../platform/editions.ts';
 import type { CloseReason } from '../platform/ports.ts';
 import { CONNECTOR_SOFTWARE_NAME } from '../protocol/messages/api-versions.ts';
-import { CLUSTER_SECRET } from '../security/principal.ts';
 import { CLUSTER_COMMAND } from './cluster-command.ts';
+import { credentialsAdvice, credentialsOf } from './credentials.ts';
 import { BOOTSTRAP_ENV, commandEdition, ONE_ADDRESS_ENV } from './options.ts';
 import { UsageError } from './run.ts';
 
@@ -85,17 +85,6 @@ async function mustAuthenticate(client: Odradek): Promise<boolean> {
   }
 }
 
-/**
- * Reads credentials from the environment: a user and password, or the cluster secret. They are not options,
- * because other local users can read a command line.
- */
-function credentialsOf(env: NodeJS.ProcessEnv): Pick<OdradekOptions, 'sasl'> {
-  const { ODRADEK_USER: username, ODRADEK_PASSWORD: password = '' } = env;
-  if (username) return { sasl: { username, password } };
-  const secret = env.ODRADEK_SECURITY_CLUSTER_SECRET;
-  return secret ? { sasl: { username: CLIENT_ID, password: secret, mechanism: CLUSTER_SECRET } } : {};
-}
-
 const sourceOf = (bootstrap: string): string =>
   bootstrap === process.env[BOOTSTRAP_ENV] ? BOOTSTRAP_ENV : '--bootstrap';
 
@@ -113,17 +102,10 @@ export function connectionProblem(error: unknown, bootstrap: string): string {
   for (let cause = error; cause instanceof Error; cause = cause.cause) {
     const { code, reason: closed } = cause as { code?: string; reason?: CloseReason };
     if (closed?.advice) return `the TLS handshake with ${bootstrap} failed${reason}. ${closed.advice}`;
-    if (code === 'SASL_AUTHENTICATION_FAILED')
+    if (code === 'SASL_AUTHENTICATION_FAILED' || code === 'UNSUPPORTED_SASL_MECHANISM')
       return `cannot authenticate at ${bootstrap}${reason}; ${credentialsAdvice(process.env)}`;
   }
   return `${NO_RESPONSE} ${bootstrap}${reason}; check that the cluster is running ("${CLUSTER_COMMAND} status") and that ${sourceOf(bootstrap)} is correct`;
-}
-
-function credentialsAdvice(env: NodeJS.ProcessEnv): string {
-  if (env.ODRADEK_USER)
-    return env.ODRADEK_PASSWORD ? 'check ODRADEK_USER and ODRADEK_PASSWORD' : 'set ODRADEK_PASSWORD';
-  const secret = env.ODRADEK_SECURITY_CLUSTER_SECRET ? 'check ODRADEK_SECURITY_CLUSTER_SECRET, or ' : '';
-  return `${secret}set ODRADEK_USER and ODRADEK_PASSWORD`;
 }
 
 /** Describes a topic that has just been created. The node that responds may not have learned of it yet. */

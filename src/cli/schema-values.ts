@@ -1,7 +1,9 @@
 /** Connects the commands to the cluster's schema registry. */
 
 import type { JsonContext } from '../client/json-options.ts';
+import { registryTokens } from '../schemas/serdes/registry-tokens.ts';
 import type { TypedSchemas } from '../schemas/serdes/typed.ts';
+import { tokenReader } from './credentials.ts';
 
 /** Returns the registry URLs of the bootstrap nodes, with the credentials from the environment. */
 export function registryUrl(bootstrap: string): string {
@@ -13,7 +15,10 @@ export function registryUrl(bootstrap: string): string {
       .replace(/^ws(s?):\/\//, `http$1://${login}`)
       .replace(/\/$/, ''),
   );
-  return urls.map((url) => `${url}/registry`).join(',');
+  const registry = urls.map((url) => `${url}/registry`).join(',');
+  const token = user ? undefined : tokenReader(process.env);
+  if (token) registryTokens.set(registry, token);
+  return registry;
 }
 
 /**

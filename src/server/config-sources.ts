@@ -30,6 +30,8 @@ const FOREIGN_ENV: ReadonlySet<string> = new Set([
     'ONE_ADDRESS',
     'USER',
     'PASSWORD',
+    'TOKEN',
+    'TOKEN_FILE',
     'SUPERVISED',
     'LOCAL_NODES',
     'STOP_FILE',

@@ -59,7 +59,14 @@ export class ClusterSecurity {
     if (existsSync(this.#clientEnv)) return;
     // Create the user by running the CLI in a child process. The client must trust the cluster's self-signed
     // certificate through NODE_EXTRA_CA_CERTS, which Node.js reads only at process startup.
-    const env = { ...process.env, ...this.env, ODRADEK_USER: '', NODE_EXTRA_CA_CERTS: this.certFile };
+    const env = {
+      ...process.env,
+      ...this.env,
+      ODRADEK_USER: '',
+      ODRADEK_TOKEN: '',
+      ODRADEK_TOKEN_FILE: '',
+      NODE_EXTRA_CA_CERTS: this.certFile,
+    };
     const command = [join(packageRoot, 'bin/odradek'), 'users', 'set', ADMIN, '--password-stdin'];
     const { status, stderr } = spawnSync(process.execPath, [...command, '--bootstrap', bootstrap], {
       env,

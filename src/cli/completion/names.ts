@@ -1,4 +1,5 @@
 import type { Admin } from '../../client/node.ts';
+import { credentialsOf } from '../credentials.ts';
 
 /** The timeout for fetching names to complete. It is short because the user is waiting after pressing Tab. */
 const TIMEOUT_MS = 1200;
@@ -41,7 +42,12 @@ export async function namesOf(kind: NameKind, bootstrap: string): Promise<string
   const { Odradek } = await import('../../client/node.ts');
   let client: InstanceType<typeof Odradek> | undefined;
   try {
-    client = new Odradek({ bootstrap, clientId: 'odradek-completion', connectTimeoutMs: TIMEOUT_MS });
+    client = new Odradek({
+      bootstrap,
+      clientId: 'odradek-completion',
+      connectTimeoutMs: TIMEOUT_MS,
+      ...credentialsOf(process.env),
+    });
     return await list(client.admin({ timeoutMs: TIMEOUT_MS }), kind);
   } catch {
     return [];

@@ -7,6 +7,7 @@ import { backoffMs } from '../../platform/time/retry.ts';
 import { bytesOf, toBase64 } from '../../protocol/scram.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from '../registry/cluster-header.ts';
 import { PORTABLE_TIME, type RegistrySession } from './registry-session.ts';
+import { registryTokens } from './registry-tokens.ts';
 
 /** Thrown when the schema registry rejects a request or cannot be reached. */
 export class SchemaRegistryError extends Error {
@@ -154,13 +155,14 @@ export class RegistryHttp {
   }
 
   async #credentials(signal: AbortSignal | undefined): Promise<{ authorization?: string }> {
-    if (this.#username === '') return {};
-    const given = this.#password;
+    const token = registryTokens.get(this.#options.url);
+    if (this.#username === '' && !token) return {};
+    const given = token ?? this.#password;
     if (typeof given !== 'function') return { authorization: basic(this.#username, given) };
     try {
       const password = await limited({ signal, timeoutMs: TIMEOUT_MS }, async () => given());
       if (typeof password !== 'string') throw new TypeError('it must return a string');
-      return { authorization: basic(this.#username, password) };
+      return { authorization: token ? `Bearer ${password}` : basic(this.#username, password) };
     } catch (cause) {
       throw outage('the password function of the schema registry failed', cause);
     }
