@@ -15,9 +15,10 @@ const ROOMS_OF = new Map([['ada', ['workshop']], ['bob', ['workshop']], ['cem', 
 const USERS = [...ROOMS_OF.keys()];
 const NEXT_STATE = new Map([['ordered', 'packed'], ['packed', 'shipped'], ['shipped', 'delivered']]);
 const bundles = new URL('../browser/', import.meta.resolve('odradek'));
-const secret = randomBytes(32).toString('hex');
+const [secret, clusterSecret] = [randomBytes(32).toString('hex'), randomBytes(32).toString('hex')];
+const issuers = { customers: { secret, expectedAudience: ['odradek'], endUsersOnly: true } };
 const tokenOf = (sub) =>
-  new SignJWT({ sub, rooms: ROOMS_OF.get(sub), aud: 'odradek' }).setProtectedHeader({ alg: 'HS256' }).setExpirationTime('10m').sign(Buffer.from(secret));
+  new SignJWT({ sub, rooms: ROOMS_OF.get(sub), aud: 'odradek' }).setProtectedHeader({ alg: 'HS256' }).setIssuedAt().setExpirationTime('10m').sign(Buffer.from(secret));
 
 const web = createServer().listen(0, '127.0.0.1');
 await once(web, 'listening');
@@ -28,15 +29,15 @@ const cluster = await startCluster({
   nodes: 3,
   config: {
     allowedOrigins: [origin],
-    security: { acls: true, superUsers: ['User:backend'], clusterSecret: randomBytes(32).toString('hex'), oauthBearer: { secret, expectedAudience: ['odradek'] } },
+    security: { acls: true, superUsers: ['User:backend'], clusterSecret, issuers },
   },
 });
-const backend = cluster.client({ sasl: { token: () => tokenOf('backend') } });
+const backend = cluster.client({ sasl: { username: 'backend', password: clusterSecret, mechanism: 'ODRADEK-CLUSTER-SECRET' } }); // In production, create a user.
 const indexed = { 'key.index.enable': 'true' };
 await backend.admin().createTopic({ name: 'orders', partitions: 3, configs: { ...indexed, 'cleanup.policy': 'compact' } });
 await backend.admin().createTopic({ name: 'chat', partitions: 3, configs: indexed });
 // These rules serve all users and all rooms.
-const allow = (operation, name, keys) => ({ permission: 'allow', principal: 'User:*', resource: 'topic', operation, name, keys });
+const allow = (operation, name, keys) => ({ permission: 'allow', principal: 'User@customers:*', resource: 'topic', operation, name, keys });
 await backend.admin().createAcls([
   allow('read', 'orders', '{sub}/*'),
   allow('write', 'orders', '{sub}/*'),

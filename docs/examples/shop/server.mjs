@@ -50,11 +50,12 @@ const web = createServer().listen(0, '127.0.0.1');
 await once(web, 'listening');
 const origin = `http://127.0.0.1:${web.address().port}`;
 const [secret, clusterSecret] = [randomBytes(32).toString('hex'), randomBytes(32).toString('hex')];
+const issuers = { customers: { secret, expectedAudience: ['odradek'], endUsersOnly: true } };
 const tokenOf = (sub) =>
-  new SignJWT({ sub, aud: 'odradek' }).setProtectedHeader({ alg: 'HS256' }).setExpirationTime('10m').sign(Buffer.from(secret));
-const security = { acls: true, superUsers: ['User:backend'], clusterSecret, oauthBearer: { secret, expectedAudience: ['odradek'] } };
+  new SignJWT({ sub, aud: 'odradek' }).setProtectedHeader({ alg: 'HS256' }).setIssuedAt().setExpirationTime('10m').sign(Buffer.from(secret));
+const security = { acls: true, superUsers: ['User:backend'], clusterSecret, issuers };
 const cluster = await startCluster({ edition: 2027, config: { allowedOrigins: [origin], security } });
-const client = cluster.client({ sasl: { token: () => tokenOf('backend') } });
+const client = cluster.client({ sasl: { username: 'backend', password: clusterSecret, mechanism: 'ODRADEK-CLUSTER-SECRET' } }); // In production, create a user.
 
 // The key of an order starts with its customer, so one ACL shows all users their own orders.
 const config = {
@@ -67,7 +68,7 @@ const config = {
 };
 await removeSource(config); // The cluster is temporary, so a slot from an earlier run is of no use.
 const running = await source(client, config);
-const readable = (name, keys) => ({ permission: 'allow', principal: 'User:*', resource: 'topic', operation: 'read', name, keys });
+const readable = (name, keys) => ({ permission: 'allow', principal: 'User@customers:*', resource: 'topic', operation: 'read', name, keys });
 await client.admin().createAcls([
   readable('orders', '{sub}/*'),
   readable('balances', '{sub}'),
