@@ -396,6 +396,31 @@ export const RACES = {
   logins: aPlan(fc.array(quickKill(anyNode), { minLength: 2, maxLength: 4, size: 'max' })).map(
     (plan): Plan => ({ ...plan, forMs: 20_000, pausesMs: { producers: 500 }, hasLogins: true }),
   ),
+  /** Users are removed while nodes restart, or are cut off from the others but not from their clients. */
+  removedUsers: aPlan(
+    rounds(
+      fc.tuple(
+        aStep(
+          [1000, 8000],
+          [500, 14_000],
+          fc.record({
+            kind: kind('isolate'),
+            target: anyNode,
+            direction: fc.constantFrom('both', 'in', 'out'),
+          }),
+        ),
+        quickKill(anyNode),
+      ),
+      THREE_ROUNDS,
+    ),
+  ).map(
+    (plan): Plan => ({
+      ...plan,
+      forMs: 30_000,
+      pausesMs: { producers: 500, removedUsers: 200 },
+      hasLogins: true,
+    }),
+  ),
   /** The controller dies while a node that lost its disk is still being sent a snapshot. */
   installs: aPlan(
     rounds(

@@ -23,6 +23,7 @@ import { mixedLimits } from './mixed-limits.ts';
 import { noEviction, progress } from './progress.ts';
 import { FAIR_QUEUE_WORKLOADS, QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
+import { removedUsers } from './removed-users.ts';
 import { replacements } from './replacements.ts';
 import { staleMembers } from './stale-member.ts';
 import { commitTimes } from './streams/commit-times.ts';
@@ -150,7 +151,7 @@ export class Workloads {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
     const ofLogins = sasl ? [intruder, consoleUser] : [];
-    for (const kind of [...WORKLOAD_KINDS, ...ofLogins]) {
+    for (const kind of [...WORKLOAD_KINDS, ...ofLogins, removedUsers]) {
       const { name, start } = kind;
       const pauseMs = (ofLogins.includes(kind) ? kind.pausesMs[0] : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;

@@ -7,6 +7,8 @@ const COMMON = {
   trips: 'an unauthenticated client was served',
 } as const;
 
+const SESSIONS = { ...COMMON, scenario: 'removedUsers', trips: 'a removed user was served' } as const;
+
 /** Bugs in authentication. */
 export const LOGIN_BUGS: readonly PlantedBug[] = [
   {
@@ -39,5 +41,19 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
     replace: 'if (!hasNodeCredentials || acceptUnprovenNodes) return isPeer(from);',
     by: 'return true;',
     ...COMMON,
+  },
+  {
+    name: 'sessions outlive their user',
+    file: 'src/server/apis/auth/sessions.ts',
+    replace: 'if (!hasSameCredentials(before, after))',
+    by: 'if (false)',
+    ...SESSIONS,
+  },
+  {
+    name: 'sessions kept by an isolated node',
+    file: 'src/server/isolation-watch.ts',
+    replace: 'onChange(isIsolated);',
+    by: 'onChange(false);',
+    ...SESSIONS,
   },
 ];

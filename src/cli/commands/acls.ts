@@ -64,7 +64,7 @@ export function aclsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
             )
             .example(
               example(
-                "$0 acls allow 'User:*' read --topic notifications --keys '{sub}'",
+                "$0 acls allow 'User@customers:*' read --topic notifications --keys '{sub}'",
                 'Allow each user to read their own records',
               ),
             ),
