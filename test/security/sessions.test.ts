@@ -1,9 +1,14 @@
 /** A session ends with its credential, on every protocol. */
 
 import { pbkdf2Sync } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { makeCertificate } from '../../src/cli/cluster/certificates.ts';
 import { entriesOf } from '../../src/client/admin/roles.ts';
+import { Odradek } from '../../src/client/node.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { AlterUserScramCredentials } from '../../src/protocol/messages/alter-user-scram-credentials.ts';
 import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
@@ -237,4 +242,22 @@ test('a node without a quorum ends sessions, can be diagnosed, and serves again 
     .describeCluster();
   await cluster.node(2).start();
   await expect.poll(async () => isServed(await login('first')), { timeout: 15_000 }).toBe(true);
+});
+
+test('an operator lists and ends the session of a certificate', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-sessions-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const { certFile, keyFile } = makeCertificate(directory);
+  const tls = { certFile, keyFile, caFile: certFile, clientCertificates: 'requested' } as const;
+  await using cluster = await startCluster({ config: { security: { tls } } });
+  const [cert, key] = [readFileSync(certFile), readFileSync(keyFile)];
+  const raw = await RawClient.open(cluster.node(1).url.replace('ws:', 'wss:'), { ca: cert, cert, key });
+  await using client = new Odradek({ bootstrap: raw.socket.url, tls: { ca: cert } });
+  const admin = client.admin();
+  const principal = 'User:CN=odradek,O=Odradek';
+  expect((await admin.listSessions()).sessions).toContainEqual(
+    expect.objectContaining({ principal, mechanism: 'SSL' }),
+  );
+  await admin.endSessions(principal);
+  expect(await raw.closed).toContain('an operator ended');
 });
