@@ -116,6 +116,8 @@ export const QUEUES = {
   jobModelNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
   /** Like `queueFailovers`, with claimable jobs and their flows across queues. */
   claimableJobs: failovers.map((plan): Plan => ({ ...plan, pausesMs: { claimableJobs: 100 } })),
+  /** Like `claimableJobs`, but the nodes carry the flows, because their caller may only add. */
+  addedJobs: failovers.map((plan): Plan => ({ ...plan, hasLogins: true, pausesMs: { addedJobs: 100 } })),
   /** Plain, tracked and claimable jobs share the limits of their queues. */
   mixedLimits: fc
     .oneof(failovers, badNetwork)

@@ -3,6 +3,7 @@
  * their locks, and follows the events. `checker/claimable-jobs.ts` judges the result.
  */
 
+import { grantRole } from '../../src/client/admin/role-changes.ts';
 import '../../src/client/admin/queues/queues.ts';
 import '../../src/client/queue/engine.ts';
 import type { TransactionalProducer } from '../../src/client/producer/transactional-producer.ts';
@@ -28,6 +29,7 @@ import { persist, tolerate } from './queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const QUEUES = ['claims-a', 'claims-b'];
+const ADDER = { username: 'adder', password: 'of the web server' };
 const ADDING_MAX = 10;
 const SLOTS = 3;
 const JOB_MS = 50;
@@ -51,12 +53,20 @@ export const claimableJobs: WorkloadKind = {
   start: (context) => new ClaimableJobs(context),
 };
 
+/** Its jobs come from a user with the role `adder`, for whom the nodes carry flows. It requires authentication. */
+export const addedJobs: WorkloadKind = {
+  name: 'addedJobs',
+  pausesMs: [],
+  start: (context) => new ClaimableJobs(context, true),
+};
+
 class ClaimableJobs implements Workload {
   readonly killable: readonly { crash(): void }[];
   readonly #context: WorkloadContext;
   readonly #machine: ClientMachine;
   readonly #client: ReturnType<ClientMachine['client']>;
   readonly #session: (queue: string) => ClaimSession;
+  readonly #adder: Promise<Map<string, ClaimSession>> | undefined;
   readonly #jobs = new Map<string, ClaimHistory>();
   /** The jobs that a worker has tried to complete. */
   readonly #done = new Set<ClaimHistory>();
@@ -67,7 +77,7 @@ class ClaimableJobs implements Workload {
   #isStopped = false;
   #unfinished = ['the claimable jobs are not counted yet'];
 
-  constructor(context: WorkloadContext) {
+  constructor(context: WorkloadContext, hasAdder = false) {
     const machine = context.machine('claims-app');
     const open = this.#connect(machine);
     const sessions = new Map(QUEUES.map((queue) => [queue, open(queue)]));
@@ -76,6 +86,7 @@ class ClaimableJobs implements Workload {
     this.#machine = machine;
     this.#client = machine.client();
     this.#session = (queue) => sessions.get(queue) as ClaimSession;
+    this.#adder = hasAdder ? this.#connectAdder() : undefined;
     this.killable = workers.map((worker) => ({ crash: () => this.#crash(worker) }));
     for (const worker of workers) this.#work(worker);
     for (const queue of QUEUES) this.#forever(machine, () => this.#follow(queue));
@@ -106,10 +117,20 @@ class ClaimableJobs implements Workload {
   }
 
   /** Returns a function that opens sessions on a new client. */
-  #connect(machine: ClientMachine): (queue: string) => ClaimSession {
-    const client = ClaimClient.of(machine.client().internalCluster());
+  #connect(machine: ClientMachine, user?: typeof ADDER): (queue: string) => ClaimSession {
+    const client = ClaimClient.of(machine.client(user).internalCluster());
     client.replicationFactor = 3;
     return (queue) => client.session(queue, { timeoutMs: CALL_TIMEOUT_MS, onError: tolerate });
+  }
+
+  async #connectAdder(): Promise<Map<string, ClaimSession>> {
+    await persist(this.#machine, async () => {
+      for (const name of QUEUES)
+        await grantRole(this.#client.internalCluster(), `User:${ADDER.username}`, { role: 'adder', name });
+      await this.#client.admin().setPassword(ADDER.username, ADDER.password);
+    });
+    const open = this.#connect(this.#machine, ADDER);
+    return new Map(QUEUES.map((queue) => [queue, open(queue)]));
   }
 
   /** Repeats a step for as long as the process lives. */
@@ -159,7 +180,8 @@ class ClaimableJobs implements Workload {
     const root = this.#newJob(jobs, 2);
     if (jobs.length === 1 && this.#jobs.size % 4 === 0)
       return await this.#addInTransaction(root, jobs[0] as NewJob);
-    const { results } = await this.#session(root.queue).add({ jobs });
+    const session = (this.#adder && (await this.#adder).get(root.queue)) ?? this.#session(root.queue);
+    const { results } = await session.add({ jobs });
     root.id = results[0] as string;
     for (const { name } of jobs) (this.#jobs.get(name) as ClaimHistory).isAcknowledged = true;
     this.#trace(`added ${jobs.map(({ name }) => name)} as ${root.id}`);

@@ -6,7 +6,7 @@ import { Prng } from '../sim/prng.ts';
 import type { SimWorld } from '../sim/world.ts';
 import { backups } from './backups/index.ts';
 import { restores } from './backups/restores.ts';
-import { claimableJobs } from './claimable-jobs.ts';
+import { addedJobs, claimableJobs } from './claimable-jobs.ts';
 import { ClientMachine } from './client-machine.ts';
 import { consoleUser } from './console-user.ts';
 import { journalDrill } from './drills/journal-drill.ts';
@@ -65,6 +65,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   progress,
   noEviction,
   claimableJobs,
+  addedJobs,
   jobStores,
   jobModelSteps,
   mixedLimits,

@@ -1,4 +1,5 @@
 import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/protocol/access.ts';
+import { apiActionOf } from '../../src/protocol/actions.ts';
 import * as apis from '../../src/server/apis/handlers/index.ts';
 import { markdownTable } from './markdown.ts';
 
@@ -18,9 +19,15 @@ export function accessTable(): string {
     .sort((left, right) => (left.name < right.name ? -1 : 1));
   const rows = served.map(({ name, access }) => [
     name,
+    actionOf(name),
     access === 'everybody' ? 'nothing' : [...new Set(access.map(permissionOf))].join('; '),
   ]);
-  return markdownTable(['API', 'required permissions'], rows);
+  return markdownTable(['API', 'action', 'required permissions'], rows);
+}
+
+function actionOf(name: string): string {
+  const { action, role } = apiActionOf({ name });
+  return role ? `${action} (\`${role}\`)` : action;
 }
 
 const REFERENCES: Record<ConfigReference, string> = {

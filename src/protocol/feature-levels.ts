@@ -132,6 +132,8 @@ export const FEATURE_LEVEL = {
   allJobs: 23, // An older owner cannot remove a single job, and would drop the time at which a job became ready.
   /** A transaction, such as that of an outbox, adds claimable jobs and gets receipts for tracked ones. */
   committedJobs: 23, // An older leader would discard such a job.
+  /** Roles are metadata records, and some permit only one action. */
+  roles: 24,
   /** The cluster-wide configs `default.replication.factor` and `dead.broker.replacement.ms`. */
   scaling: 24, // An older controller would ignore them.
   /** Passwords have ids and can be rotated, and an operator can end sessions. */

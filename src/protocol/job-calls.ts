@@ -115,6 +115,8 @@ export const newJob = z.object({
   route: z.enum(['parent', 'linked']).optional(),
   /** The number of children that follow. */
   children: count.optional(),
+  /** Set by the node for the role `adder`: neither the job nor its children join an existing job that has its id. */
+  onlyAdds: flag,
 });
 export type NewJob = z.infer<typeof newJob>;
 

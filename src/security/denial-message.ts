@@ -12,6 +12,8 @@ export interface Denied {
   readonly name: string | undefined;
   /** `keys`: the principal has the permission for some record keys. `deny`: an entry forbids the operation. */
   readonly cause?: 'keys' | 'deny' | undefined;
+  /** True if the principal's issuer is limited to end users. */
+  readonly isEndUser?: boolean | undefined;
   /** Follows the resource in the sentence. */
   readonly detail?: string | undefined;
 }
@@ -63,6 +65,8 @@ export function denialMessage(denied: Denied): string {
   if (operation === 'clusterAction') return problem;
   if (cause === 'deny')
     return `${problem}; a deny entry forbids it; to find that entry, run: odradek acls list`;
+  if (denied.isEndUser)
+    return `${problem}; its issuer is limited to end users, so only entries with --keys apply`;
   const command = commandOf(denied);
   return command ? `${problem}; to allow ${cause === 'keys' ? 'all keys' : 'it'}, run: ${command}` : problem;
 }

@@ -4,6 +4,7 @@ import type { Controller } from '../cluster/controller/controller.ts';
 import { OFFSETS_TOPIC_ID } from '../cluster/metadata/offsets-topic.ts';
 import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { LogLevels } from '../platform/logging/log-levels.ts';
 import type { Platform } from '../platform/ports.ts';
 import { DeadLetterIndexes } from '../queues/share/dead-letter-index.ts';
@@ -129,6 +130,11 @@ export function brokerContext(
     keyedWrites: new KeyedWrites(ports.clock, ports.timers),
     scheduler: node.scheduler,
     jobs: node.jobs,
+    flows: {
+      isStrict: node.config.edition !== undefined,
+      logger: boundedLogger(ports.logger, ports.clock),
+      send: parts.sender.on('produce'),
+    },
     shares: node.shares,
     catchUp: parts.catchUp,
     prober: parts.prober,

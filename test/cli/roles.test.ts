@@ -48,7 +48,9 @@ test('revoke keeps what the other roles need, and removes the rest', async () =>
   expect((await mailer('grant', ...worker)).stdout).toBe(
     `granted User:mailer the role worker of mail: ${entries.length} entries\n`,
   );
-  expect((await acls('roles')).stdout).toMatch(/User:mailer +worker +mail +--parent a --parent b\n/);
+  expect((await acls('roles')).stdout).toMatch(
+    /User:mailer +worker +mail +--parent a --parent b +as granted\n/,
+  );
   expect((await mailer('revoke', 'worker', 'mail')).stdout).toMatch(
     /kept \d+ entries for other roles: caller of mail\n$/,
   );
@@ -64,6 +66,40 @@ test('revoke keeps what the other roles need, and removes the rest', async () =>
   expect(await admin.listAcls()).toEqual(byKey);
 }, 60_000);
 
+test('roles shows where the real access differs, and a second grant repairs it', async () => {
+  const { admin, acls } = await setUp({
+    web: { role: 'adder', name: 'mail' },
+    shop: { role: 'producer', name: 'orders' },
+    ada: { role: 'viewer', name: '*' },
+    ANONYMOUS: { role: 'backup', name: '*' },
+  });
+  await admin.deleteAcls({ principal: 'User:shop', resource: 'topic' });
+  await admin.createAcls([
+    {
+      permission: 'deny',
+      principal: 'User:*',
+      operation: 'write',
+      resource: 'topic',
+      name: 'mail.h',
+      pattern: 'prefixed',
+    },
+    { permission: 'allow', principal: 'User:ada', operation: 'delete', resource: 'topic', name: 'secret' },
+  ]);
+  const { stdout, stderr } = await acls('roles');
+  for (const line of [
+    /User:web +adder +mail +- +denied by 1 entry\n/,
+    /User:shop +producer +orders +- +all entries missing\n/,
+    /User:ada +viewer +\* +- +1 entry beyond its roles\n/,
+    /User:ANONYMOUS +backup +\* +- +everything \(super user\)\n/,
+    /User:ada +allow +delete +topic +secret/,
+  ])
+    expect(stdout).toMatch(line);
+  expect(stderr).toContain('super users, who may do everything: User:ANONYMOUS');
+  await acls('grant', 'User:shop', 'producer', 'orders');
+  expect(await admin.listAcls({ principal: 'User:shop' })).toMatchObject([{ operation: 'write' }]);
+  expect(await acls('revoke', 'User:ada', 'viewer', '*')).toMatchObject({ status: 0 });
+}, 60_000);
+
 test('grant warns if a prefix opens the topics of others', async () => {
   const { admin, acls } = await setUp();
   await admin.createTopics([{ name: 'visits-raw' }, { name: 'visits-count-changelog' }]);
@@ -73,6 +109,8 @@ test('grant warns if a prefix opens the topics of others', async () => {
 
 test.each<[Grant, RegExp]>([
   [{ role: 'worker', name: '*' }, /no wildcard in the queue/],
+  [{ role: 'adder', name: '*' }, /no wildcard in the queue/],
+  [{ role: 'backup', name: 'orders' }, /whole cluster/],
   [{ role: 'producer', name: 'shop*' }, /use --prefix/],
   [{ role: 'worker', name: 'dlq.mail' }, /reserved/],
   [{ role: 'caller', name: 'mail', queue: ['*'] }, /must consist of/],

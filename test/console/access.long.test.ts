@@ -165,7 +165,8 @@ test.skipIf(!chromium)('revoking a role removes the entries that no other role n
   await dialog.getByRole('button', { name: 'Revoke' }).click();
   await dialog.waitFor({ state: 'detached' });
   const names = (entries: readonly { name: string }[]) => entries.map(({ name }) => name).sort();
-  expect(names(await admin.listAcls())).toEqual(names([...consumerOf('orders'), unknownRole]));
+  expect(names(await admin.listAcls())).toEqual(names(consumerOf('orders').slice(1)));
+  await page.getByRole('button', { name: 'Revoke the role consumer chat' }).waitFor({ state: 'detached' });
   // This release cannot know which entries belong to the role of a newer one.
   expect(await page.getByRole('button', { name: 'new x' }).count()).toBe(0);
 });

@@ -66,4 +66,13 @@ export const CLAIMABLE_JOB_BUGS: readonly PlantedBug[] = [
     seedsMax: 10,
     trips: 'parent before its children',
   },
+  {
+    name: 'claimable flow of an adder overtakes an earlier message',
+    row: 'a node delivers all messages of a route, in order',
+    file: 'src/server/apis/adder-calls.ts',
+    replace: '{ from, messages }',
+    by: '{ from, messages: messages.slice(-1) }',
+    scenario: 'addedJobs',
+    seedsMax: 10,
+  },
 ];

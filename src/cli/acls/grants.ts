@@ -1,28 +1,28 @@
 /** The commands `odradek acls grant|revoke|roles`. */
 
 import type { Argv } from 'yargs';
+import { grantRole, listAccess, planRevocation, revokeRole } from '../../client/admin/role-changes.ts';
 import {
-  deletionsOf,
   entriesOf,
   FLAG_OPTIONS,
   type Grant,
-  grantIn,
   grantProblem,
   LIST_OPTIONS,
   optionsOf,
   ROLES,
   type RoleName,
-  recordOf,
-  revocationOf,
 } from '../../client/admin/roles.ts';
 import type { AclEntry, Admin } from '../../client/node.ts';
 import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { shellWord } from '../../platform/text/shell-word.ts';
+import { WILDCARD } from '../../protocol/access.ts';
+import { warnOfUnmatched } from '../access-warnings.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, example, oneText } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
+import { accessReport, type HeldRole } from './access-report.ts';
 import { countOf, entryTable, warnOfOverlaps } from './entries.ts';
 
 interface RoleOptions extends CommonOptions, Grant {
@@ -49,14 +49,17 @@ export const grantCommands = (acls: Argv<CommonOptions>): Argv<CommonOptions> =>
   acls
     .command(
       'grant <principal> <role> <name>',
-      'Allow everything that a role needs, such as the worker of a queue',
+      'Allow everything that a role needs, such as the worker of a queue; granting it again replaces its options',
       (command: Argv<CommonOptions>) =>
         withRoleOptions(target(command))
           .example(
             example('$0 acls grant User:mailer worker emails', 'Let a service run the jobs of a queue'),
           )
           .example(
-            example("$0 acls grant 'User:*' end-users notifications", 'Let each user read their own records'),
+            example(
+              "$0 acls grant 'User@customers:*' end-users notifications",
+              'Let each user read their own records',
+            ),
           )
           .example(
             example(
@@ -75,7 +78,7 @@ export const grantCommands = (acls: Argv<CommonOptions>): Argv<CommonOptions> =>
     )
     .command(
       'roles',
-      'List the roles that were granted',
+      'List the roles, and where the real access differs from them',
       (command: Argv<CommonOptions>) =>
         command
           .option('principal', {
@@ -99,7 +102,8 @@ const target = (command: Argv<CommonOptions>) =>
     .positional('name', {
       type: 'string',
       demandOption: true,
-      describe: 'Topic, queue, application id, name of a source, or group of a sink or Nest service',
+      describe:
+        'Topic, queue, application id, name of a source or mirror, or group of a sink or Nest service',
     })
     .option('dry-run', {
       type: 'boolean',
@@ -121,7 +125,7 @@ function withRoleOptions<T>(command: Argv<T>): Argv<T> {
 /** Applies `convert` to the names in a grant that are those of queues. */
 const withQueueNames = <Given extends Grant>(given: Given, convert: (name: string) => string): Given => ({
   ...given,
-  ...(ROLES[given.role].of === 'queue' && { name: convert(given.name) }),
+  ...(ROLES[given.role].of === 'queue' && given.name !== WILDCARD && { name: convert(given.name) }),
   // The queues of the role nest are patterns, which have their own mapping.
   ...(given.queue && given.role !== 'nest' && { queue: given.queue.map(convert) }),
   ...(given.parent && { parent: given.parent.map(convert) }),
@@ -134,10 +138,12 @@ async function grant(given: RoleOptions): Promise<void> {
   if (problem) throw new UsageError(problem);
   const entries = entriesOf(principal, options);
   if (!dryRun)
-    await withConnection(bootstrap, async ({ admin }) => {
-      // The record goes first, so that `revoke` can undo a grant that fails halfway.
-      await admin.createAcls([recordOf(principal, options), ...entries]);
-      if (entries.some(({ keys }) => keys)) warnOfOverlaps(entries, await admin.listAcls({ principal }));
+    await withConnection(bootstrap, async ({ admin, client }) => {
+      const removed = await grantRole(client.internalCluster(), principal, options);
+      if (removed.length > 0)
+        note(`this replaces an earlier grant, and removes ${countOf(removed)}:\n${entryTable(removed)}`);
+      if (entries.some(({ keys }) => keys)) warnOfOverlaps(entries, await admin.listAcls());
+      await warnOfUnmatched({ client }, entries);
       if (role === 'streams' || role === 'source') await warnOfPrefixes(admin, entries, role);
     });
   if (json) sayJson(entries);
@@ -165,24 +171,23 @@ async function warnOfPrefixes(admin: Admin, entries: readonly AclEntry[], role: 
   const names = others.slice(0, 5).join(', ') + (others.length > 5 ? ` and ${others.length - 5} more` : '');
   const option = role === 'streams' ? '--internal' : '--write';
   note(
-    `warning: the prefix ${prefix} also grants ${names}; to avoid that, revoke the role and grant it with ${option}`,
+    `warning: the prefix ${prefix} also grants ${names}; to avoid that, grant the role again with ${option}`,
   );
 }
 
 function revoke(given: RoleOptions): Promise<void> {
   const { bootstrap, json, principal, role, name, dryRun } = given;
-  return withConnection(bootstrap, async ({ admin }) => {
-    const revocation = revocationOf(
-      await admin.listAcls({ principal }),
-      role,
-      withQueueNames(given, parseQueueName).name,
+  return withConnection(bootstrap, async ({ client }) => {
+    const run = dryRun ? planRevocation : revokeRole;
+    const { records, removed, kept, keptFor } = await run(
+      client.internalCluster(),
+      principal,
+      withQueueNames(given, parseQueueName),
     );
-    const { records, removed, kept, keptFor } = revocation;
     if (records.length === 0)
       throw new Error(
         `${principal} does not have the role ${role} of ${name}; see "odradek acls roles", or use "odradek acls remove" for single entries`,
       );
-    if (!dryRun) for (const filter of deletionsOf(revocation)) await admin.deleteAcls(filter);
     if (json) return sayJson({ removed, kept, keptFor });
     if (dryRun) say(entryTable(removed));
     else say(printable(`revoked the role ${role} of ${name} from ${principal}: removed ${countOf(removed)}`));
@@ -198,17 +203,38 @@ function roles({
   json,
   principal,
 }: CommonOptions & { principal: string | undefined }): Promise<void> {
-  return withConnection(bootstrap, async ({ admin }) => {
-    const held = (await admin.listAcls(principal === undefined ? {} : { principal })).flatMap((entry) => {
-      const recorded = grantIn(entry);
-      return recorded ? [{ principal: entry.principal, ...recorded }] : [];
-    });
+  return withConnection(bootstrap, async ({ client }) => {
+    const { held, extra, notes } = accessReport(await listAccess(client.internalCluster()), principal);
+    for (const text of notes) note(printable(text));
+    await warnOfUnmatched(
+      { client },
+      held.flatMap((each) => entriesOf(each.principal, each).slice(0, 1)),
+    );
+    if (json) return sayJson(held);
     const flagsOf = (each: Grant) =>
       optionsOf(each).map(([option, value]) => (value ? `--${option} ${shellWord(value)}` : `--${option}`));
     const rows = held
       .map((each) => withQueueNames(each, displayQueueName))
-      .map((each) => [each.principal, each.role, each.name, flagsOf(each).join(' ')]);
-    if (json) sayJson(held);
-    else say(table(['principal', 'role', 'name', 'options'], rows));
+      .map((each) => [each.principal, each.role, each.name, flagsOf(each).join(' '), accessOf(each)]);
+    say(table(['principal', 'role', 'name', 'options', 'access'], rows));
+    const details = {
+      'Missing entries, which granting the role again restores': held.flatMap(({ missing }) => missing),
+      'Entries that deny a part of a role': held.flatMap(({ deniedBy }) => deniedBy),
+      'Access beyond the roles': extra,
+    };
+    for (const [title, entries] of Object.entries(details))
+      if (entries.length > 0) say(`\n${title}:\n${entryTable([...new Set(entries)])}`);
   });
+}
+
+function accessOf(role: HeldRole): string {
+  const { principal, isSuperUser, missing, deniedBy, extra } = role;
+  if (isSuperUser) return 'everything (super user)';
+  const isGone = missing.length === entriesOf(principal, role).length;
+  const differences = [
+    missing.length > 0 && `${isGone ? 'all entries' : countOf(missing)} missing`,
+    deniedBy.length > 0 && `denied by ${countOf(deniedBy)}`,
+    extra.length > 0 && `${countOf(extra)} beyond its roles`,
+  ];
+  return differences.filter(Boolean).join(', ') || 'as granted';
 }

@@ -3,7 +3,7 @@
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
-import { DescribeAcls } from '../../protocol/messages/describe-acls.ts';
+import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import { check, only } from './retry.ts';
@@ -48,7 +48,7 @@ const entryOf = (acl: Listed): AclEntry =>
     ...(acl.keyPattern && { keys: acl.keyPattern }),
   }) as AclEntry;
 
-function filterOf(wanted: Partial<AclEntry>) {
+export function filterOf(wanted: Partial<AclEntry>) {
   const { permission = 'any', operation = 'any', resource = 'any', pattern = 'any' } = wanted;
   return {
     resourceTypeFilter: numberOf(RESOURCE, resource),
@@ -64,6 +64,10 @@ function filterOf(wanted: Partial<AclEntry>) {
 
 export async function listAcls(cluster: Cluster, wanted: Partial<AclEntry>): Promise<AclEntry[]> {
   const response = await cluster.sendHedged(DescribeAcls, filterOf(wanted));
+  return entriesIn(response);
+}
+
+export function entriesIn(response: DescribeAclsResponse): AclEntry[] {
   check(response);
   return response.resources.flatMap(({ acls, ...resource }) =>
     acls.map((acl) => entryOf({ ...resource, ...acl })),

@@ -3,11 +3,12 @@
  * because the prefix `mail.` would also open the queue `mail.eu`.
  */
 
-import { CLUSTER_NAME, NODE_TRANSACTION_PREFIX, WILDCARD } from '../../protocol/access.ts';
+import { CLUSTER_NAME, WILDCARD } from '../../protocol/access.ts';
 import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
 import { deadEventsOf, inboxOf, REQUESTS_SUFFIX, requestsOf, topicOf } from '../../protocol/nest-names.ts';
 import { progressTopicOf } from '../../protocol/progress.ts';
+import { callPermissionsOf, markerNameOf, parseMarkerName, type StoredGrant } from '../../protocol/roles.ts';
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../queue/names.ts';
 import { semanticsTopicOf } from './streams-semantics.ts';
@@ -40,7 +41,7 @@ type Permission = Omit<AclEntry, 'permission' | 'principal' | 'host'>;
 
 interface Role {
   /** What the name of a grant refers to. */
-  readonly of: 'topic' | 'queue' | 'application id' | 'source' | 'group';
+  readonly of: 'topic' | 'queue' | 'application id' | 'source' | 'group' | 'mirror' | 'cluster';
   readonly options: readonly (keyof Options)[];
   /** At least one of these options is required, because the role is useless without. */
   readonly requires?: readonly (keyof Options)[];
@@ -62,6 +63,8 @@ const topics = on('topic');
 const groups = on('group');
 const transactions = (ids: readonly string[] = [], isPrefix = false) =>
   on('transactionalId')(['write'], ids, isPrefix);
+
+const cluster = (...operations: AclOperation[]) => on('cluster')(operations, [CLUSTER_NAME]);
 
 const CONFIGS = ['describeConfigs', 'alterConfigs'] as const;
 /** The topic that records which dead letters were removed. It is also the transactional id that writes it. */
@@ -107,6 +110,15 @@ const CONNECTOR = ['read', 'write', 'create', 'describeConfigs'] as const;
 const source = (name: string, write: readonly string[] = []): Permission[] => [
   ...topics(CONNECTOR, [`${name}.source-state`, `${name}.dead-letters`, ...write]),
   ...transactions([`${name}.source`]),
+];
+
+/** `mirror verify` reads the cleanup policy. */
+const standbyReader = (name: string, { prefix, queue = [] }: Partial<Options>): Permission[] => [
+  ...topics(['read', 'describeConfigs'], [name], prefix),
+  ...topics(
+    ['read', 'describeConfigs'],
+    name === WILDCARD ? [] : [...queue.flatMap(topicsOf), SCHEMAS_TOPIC, ...HTTP_STATE_TOPICS],
+  ),
 ];
 
 const eventTopicOf = (pattern: string) => (pattern === WILDCARD ? pattern : topicOf(pattern));
@@ -167,6 +179,28 @@ export const ROLES = {
     permissions: (name, { prefix, group }) => [
       ...topics(['read'], [name], prefix),
       ...groups(['read'], group),
+    ],
+  },
+  adder: {
+    of: 'queue',
+    options: ['queue'],
+    // A flow looks up the queues to which its status topic delivers.
+    permissions: (name, { queue = [] }) =>
+      topics(
+        ['describeConfigs'],
+        [name, ...queue].map((each) => queueTopicNames(each).status),
+      ),
+  },
+  /** Every change requires another operation on a topic, or `read` on a group. */
+  viewer: {
+    of: 'queue',
+    options: [],
+    permissions: (name) => [
+      ...topics(['read', 'describeConfigs'], name === WILDCARD ? [name] : topicsOf(name)),
+      ...groups(['describe', 'describeConfigs'], [name]),
+      ...(name === WILDCARD
+        ? [...cluster('describe', 'describeConfigs'), ...on('transactionalId')(['describe'], [name])]
+        : []),
     ],
   },
   caller: { of: 'queue', options: ['queue', 'transactional-id'], permissions: caller },
@@ -271,7 +305,7 @@ export const ROLES = {
     of: 'topic',
     options: ['prefix', 'group', 'queue'],
     permissions: (name, { prefix, group = [], queue = [] }) => [
-      ...on('cluster')(['alter'], [CLUSTER_NAME]),
+      ...cluster('alter'),
       ...topics(['read'], [name], prefix),
       ...topics(['read'], queue.flatMap(topicsOf)),
       // A promotion sets the dead-letter topic of each queue's group.
@@ -288,14 +322,9 @@ export const ROLES = {
   standby: {
     of: 'topic',
     options: ['prefix', 'queue'],
-    permissions: (name, { prefix, queue = [] }) => [
-      ...on('cluster')(['alter'], [CLUSTER_NAME]),
-      // `mirror verify` reads the cleanup policy.
-      ...topics(['read', 'describeConfigs'], [name], prefix),
-      ...topics(
-        ['read', 'describeConfigs'],
-        name === WILDCARD ? [] : [...queue.flatMap(topicsOf), SCHEMAS_TOPIC, ...HTTP_STATE_TOPICS],
-      ),
+    permissions: (name, { prefix = false, queue = [] }) => [
+      ...cluster('alter'),
+      ...standbyReader(name, { prefix, queue }),
       // A promotion saves the records beyond the cut, and a reversal deletes the topics that it copies again.
       ...topics(['create', 'write', 'read'], [DIVERGED_PREFIX], true),
       ...topics(['delete'], [name], prefix),
@@ -305,6 +334,9 @@ export const ROLES = {
       ),
     ],
   },
+  'standby-source': { of: 'topic', options: ['prefix', 'queue'], permissions: standbyReader },
+  'standby-target': { of: 'mirror', options: [], permissions: () => topics(['describe'], [WILDCARD]) },
+  backup: { of: 'cluster', options: [], permissions: () => [] },
   nest: {
     of: 'group',
     options: ['read', 'write', 'queue'],
@@ -319,12 +351,6 @@ export const ROLES = {
 
 export type RoleName = keyof typeof ROLES;
 
-/**
- * Each grant is recorded as an entry on a transactional id with this prefix, so that a revocation knows which entries
- * other roles still need. No client can use such an id. The entry denies, because any allow entry without a key
- * pattern would turn an end user into a service.
- */
-const RECORD_PREFIX = `${NODE_TRANSACTION_PREFIX}role:`;
 /** Kafka's protocol cannot list an entry whose name has more than 32,767 bytes. */
 const RECORD_CHARS_MAX = 30_000;
 
@@ -335,6 +361,12 @@ export const optionsOf = (grant: Grant): [keyof Options, string][] => [
   ),
   ...FLAG_OPTIONS.flatMap((option): [keyof Options, string][] => (grant[option] ? [[option, '']] : [])),
 ];
+
+export const storedGrantOf = (grant: Grant): StoredGrant => ({
+  role: grant.role,
+  name: grant.name,
+  options: `${new URLSearchParams(optionsOf(grant))}`,
+});
 
 /** Returns why a grant is invalid, if it is. */
 export function grantProblem(grant: Grant): string | undefined {
@@ -349,10 +381,12 @@ export function grantProblem(grant: Grant): string | undefined {
     return `the role ${grant.role} requires ${flags(requires, ' or ')}`;
   const empty = LIST_OPTIONS.find((option) => grant[option]?.includes(''));
   if (empty || grant.name === '') return `${empty ? `--${empty}` : `the ${of}`} is empty`;
+  if (grant.name === WILDCARD && (of === 'cluster' || grant.role === 'viewer')) return undefined;
+  if (of === 'cluster') return `the role ${grant.role} covers the whole cluster, so its name must be '*'`;
   if (grant.name.includes(WILDCARD) && (of !== 'topic' || grant.prefix || grant.name !== WILDCARD))
     return `* is no wildcard in the ${of}${of === 'topic' ? '; use --prefix, or * alone for all topics' : ''}`;
   if (recordOf('', grant).name.length > RECORD_CHARS_MAX)
-    return 'the options are too long; grant the role in parts';
+    return 'the options are too long; allow some of the names with "odradek acls allow"';
   const queues = grant.role === 'nest' ? grant.queue?.map(requestQueueOf) : grant.queue;
   try {
     for (const queue of [of === 'queue' ? grant.name : [], queues ?? [], grant.parent ?? []].flat())
@@ -363,8 +397,15 @@ export function grantProblem(grant: Grant): string | undefined {
   }
 }
 
-const identityOf = ({ permission, operation, resource, pattern, name, keys = '', host }: AclEntry) =>
-  JSON.stringify([permission, operation, resource, pattern, name, keys, host]);
+export const identityOf = ({
+  permission,
+  operation,
+  resource,
+  pattern,
+  name,
+  keys = '',
+  host,
+}: AclEntry): string => JSON.stringify([permission, operation, resource, pattern, name, keys, host]);
 
 const distinct = (entries: readonly AclEntry[]): AclEntry[] => [
   ...new Map(entries.map((entry) => [identityOf(entry), entry])).values(),
@@ -373,8 +414,12 @@ const distinct = (entries: readonly AclEntry[]): AclEntry[] => [
 /** Returns the allow entries of a grant. */
 export function entriesOf(principal: string, grant: Grant): AclEntry[] {
   const { permissions }: Role = ROLES[grant.role];
+  // A permission for some calls counts only beside this entry, so that Kafka's tools can see it and end it.
+  const described = callPermissionsOf(storedGrantOf(grant)).flatMap(({ resource, name }) =>
+    on(resource)(['describe'], [name]),
+  );
   return distinct(
-    permissions(grant.name, grant).map((each) => ({
+    [...permissions(grant.name, grant), ...described].map((each) => ({
       permission: 'allow',
       principal,
       ...each,
@@ -383,23 +428,23 @@ export function entriesOf(principal: string, grant: Grant): AclEntry[] {
   );
 }
 
-/** Returns the entry that records a grant. */
+/** Returns the marker of a grant (`protocol/roles.ts`). */
 export const recordOf = (principal: string, grant: Grant): AclEntry => ({
   permission: 'deny',
   principal,
   operation: 'describe',
   resource: 'transactionalId',
-  name: RECORD_PREFIX + new URLSearchParams([[grant.role, grant.name], ...optionsOf(grant)]),
+  name: markerNameOf(storedGrantOf(grant)),
   pattern: 'literal',
   host: WILDCARD,
 });
 
 /** Returns the grant that an entry records, if it records one of a known role. */
 export function grantIn({ resource, name: text }: AclEntry): Grant | undefined {
-  if (resource !== 'transactionalId' || !text.startsWith(RECORD_PREFIX)) return undefined;
-  const fields = new URLSearchParams(text.slice(RECORD_PREFIX.length));
-  const [[role, name] = ['', '']] = fields;
-  if (!Object.hasOwn(ROLES, role)) return undefined;
+  const stored = resource === 'transactionalId' && parseMarkerName(text);
+  if (!stored || !Object.hasOwn(ROLES, stored.role)) return undefined;
+  const { role, name } = stored;
+  const fields = new URLSearchParams(stored.options);
   const lists = LIST_OPTIONS.filter((option) => fields.has(option)).map((option) => [
     option,
     fields.getAll(option),
@@ -439,10 +484,3 @@ export function revocationOf(stored: readonly AclEntry[], role: RoleName, name: 
       .map(({ grant }) => grant),
   };
 }
-
-/**
- * Returns the filters that carry out a revocation, in order. The records go last, so that an interrupted revocation can
- * be repeated. Without `keys`, a filter would also match the entries with a key pattern.
- */
-export const deletionsOf = ({ removed, records }: Revocation): AclEntry[] =>
-  [...removed, ...records].map((entry) => ({ keys: '', ...entry }));

@@ -17,6 +17,7 @@ import { AlterConfigs } from '../../protocol/messages/alter-configs.ts';
 import { AlterPartition } from '../../protocol/messages/alter-partition.ts';
 import { AlterPartitionReassignments } from '../../protocol/messages/alter-partition-reassignments.ts';
 import { AlterRemoteLog } from '../../protocol/messages/alter-remote-log.ts';
+import { AlterRole } from '../../protocol/messages/alter-role.ts';
 import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { BrokerHeartbeat } from '../../protocol/messages/broker-heartbeat.ts';
 import { BrokerRegistration } from '../../protocol/messages/broker-registration.ts';
@@ -50,7 +51,7 @@ import {
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { createAcls, deleteAcls } from './acls.ts';
+import { alterRole, createAcls, deleteAcls } from './acls.ts';
 import { Brokers } from './brokers.ts';
 import { alterClientQuotas } from './client-quotas.ts';
 import type { ControllerConfig } from './config.ts';
@@ -158,6 +159,7 @@ export class ControllerCore {
       decider(SealStandby, (image, request, { wallMs }) => sealStandby(image, request, wallMs, config)),
       decider(RetireStandby, (image, { name }, { wallMs }) => retireStandby(image, name, wallMs)),
       decider(RecoverTopic, recoverTopic),
+      decider(AlterRole, alterRole),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),
@@ -265,6 +267,7 @@ const FREEZABLE: ReadonlySet<number> = new Set(
     AlterConfigs,
     RestoreState,
     EndRestore,
+    AlterRole,
     CreateAcls,
     DeleteAcls,
     AlterClientQuotas,

@@ -8,7 +8,7 @@ import { type FreezeImage, freezeError, movedReason } from '../metadata/sections
 import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
 import { isSelectedByDefault } from '../metadata/standby-selection.ts';
 import type { Draft } from './draft.ts';
-import { isAdministrator, keptPrincipalsOf } from './standbys/access.ts';
+import { feedersOf, isAdministrator, keptPrincipalsOf } from './standbys/access.ts';
 
 /** A node that has not learned of the move yet still forwards the requests of applications, which must retry. */
 const RETRIABLE_MS = 1_000;
@@ -60,6 +60,8 @@ function isMoved(
     case 'Partition':
     case 'Config':
       return isMovedTopic(draft, freeze, record) && isFollowed(record.topicId);
+    case 'Role':
+    case 'RemoveRole':
     case 'AccessControlEntry':
     case 'RemoveAccessControlEntry':
       return !operators.has(record.principal);
@@ -78,4 +80,7 @@ function isMoved(
 const operatorsOf = (image: MetadataImage): string[] =>
   image.standbyCuts.size > 0
     ? [...image.standbyCuts.values()].flatMap((cut) => [...keptPrincipalsOf(image, cut)])
-    : [...image.acls.values()].filter(isAdministrator).map(({ principal }) => principal);
+    : [
+        ...[...image.acls.values()].filter(isAdministrator).map(({ principal }) => principal),
+        ...feedersOf(image),
+      ];

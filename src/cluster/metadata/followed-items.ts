@@ -9,6 +9,7 @@ import type { CutItem } from '../../protocol/messages/standby.ts';
 import { inOrder } from './in-order.ts';
 import type { PersistentMap } from './persistent-map.ts';
 import { encodeRecords, type MetadataRecord } from './records.ts';
+import { entryAt, isFeeder } from './roles.ts';
 import type { Selection } from './standby-selection.ts';
 
 /** An item has not changed while each of its `parts` is the same object. */
@@ -47,8 +48,10 @@ export function* changedItems(before: Selection, after: Selection): Generator<Cu
       data: credential ? encoded([{ type: 'ScramCredential', ...credential }]) : null,
     };
   }
-  for (const key of changedKeys(old.acls, image.acls)) {
-    const acl = image.acls.get(key);
+  // A role travels as its marker, which a standby of any release can store.
+  for (const key of new Set([...changedKeys(old.acls, image.acls), ...changedKeys(old.roles, image.roles)])) {
+    if (isFeeder(image.roles.get(key) ?? old.roles.get(key))) continue;
+    const acl = entryAt(image, key);
     yield { key: ACL_PREFIX + key, data: acl ? encoded([{ type: 'AccessControlEntry', ...acl }]) : null };
   }
   for (const id of changedKeys(old.clientQuotas, image.clientQuotas)) {

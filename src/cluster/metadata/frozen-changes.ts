@@ -49,6 +49,8 @@ function isFollowed(image: MetadataImage, { topics }: FreezeImage, record: Metad
     case 'PublishTopic':
     case 'RemoveGroup':
     case 'GroupConfig':
+    case 'Role':
+    case 'RemoveRole':
     case 'AccessControlEntry':
     case 'RemoveAccessControlEntry':
     case 'ScramCredential':

@@ -5,6 +5,7 @@ import { EVERYBODY } from './acls.ts';
 import type { MetadataImage } from './image.ts';
 import { inOrder } from './in-order.ts';
 import type { MetadataRecord } from './records.ts';
+import { entriesIn, removalsOf, roleIn } from './roles.ts';
 
 export interface UserRight {
   readonly user: string;
@@ -17,9 +18,9 @@ export function* rightsOf(image: MetadataImage, users: ReadonlySet<string>): Gen
   const userOf = (principal: string) => principal.slice('User:'.length);
   const isOwn = ({ principal }: { readonly principal: string }) =>
     principal.startsWith('User:') && principal !== EVERYBODY && users.has(userOf(principal));
-  for (const acl of image.acls.values())
-    if (isOwn(acl) && acl.permissionType === PERMISSION.allow)
-      yield { user: userOf(acl.principal), removal: { type: 'RemoveAccessControlEntry', ...acl } };
+  for (const acl of entriesIn(image))
+    if (isOwn(acl) && (acl.permissionType === PERMISSION.allow || roleIn(acl)))
+      for (const removal of removalsOf(image, acl)) yield { user: userOf(acl.principal), removal };
   for (const { entity, values } of image.clientQuotas.values()) {
     const user = entity.find(({ entityType }) => entityType === 'user')?.entityName;
     if (user && users.has(user))

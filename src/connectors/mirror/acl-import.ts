@@ -1,5 +1,6 @@
 /** Copies the ACL entries of the source once. It only adds entries, and never allows more than the source does. */
 
+import { isFeeder, roleIn } from '../../cluster/metadata/roles.ts';
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
@@ -51,10 +52,13 @@ async function listEntries(cluster: RemoteCluster) {
     operation: OPERATION.any,
     permissionType: PERMISSION.any,
     keyPatternFilter: null,
+    withRoles: true,
   };
   const { resources } = succeeded(await cluster.retry(() => cluster.sendAny(DescribeAcls, filter)));
   return resources.flatMap(({ acls, patternType, ...resource }) =>
-    acls.map((acl) => ({ ...resource, ...acl, resourcePatternType: patternType })),
+    acls
+      .filter((acl) => !isFeeder(roleIn({ ...resource, ...acl, patternType })))
+      .map((acl) => ({ ...resource, ...acl, resourcePatternType: patternType })),
   );
 }
 

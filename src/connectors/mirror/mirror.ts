@@ -19,7 +19,7 @@ import {
   type MirrorsDescription,
   NO_LEASE,
 } from '../../protocol/messages/mirror.ts';
-import { DescribeHeldCut } from '../../protocol/messages/standby.ts';
+import { DescribeHeldCut, ReadStandbyCut } from '../../protocol/messages/standby.ts';
 import { Fetchers } from './fetchers.ts';
 import { copyGroupConfigs, readOffsets, writeOffsets } from './groups.ts';
 import { MIRROR_METRICS } from './metrics.ts';
@@ -88,7 +88,8 @@ async function checkClusters({ source, target, name, topics, standby }: MirrorOp
   await Promise.all([source, target].map((cluster) => cluster.retry(() => cluster.refresh())));
   if (source.clusterId === target.clusterId)
     throw new MirrorError('the source and the target are the same cluster');
-  if (standby) await Promise.all([checkStandbys(source, 'source'), checkStandbys(target, 'target')]);
+  if (standby)
+    await Promise.all([checkStandbys(source, 'source', name), checkStandbys(target, 'target', name)]);
   const hasTwoRegistries =
     [source, target].every((cluster) => cluster.topics.has(SCHEMAS_TOPIC)) &&
     isSelectedTopic(topics, SCHEMAS_TOPIC);
@@ -121,13 +122,17 @@ async function checkClusters({ source, target, name, topics, standby }: MirrorOp
 }
 
 /** Checks that a cluster supports standbys, and gives this process the permission that they require. */
-async function checkStandbys(cluster: RemoteCluster, side: string): Promise<void> {
+async function checkStandbys(cluster: RemoteCluster, side: 'source' | 'target', name: string): Promise<void> {
   try {
-    await cluster.retry(() => cluster.sendAny(DescribeHeldCut, { mirror: '', withItemKeys: false }));
+    if (side === 'source')
+      await cluster.retry(() => cluster.sendAny(ReadStandbyCut, { name, id: '', page: -1 }));
+    else await cluster.retry(() => cluster.sendAny(DescribeHeldCut, { mirror: name, withItemKeys: false }));
   } catch (cause) {
+    // No cut has that page.
+    if (cause instanceof KafkaError && cause.code === 'RESOURCE_NOT_FOUND') return;
     if (cause instanceof KafkaError && cause.code === 'CLUSTER_AUTHORIZATION_FAILED')
       throw new MirrorError(
-        `a standby requires the role "standby" of "odradek acls grant" in the ${side}: ${cause.message}`,
+        `a standby requires the role "standby-${side}" or the role "standby" of "odradek acls grant" in the ${side}: ${cause.message}`,
         { cause },
       );
     if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;

@@ -1,11 +1,12 @@
 import { useState } from 'preact/hooks';
-import { deletionsOf, type Grant, grantIn, revocationOf } from '../../client/admin/roles.ts';
+import { listAccess, revokeRole } from '../../client/admin/role-changes.ts';
+import { type Grant, grantIn, revocationOf } from '../../client/admin/roles.ts';
 import type { AclEntry, KafkaError } from '../../client/index.ts';
 import { displayQueueName } from '../../client/queue/bullmq-names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { may } from '../permissions.ts';
-import { admin } from '../session.ts';
+import { admin, theClient } from '../session.ts';
 import { count, counted } from '../text/format.ts';
 import { Dialog, Form } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
@@ -29,7 +30,7 @@ const PRINCIPALS_SHOWN_MAX = 200;
 /** A list of this many principals or fewer, such as the result of a search, starts expanded. */
 const PRINCIPALS_EXPANDED_MAX = 3;
 
-const entries = new Feed(() => admin().listAcls(), 5_000);
+const entries = new Feed(async () => (await listAccess(theClient().internalCluster())).entries, 5_000);
 
 /** Lists and edits all ACL entries by principal, or those that apply to `topic`. */
 export function AclPanel({ topic }: { readonly topic?: string }) {
@@ -199,9 +200,7 @@ function RevokeDialog({ principal, grant: { role, name }, close }: RevokeProps) 
   const own = entries.value.value?.filter((entry) => entry.principal === principal) ?? [];
   const { removed, kept } = revocationOf(own, role, name);
   const revoke = async () => {
-    // A role that was granted since the last poll may need some of the entries.
-    const revocation = revocationOf(await admin().listAcls({ principal }), role, name);
-    for (const filter of deletionsOf(revocation)) await admin().deleteAcls(filter);
+    await revokeRole(theClient().internalCluster(), principal, { role, name });
     notify(`Revoked the role ${role} ${displayQueueName(name)}`);
     close();
   };

@@ -76,7 +76,7 @@ export async function checkGrants(
   ];
   throw new KafkaError(
     missing[0]?.resource === 'topic' ? 'TOPIC_AUTHORIZATION_FAILED' : 'GROUP_AUTHORIZATION_FAILED',
-    `${principal || 'the service'} is not authorized for ${lacks.join(', ')}; unless a deny entry forbids it, run: ${command.join(' ')}`,
+    `${principal || 'the service'} is not authorized for ${lacks.join(', ')}; a grant replaces an earlier one, so repeat any --write; unless a deny entry forbids it, run: ${command.join(' ')}`,
   );
 }
 

@@ -1,7 +1,7 @@
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
-import { array, int8, int16, int32, string, struct } from '../schema.ts';
+import { array, bool, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Lists the ACL entries that match a filter, grouped by resource. */
 export const DescribeAcls = api({
@@ -22,6 +22,8 @@ export const DescribeAcls = api({
     permissionType: int8(),
     /** Null matches every entry, and an empty string those without a key pattern. */
     keyPatternFilter: string().nullable().notInKafka().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
+    /** If true, roles are listed as their markers (`../roles.ts`), and the response has `bypass`. */
+    withRoles: bool().notInKafka().sinceProtocol(FEATURE_LEVEL.roles, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -43,6 +45,12 @@ export const DescribeAcls = api({
         ),
       }),
     ),
+    /** The settings of this node that give access without an entry. */
+    bypass: struct({ superUsers: array(string()), allowEveryoneIfNoAclFound: bool() })
+      .nullable()
+      .notInKafka()
+      .sinceProtocol(FEATURE_LEVEL.roles, { ignorable: true })
+      .optional(),
   }),
   errorResponse: (_, { code, message }) => ({
     throttleTimeMs: 0,

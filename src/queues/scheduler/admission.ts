@@ -24,6 +24,7 @@ const TOO_NEW = levelMessage(
   'schedules by interval and skipped ticks require',
 );
 const TRACKING_TOO_NEW = levelMessage(FEATURE_LEVEL.jobRecords, 'tracked schedules require');
+const ID_IN_USE = 'a job or an open transaction has this id, and the role adder may not replace it';
 const NO_ID = new Uint8Array(0);
 
 export interface Candidate {
@@ -41,6 +42,8 @@ export interface AdmissionContext {
   readonly transaction: number;
   readonly nowMs: number;
   readonly checkAdd: CheckAdd;
+  /** True if the producer may not replace a record. */
+  readonly onlyAdds?: boolean;
   /** The number of entries that can still be added, and the description of the limit. */
   readonly room: { readonly entries: number; readonly limit: string };
 }
@@ -84,6 +87,7 @@ export function admit(candidates: readonly Candidate[], context: AdmissionContex
     if (fault !== undefined) skip(at, ERROR_CODE.INVALID_RECORD, fault);
     else if (tooNew !== undefined) skip(at, ERROR_CODE.UNSUPPORTED_VERSION, tooNew);
     else if (hasNoEffect(record, status)) skip(at, ERROR_CODE.NONE);
+    else if (context.onlyAdds && status !== 'free') skip(at, ERROR_CODE.INVALID_RECORD, ID_IN_USE);
     else if (status === 'free' && room-- <= 0) skip(at, ERROR_CODE.POLICY_VIOLATION, context.room.limit);
     else {
       written.set(id, isCancel ? 'free' : 'pending');

@@ -43,6 +43,8 @@ const MOVE_WAIT_MS = 1_000;
 export interface DelayedBatch {
   readonly bytes: Uint8Array;
   readonly decompressor: Decompressor;
+  /** True if the producer may not replace a record. */
+  readonly onlyAdds?: boolean;
   /** True if the producer reads `skippedRecords` in the response. */
   readonly readsSkipped: boolean;
   /** Appends a batch synchronously, and waits as the request's `acks` requires. */
@@ -169,6 +171,7 @@ export class Intake {
       transaction,
       nowMs,
       checkAdd,
+      onlyAdds: batch.onlyAdds === true,
       room: this.#room(),
     };
     const { skipped, substitutes } = admit(candidates, context);

@@ -36,7 +36,7 @@ export function deniedForCreation(
   topics: readonly NewTopic[],
   from: RequestContext,
 ): Action[] {
-  const authorizer = access.authorizerFor(from);
+  const authorizer = access.authorizerIn(CreateTopics, { topics }, from);
   const denied: Action[] = [];
   if (!authorizer) return denied;
   try {

@@ -8,6 +8,7 @@
 import type { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../../cluster/coordinator/transactions/coordinator.ts';
 import type { BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
+import type { SendToNode } from '../../cluster/metadata/leader-client.ts';
 import type { Erasure } from '../../platform/erasure.ts';
 import type { LogLevels } from '../../platform/logging/log-levels.ts';
 import type { Clock, Disk, Logger, Meter, Timers } from '../../platform/ports.ts';
@@ -66,6 +67,13 @@ export interface BrokerContext {
   readonly shares: ShareService;
   readonly deadLetters: DeadLetterIndexes;
   readonly jobs: Pick<JobTracker, 'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'isolated'>;
+  readonly flows: {
+    /** Whether a job for a queue that its caller may not write is rejected, or only reported to the bounded `logger`. */
+    readonly isStrict: boolean;
+    readonly logger: Logger;
+    /** Carries the jobs of an adder to the owners of their queues. */
+    readonly send: SendToNode;
+  };
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
   readonly keyLookups: Pick<KeyLookups, 'serve'>;

@@ -23,6 +23,7 @@ import type { ProducedPartition } from '../../storage/replication/partition-lead
 import { produceRejection } from '../../storage/replication/rejections.ts';
 import type { Verification } from '../../storage/replication/types.ts';
 import { IDEMPOTENCY_TOPIC } from './auth/http-access.ts';
+import { JobAccess } from './auth/job-access.ts';
 import { admittedProducerId, transactionHolderError } from './auth/producer-access.ts';
 import { plainRecordsOf, withRecords } from './compression/batch-rewrite.ts';
 import type { BrokerContext } from './context.ts';
@@ -66,6 +67,10 @@ class PartitionWrite {
   readonly sent: Uint8Array | undefined;
   /** Set if the caller may write only some keys of the topic. */
   scoped: ScopedCopy | KafkaError | undefined = undefined;
+  /** Set if the caller may only add jobs, or writes to a status topic. */
+  jobs: JobAccess | undefined = undefined;
+  /** Set if the caller may not write these records to a topic of a queue. */
+  denial: KafkaError | undefined = undefined;
   /** The topic for which `scoped` was determined. */
   checkedTopicId: string | undefined = undefined;
   /** The batch in the codec of the topic. It replaces the one in `data` when all checks have passed. */
@@ -121,6 +126,7 @@ const STEPS: readonly Step[] = [
   narrowTimestamps,
   // It precedes every step that decompresses the batch of a key-scoped writer.
   copyScoped,
+  checkJobs,
   checkPlacement,
   // It too may wait, and resumes its batches in order.
   validateSchemas,
@@ -186,14 +192,26 @@ function narrowTimestamps(write: PartitionWrite, next: Next): Outcome {
  * `authorizeWriter` returns a rejection, because `trackFirstSequence` must see it.
  */
 function copyScoped(write: PartitionWrite, next: Next): Outcome {
-  const { scopedWrites, found } = write.shared;
+  const { context, from, scopedWrites, found } = write.shared;
   const { data } = write;
   write.checkedTopicId = found?.id;
+  write.jobs = found && JobAccess.forRecords(context, from, Produce.name, found);
+  if (write.jobs?.onlyAdds) return next(write);
   write.scoped = found && scopedWrites.copy(found, data.index, data.records);
   if (write.scoped && !(write.scoped instanceof KafkaError)) {
     write.data = { ...data, records: [write.scoped.bytes] };
     write.rejection = write.scoped.misplaced;
   }
+  return next(write);
+}
+
+/** Finds what an adder may not write, and the commands for other queues. `authorizeWriter` returns the rejection. */
+function checkJobs(write: PartitionWrite, next: Next): Outcome {
+  const { found } = write.shared;
+  const batch = write.data.records[0];
+  if (!write.jobs || !found || !batch || write.scoped) return next(write);
+  write.decompressor = sharedOnce(write.decompressor);
+  write.denial = write.jobs.ofBatch(found, batch, write.decompressor);
   return next(write);
 }
 
@@ -324,7 +342,8 @@ function checkBatch(write: PartitionWrite, next: Next): Outcome {
 /** Applies the outcome of `copyScoped`, or checks the producer id of a writer that may write all keys. */
 function authorizeWriter(write: PartitionWrite, next: Next): Outcome {
   const { context, from } = write.shared;
-  const { batch, scoped } = write;
+  const { batch, scoped, denial } = write;
+  if (denial) return write.reject(denial.code, denial.message);
   if (scoped instanceof KafkaError) {
     if (scoped.code === 'TOPIC_AUTHORIZATION_FAILED')
       context.audit.denied(Produce.name, from, [
@@ -422,6 +441,7 @@ function appendDelayed(write: PartitionWrite): Outcome {
   return scheduler.produce(topic.id, {
     bytes: write.batch,
     decompressor: write.decompressor,
+    onlyAdds: write.jobs?.onlyAdds === true,
     readsSkipped: acks !== 0 && encoding === 'websocket' && catalogueVersion >= FEATURE_LEVEL.shareGroups,
     append: (bytes, decided) =>
       replicas.produce(topic.id, data.index, [bytes], acks, timeoutMs, { ...optionsOf(write), ...decided }),

@@ -135,6 +135,7 @@ export class HttpApi {
       params,
       query,
       budget,
+      addsJobs: operation.id === 'addJobs',
       closingError: () =>
         clock.monotonicMs() >= expiresAtMs - EXPIRY_TOLERANCE_MS
           ? unauthenticated(request, 'the credentials have expired; continue with new ones')

@@ -42,6 +42,8 @@ export interface HttpApiHost extends BudgetHost {
 
 /** An authenticated request. */
 export interface Call {
+  /** True for the one operation that the role `adder` permits. The others could replace a delayed job. */
+  readonly addsJobs: boolean;
   readonly from: RequestContext;
   readonly host: HttpApiHost;
   readonly request: HttpRequest;

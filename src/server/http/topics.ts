@@ -32,6 +32,8 @@ export function denial(
 
 /** Returns the keys that the caller may use, or undefined for all keys. @throws KafkaError if there are none */
 export function authorize(call: Call, operation: 'read' | 'write', topic: string): KeyScope | undefined {
+  if (operation === 'write' && call.addsJobs && call.host.context.access.onlyAdds(call.from, topic))
+    return undefined;
   const scope = call.host.context.access.keyScope(call.from, operation, topic);
   if (scope && !hasKeys(scope)) throw denial(call, operation, topic, scopeAdvice(scope));
   return scope;

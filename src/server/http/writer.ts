@@ -14,6 +14,7 @@ import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
 import { roundTripsOfWrite } from '../../security/end-user-limiter.ts';
 import { keyMatcher, scopeAdvice } from '../../security/key-scope.ts';
 import { IDEMPOTENCY_TOPIC } from '../apis/auth/http-access.ts';
+import { JobAccess } from '../apis/auth/job-access.ts';
 import { scopedRecordFault } from '../apis/auth/key-access.ts';
 import { changesInBatch, takesInstructions } from '../apis/logging/job-changes.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
@@ -96,7 +97,7 @@ export class RecordWriter {
     const topics = await checkRecords(call, given);
     checkNotMoved(this.#host);
     for (const topic of topics) checkNotStandby(this.#host, topic);
-    const isScoped = topics.some(({ name }) => context.access.keyScope(call.from, 'write', name));
+    const isScoped = topics.some(({ name }) => authorize(call, 'write', name));
     // The clock of a key-scoped writer is not believed, because timestamps decide on retention and the newest record.
     const records = isScoped ? given.map((record) => ({ ...record, timestamp: undefined })) : given;
     const traced = withTraceContext(call, records);
@@ -287,13 +288,21 @@ export function recordCheck(call: Call, topic: TopicImage): (record: NewRecord) 
   const scope = authorize(call, 'write', name);
   if (name === IDEMPOTENCY_TOPIC || name === CURSORS_TOPIC) throw badRequest(`the topic ${name} is internal`);
   // A delayed record names its final key in a header, so its own key restricts nothing.
-  if (scope && config.delay)
-    throw denial(call, 'write', name, ', but a delay topic requires an ACL without a key pattern');
+  if (scope && (config.delay || config.jobs))
+    throw denial(
+      call,
+      'write',
+      name,
+      `, but a ${config.delay ? 'delay' : 'status'} topic requires an ACL without a key pattern`,
+    );
   const { endUser } = call.budget;
   const { endUsers } = call.host.context;
   const isAllowed = scope && keyMatcher(scope);
+  const jobs = JobAccess.forRecords(call.host.context, call.from, 'HTTP', topic);
   return (record) => {
     const { key, partition = 0 } = record;
+    const forbidden = jobs?.ofRecord(topic, record);
+    if (forbidden) throw forbidden;
     if (isAllowed && !isAllowed(key))
       throw denial(call, 'write', name, `, and not this key${scopeAdvice(scope)}`);
     const fault = scope && scopedRecordFault(record, topic);

@@ -34,6 +34,7 @@ test('random calls of the job API match the reference', { timeout: TIMEOUT_MS },
 test('claimable jobs and their flows keep their guarantees', { timeout: TIMEOUT_MS }, async () => {
   const failovers = await simulate('queues', ['--scenario', 'claimableJobs', '--seeds', '3']);
   const network = await simulate('queues', ['--scenario', 'claimableJobsNetwork', '--seeds', '2']);
+  await simulate('queues', ['--scenario', 'addedJobs', '--seeds', '1']);
   expect(CLAIMABLE_JOB_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
 });
 

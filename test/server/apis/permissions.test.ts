@@ -1,4 +1,5 @@
 /** Calls every API without permissions, with the required permissions, and with one of them denied. */
+
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import {
@@ -9,11 +10,8 @@ import {
   RESOURCE,
   type Rule,
 } from '../../../src/protocol/access.ts';
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { type OriginalCaller, ProxyConnection } from '../../../src/protocol/messages/proxy-connection.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { NODE } from '../../../src/security/principal.ts';
 import { AccessControl, deferredPermission } from '../../../src/server/apis/auth/access-control.ts';
 import * as apis from '../../../src/server/apis/handlers/index.ts';
@@ -21,14 +19,7 @@ import { brokerRoutes } from '../../../src/server/apis/routes.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { sources } from '../../tidy/sources.ts';
 import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
-
-const NAME = 'mine';
-const DENIALS = [
-  ERROR_CODE.TOPIC_AUTHORIZATION_FAILED,
-  ERROR_CODE.GROUP_AUTHORIZATION_FAILED,
-  ERROR_CODE.CLUSTER_AUTHORIZATION_FAILED,
-  ERROR_CODE.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-];
+import { isDenied, NAME, sampleOf } from './support/sample-requests.ts';
 
 /** The APIs that require no permission, because clients need them to bootstrap and authenticate. */
 const OPEN = [
@@ -46,59 +37,10 @@ const LISTS = ['ListGroups', 'ListTransactions'];
 
 beforeEach(() => {
   resetWorld();
-  world.onController = async () => ({ topics: [] });
+  world.onController = async () => ({ topics: [], results: [] });
   const options = { ...OPEN_ACCESS, acls: true, superUsers: ['User:root'] };
   world.context = { ...world.context, access: new AccessControl(options, () => world.image, world.logger) };
 });
-
-/** A request with one item in each list, where every name is the same. */
-function sampleOf({ shape, marks }: Schema<unknown>): unknown {
-  switch (shape.kind) {
-    case 'struct':
-      return Object.fromEntries(shape.fields.map(([name, field]) => [name, sampleOf(field)]));
-    case 'array':
-      return [sampleOf(shape.element)];
-    case 'string':
-      return NAME;
-    case 'uuid':
-      return ZERO_UUID;
-    case 'bytes':
-      return new Uint8Array(0);
-    case 'records':
-      return [];
-    case 'bool':
-      return marks.default ?? false;
-    default:
-      return marks.default ?? 0;
-  }
-}
-
-/** Request fields whose values determine the required permissions. */
-const SPECIAL: Readonly<Record<string, object>> = {
-  Produce: { acks: 1 },
-  DescribeConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configurationKeys: null }] },
-  AlterConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configs: [] }] },
-  IncrementalAlterConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configs: [] }] },
-};
-
-async function isDenied(api: AnyApi, from = CLIENT): Promise<boolean> {
-  const route = brokerRoutes(world.context).find((each) => each.api.key === api.key);
-  const request = { ...(sampleOf(api.request) as object), ...SPECIAL[api.name] };
-  try {
-    return hasDenial(await route?.handler(request, from));
-  } catch (error) {
-    if (error instanceof KafkaError) return DENIALS.includes(error.errorCode);
-    throw error;
-  }
-}
-
-function hasDenial(response: unknown): boolean {
-  if (Array.isArray(response)) return response.some(hasDenial);
-  if (typeof response !== 'object' || response === null || response instanceof Uint8Array) return false;
-  return Object.entries(response).some(([key, value]) =>
-    /errorCode$/i.test(key) ? DENIALS.includes(value) : hasDenial(value),
-  );
-}
 
 const entry = ({ on, operation }: Rule, permissionType: number): MetadataRecord => ({
   type: 'AccessControlEntry',

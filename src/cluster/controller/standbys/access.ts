@@ -10,10 +10,13 @@ import { type AclImage, aclProblem, EVERYBODY } from '../../metadata/acls.ts';
 import { ACL_PREFIX } from '../../metadata/followed-items.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
+import { additionOf, entryAt, isFeeder, removalsOf, roleIn, rolesIn } from '../../metadata/roles.ts';
 import { aclKey } from '../../metadata/sections/acls.ts';
 import { quotaEntityKey } from '../../metadata/sections/client-quotas.ts';
+import { markerOf } from '../../metadata/sections/roles.ts';
 import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
+import { removeEntries } from '../acls.ts';
 import { alterQuotas } from '../client-quotas.ts';
 import type { Draft } from '../draft.ts';
 import { checkCredential, credentialRecord } from '../scram-users.ts';
@@ -33,12 +36,25 @@ export const isAdministrator = ({ resourceType, permissionType, operation }: Acl
   permissionType === PERMISSION.allow &&
   ADMINISTERING.includes(operation);
 
+export const feedersOf = ({ roles }: Pick<MetadataImage, 'roles'>): string[] =>
+  [...roles.values()].filter(isFeeder).map(({ principal }) => principal);
+
+/** Revokes the role that feeds a mirror. Its holder could otherwise go on writing the users of a primary. */
+export function dismissFeeders(draft: Draft, mirror: string): void {
+  removeEntries(
+    draft,
+    rolesIn(draft.image)
+      .filter((role) => isFeeder(role) && role.name === mirror)
+      .map(markerOf),
+  );
+}
+
 /** Returns the principals that must keep their access to the standby. */
 export function keptPrincipalsOf(
-  { acls }: MetadataImage,
+  { acls, roles }: MetadataImage,
   { keptPrincipals, items }: StandbyCutImage,
 ): Set<string> {
-  const kept = new Set(keptPrincipals);
+  const kept = new Set([...keptPrincipals, ...feedersOf({ roles })]);
   for (const [key, acl] of acls)
     if (isAdministrator(acl) && items.get(ACL_PREFIX + key)?.isOwn !== false) kept.add(acl.principal);
   return kept;
@@ -79,7 +95,7 @@ export function followAcl(
   { type, ...acl }: RecordOf<'AccessControlEntry'>,
   { isRemoved, isOwn, isKept }: AccessChange,
 ): void {
-  if (draft.image.acls.has(aclKey(acl)) !== isRemoved) return;
+  if ((entryAt(draft.image, aclKey(acl)) !== undefined) !== isRemoved || isFeeder(roleIn(acl))) return;
   const { principal, resourceType, resourceName, permissionType, operation } = acl;
   const problem = aclProblem(acl);
   if (problem) throw new KafkaError('INVALID_REQUEST', `an ACL of ${principal}: ${problem}`);
@@ -95,7 +111,7 @@ export function followAcl(
         : isKept(principal);
     if (!isAllow && !isRemoved && stopsOperators) throw lockout(`a deny ACL on ${resourceName}`, principal);
   }
-  draft.push({ type: isRemoved ? 'RemoveAccessControlEntry' : 'AccessControlEntry', ...acl });
+  draft.pushAll(isRemoved ? removalsOf(draft.image, acl) : [additionOf(draft.image, acl)]);
   draft.note({ ...acl, isRemoved }, 'Followed a change to an ACL of the source');
 }
 

@@ -26,6 +26,7 @@ import type { ControllerConfig } from '../config.ts';
 import { type Decision, Draft } from '../draft.ts';
 import { attempt } from '../responses.ts';
 import { setConfigs } from '../topic-configs.ts';
+import { dismissFeeders } from './access.ts';
 import { copiesOf, ItemWriter } from './items.ts';
 import { freeName, hideCopy, sealedError } from './topics.ts';
 
@@ -232,8 +233,9 @@ function alignWithCut(draft: Draft, mirror: string, wallMs: number, config: Cont
 export function afterPromotion(draft: Draft, mirror: string): void {
   const { standbyCuts, topics, mirrors, mirrorTopics } = draft.image;
   const cut = standbyCuts.get(mirror);
-  if (!cut) return;
   const left = [...copiesOf(draft.image, mirror).values()];
+  if (left.length === 0) dismissFeeders(draft, mirror);
+  if (!cut) return;
   if (left.length === 0) {
     draft.push({ type: 'RemoveStandbyCut', mirror });
     // The seal ends here, but the mirror process may still be creating the topics of its next cut.
@@ -264,6 +266,7 @@ export function retireStandby(
   const draft = new Draft(image);
   if (wasSource) draft.push({ type: 'RemoveStandby', name });
   if (wasTarget) draft.push({ type: 'RemoveStandbyCut', mirror: name });
+  if (wasTarget) dismissFeeders(draft, name);
   if (wasSource || wasTarget) draft.note({ mirror: name, wasSource, wasTarget }, 'Retired a standby');
   return { draft, reply: () => ({ wasSource, wasTarget }) };
 }

@@ -7,6 +7,7 @@ import { isEqual } from '../../../protocol/scram.ts';
 import { progressPrefix } from '../../metadata/followed-items.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { decodeRecords, type MetadataRecord, type RecordOf } from '../../metadata/records.ts';
+import { entryAt } from '../../metadata/roles.ts';
 import { aclKey } from '../../metadata/sections/acls.ts';
 import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
@@ -140,9 +141,12 @@ export class ItemWriter {
   }
 }
 
-function exists({ scramCredentials, acls }: MetadataImage, record: MetadataRecord | undefined): boolean {
+function exists(
+  { scramCredentials, acls, roles }: MetadataImage,
+  record: MetadataRecord | undefined,
+): boolean {
   if (record?.type === 'ScramCredential') return scramCredentials.has(credentialKey(record));
-  return record?.type === 'AccessControlEntry' && acls.has(aclKey(record));
+  return record?.type === 'AccessControlEntry' && entryAt({ acls, roles }, aclKey(record)) !== undefined;
 }
 
 /** A queue that runs here has its own settings. The mark of a copy has no effect until its promotion. */

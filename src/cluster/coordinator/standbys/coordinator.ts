@@ -173,6 +173,7 @@ export class StandbyCoordinator {
 
   readonly #read: Handles<typeof ReadStandbyCut> = async ({ name, id, page }) => {
     const sent = this.#leadership.requireTerm().sent.get(name);
+    requireLevel(this.#options.log.speculativeImage(), FEATURE_LEVEL.standbys, 'a standby requires');
     const items = sent?.id === id ? sent.pages[page] : undefined;
     if (!items)
       throw new KafkaError('RESOURCE_NOT_FOUND', 'the controller no longer has the metadata of the cut');

@@ -16,6 +16,7 @@ import { queueLimiters } from './queue-limiters.ts';
 import { remoteLogs } from './remote-logs.ts';
 import { retiredJobTopics } from './retired-job-topics.ts';
 import { rewinds } from './rewinds.ts';
+import { roles } from './roles.ts';
 import { scramCredentials } from './scram-credentials.ts';
 import { sessionEnds } from './session-ends.ts';
 import { shareState } from './share-state.ts';
@@ -39,6 +40,7 @@ export const SECTIONS = [
   groups,
   transactions,
   acls,
+  roles,
   scramCredentials,
   sessionEnds,
   consoleSessions,

@@ -5,7 +5,9 @@ import { addTo } from '../../../client/grouping.ts';
 import { ALL_BROKERS, DEFAULT_FACTOR } from '../../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
+import { isFeeder } from '../../../cluster/metadata/roles.ts';
 import { quotaEntityKey } from '../../../cluster/metadata/sections/client-quotas.ts';
+import { markerOf } from '../../../cluster/metadata/sections/roles.ts';
 import { AlterClientQuotas } from '../../../protocol/messages/alter-client-quotas.ts';
 import { CreateAcls } from '../../../protocol/messages/create-acls.ts';
 import { DescribeClientQuotas } from '../../../protocol/messages/describe-client-quotas.ts';
@@ -132,7 +134,8 @@ async function restoreUsers(target: Target, image: MetadataImage): Promise<void>
 }
 
 async function restoreAcls(target: Target, image: MetadataImage): Promise<void> {
-  const acls = inOrder(image.acls).map(([, { patternType, ...acl }]) => ({
+  const markers = inOrder(image.roles).flatMap(([, role]) => (isFeeder(role) ? [] : markerOf(role)));
+  const acls = [...markers, ...inOrder(image.acls).map(([, acl]) => acl)].map(({ patternType, ...acl }) => ({
     ...acl,
     resourcePatternType: patternType,
   }));

@@ -44,8 +44,14 @@ export function addJobs(store: ClaimStore, jobs: readonly NewJob[]): AddResult[]
   const own = store.rules.queue;
   const routes = new Map<string, string>();
   const forwarded = new Map<string, NewJob[]>();
+  /** The duplicates of a caller that only adds, and their descendants. */
+  const dropped = new Set<string>();
   const results = jobs.map((given): AddResult => {
     const { queue = own, id, parent } = given;
+    if (parent && dropped.has(jobKeyOf(parent))) {
+      dropped.add(jobKeyOf({ queue, id: id ?? '' }));
+      return id ?? null;
+    }
     let job = given;
     let to = parent && routes.get(jobKeyOf(parent));
     if (!to && parent?.queue === own && job.route !== 'linked') {
@@ -59,7 +65,13 @@ export function addJobs(store: ClaimStore, jobs: readonly NewJob[]): AddResult[]
       }
     }
     to ??= job.route === 'parent' && parent && parent.queue !== own ? parent.queue : queue;
-    if (to === own) return addJob(store, job);
+    if (to === own) {
+      const isDuplicate = job.onlyAdds && id !== undefined && store.hasId(id);
+      const result = addJob(store, job);
+      if (job.onlyAdds && id !== undefined && (isDuplicate || result !== id))
+        dropped.add(jobKeyOf({ queue, id }));
+      return result;
+    }
     if (id !== undefined && job.children) routes.set(jobKeyOf({ queue, id }), to);
     if (!forwarded.has(to)) forwarded.set(to, []);
     forwarded.get(to)?.push({ ...job, queue });
@@ -115,8 +127,12 @@ function tellParent(
 }
 
 /** The job that has the id stays as it is, but joins the flow of the new one unless it has another parent. */
-function addDuplicate(store: ClaimStore, id: string, { parent, route, children }: NewJob): AddResult {
-  const job = store.get(id);
+function addDuplicate(
+  store: ClaimStore,
+  id: string,
+  { parent, route, children, onlyAdds }: NewJob,
+): AddResult {
+  const job = onlyAdds ? undefined : store.get(id);
   if (job && children) {
     job.missingChildren = children;
     store.save(job);

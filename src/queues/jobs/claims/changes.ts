@@ -23,7 +23,7 @@ import { advanceSchedule, removeSchedule, setSchedule } from './schedules.ts';
 import { promote, reprioritize, reschedule, retry, retryAll } from './waiting.ts';
 
 /** @throws KafkaError unless the caller may write to that queue. Its workers would deliver the jobs for the caller. */
-export type CheckQueue = (queue: string) => void;
+export type CheckQueue = (queue: string, use: 'job' | 'parent') => void;
 
 type Changes = {
   [Name in JobChange]: (
@@ -41,8 +41,8 @@ function checkRoom(store: ClaimStore): void {
 function checkNew(store: ClaimStore, jobs: readonly NewJob[], checkQueue: CheckQueue): void {
   checkJobs(store, jobs);
   for (const { queue = store.rules.queue, parent } of jobs) {
-    if (queue !== store.rules.queue) checkQueue(queue);
-    if (parent && parent.queue !== store.rules.queue) checkQueue(parent.queue);
+    checkQueue(queue, 'job');
+    if (parent && parent.queue !== store.rules.queue) checkQueue(parent.queue, 'parent');
   }
 }
 
@@ -123,7 +123,8 @@ export const CHANGES: Changes = {
     const entry = deduplicationOf(store, id);
     return entry !== undefined && entry.jobId === (jobId ?? entry.jobId) && store.deduplications.delete(id);
   },
-  setSchedule(store, args) {
+  setSchedule(store, args, checkQueue) {
+    checkQueue(store.rules.queue, 'job');
     checkJobs(store, [args.job]);
     store.checkSize('the options of a schedule', args.details);
     checkRoom(store);

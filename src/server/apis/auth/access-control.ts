@@ -46,6 +46,7 @@ import {
   parsePrincipal,
   principalText,
 } from '../../../security/principal.ts';
+import { ADDER, RolePermissions, roleFor } from '../../../security/role-permissions.ts';
 import type { Action, Audit } from '../logging/audit.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { claimsToBePeer, type Handler, isPeer, type RequestContext } from '../request-context.ts';
@@ -119,6 +120,13 @@ export class AccessControl {
   readonly #keyPatterns: Omit<KeyPatternOptions, 'hasStructuredClaims'>;
   /** The permissions, and the metadata from which they were built. */
   #built: (Pick<MetadataImage, 'acls' | 'featureLevel'> & { readonly permissions: Permissions }) | undefined;
+  #roles:
+    | {
+        readonly acls: Permissions;
+        readonly held: MetadataImage['roles'];
+        readonly permissions: RolePermissions;
+      }
+    | undefined;
   /** The authorizer of each caller under the current permissions, and the principal that it was made for. */
   #authorizers = new WeakMap<
     Client,
@@ -141,6 +149,10 @@ export class AccessControl {
 
   get isEnabled(): boolean {
     return this.#options.acls;
+  }
+
+  get allowEveryoneIfNoAclFound(): boolean {
+    return this.#options.allowEveryoneIfNoAclFound;
   }
 
   get superUsers(): readonly string[] {
@@ -181,6 +193,7 @@ export class AccessControl {
       resource,
       name,
       cause,
+      isEndUser: sender.principal.isEndUser,
       detail,
     });
   }
@@ -226,7 +239,11 @@ export class AccessControl {
   /** Returns whether the caller has no permission to write all keys of any topic. */
   writesOnlyByKey(from: RequestContext): boolean {
     if (!this.#options.acls || this.#isNode(from)) return false;
-    return !this.#current().mayOnAny(senderOf(from), 'write', 'topic', false);
+    const sender = senderOf(from);
+    return (
+      !this.#current().mayOnAny(sender, 'write', 'topic', false) &&
+      !this.#currentRoles().mayOnAnyTopic(ADDER, sender, 'write')
+    );
   }
 
   /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
@@ -264,6 +281,31 @@ export class AccessControl {
     const authorizer = this.#authorizerOf({ caller, clientId }, permissions);
     this.#authorizers.set(caller, { principal: caller.principal, authorizer });
     return authorizer;
+  }
+
+  /** Like `authorizerFor`, but includes the caller's roles that permit the action of this request. */
+  authorizerIn(api: Pick<AnyApi, 'name'>, request: Fields, from: RequestContext): Authorizer | undefined {
+    const own = this.authorizerFor(from);
+    if (!own || !this.#options.acls || own === DENY_ALL) return own;
+    const roles = this.#currentRoles();
+    const role = !roles.isEmpty && roleFor(api, request, this.#image());
+    if (!role) return own;
+    return {
+      ...own,
+      may: (operation, resource, name, orByKey) =>
+        own.may(operation, resource, name, orByKey) ||
+        roles.may(role, senderOf(from), operation, resource, name),
+      mayOnAnyTopic: (operation) =>
+        own.mayOnAnyTopic(operation) || roles.mayOnAnyTopic(role, senderOf(from), operation),
+    };
+  }
+
+  /** True if only the role `adder` lets the caller write a topic. `security/additions.ts` must then check the write. */
+  onlyAdds(from: RequestContext, topic: string): boolean {
+    if (!this.#options.acls) return false;
+    const roles = this.#currentRoles();
+    if (roles.isEmpty || this.mustAuthenticate(from) || this.may(from, 'write', 'topic', topic)) return false;
+    return roles.may(ADDER, senderOf(from), 'write', 'topic', topic);
   }
 
   /** Identifies the caller's current permissions, for a request that may wait. Undefined if no ACL can revoke them. */
@@ -312,6 +354,14 @@ export class AccessControl {
       this.#logger.warn(fields, 'A caller uses the client id of a node but has not authenticated as one');
     }
     return false;
+  }
+
+  #currentRoles(): RolePermissions {
+    const acls = this.#current();
+    const image = this.#image();
+    if (this.#roles?.acls !== acls || this.#roles.held !== image.roles)
+      this.#roles = { acls, held: image.roles, permissions: new RolePermissions(image, acls) };
+    return this.#roles.permissions;
   }
 
   #current(): Permissions {
@@ -379,7 +429,7 @@ export function guarded<Context extends GuardContext, Request, Response>(
   if (access === 'everybody') return unguarded;
   const handler = reservingNodeTransactions(access, unguarded);
   return (context, request, from) => {
-    const authorizer = context.access.authorizerFor(from);
+    const authorizer = context.access.authorizerIn(api, request as Fields, from);
     return authorizer
       ? handleAuthorized({ api, access, handler, authorizer }, context, request, from)
       : handler(context, request, from);

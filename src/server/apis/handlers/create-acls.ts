@@ -1,4 +1,5 @@
 import { PERMISSION } from '../../../protocol/access.ts';
+import { AlterRole } from '../../../protocol/messages/alter-role.ts';
 import { CreateAcls, type CreateAclsResponse } from '../../../protocol/messages/create-acls.ts';
 import { unmatchedReason } from '../../../security/unmatched-acls.ts';
 import { forwardedToController } from '../forward.ts';
@@ -36,3 +37,5 @@ export const createAcls = requiringAcls(
     { isForwarded: true },
   ),
 );
+
+export const alterRole = requiringAcls(forwardedToController(AlterRole));

@@ -1,4 +1,5 @@
 import { type AclImage, filterProblem, matchesFilter } from '../../../cluster/metadata/acls.ts';
+import { entriesIn, roleIn } from '../../../cluster/metadata/roles.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../../protocol/messages/describe-acls.ts';
@@ -11,14 +12,20 @@ export const describeAcls = requiringAcls(
     // A client that cannot see a key pattern would take the entry for a grant on all keys, and might copy it as one.
     const showsKeys =
       caller.encoding === 'websocket' && (caller.catalogueVersion ?? 0) >= FEATURE_LEVEL.keyAcls;
-    const found = [...context.image().acls.values()].filter(
-      (acl) => matchesFilter(acl, filter) && (showsKeys || !acl.keyPattern),
+    // The CLI of an earlier release finds roles only as markers.
+    const showsRoles =
+      filter.withRoles ||
+      (caller.encoding === 'websocket' && (caller.catalogueVersion ?? 0) < FEATURE_LEVEL.roles);
+    const { superUsers, allowEveryoneIfNoAclFound } = context.access;
+    const found = entriesIn(context.image()).filter(
+      (acl) => matchesFilter(acl, filter) && (showsKeys || !acl.keyPattern) && (showsRoles || !roleIn(acl)),
     );
     return {
       throttleTimeMs: 0,
       errorCode: ERROR_CODE.NONE,
       errorMessage: null,
       resources: byResource(found),
+      bypass: filter.withRoles ? { superUsers: [...superUsers], allowEveryoneIfNoAclFound } : null,
     };
   }),
 );

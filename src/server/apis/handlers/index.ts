@@ -19,7 +19,7 @@ export * from './console-sessions.ts';
 export { consumerGroupDescribe } from './consumer-group-describe.ts';
 export { consumerGroupHeartbeat } from './consumer-group-heartbeat.ts';
 export * from './controller-table.ts';
-export { createAcls } from './create-acls.ts';
+export { alterRole, createAcls } from './create-acls.ts';
 export { createTopics } from './create-topics.ts';
 export { listDelayedRecords, promoteDelayedRecords } from './delayed-records.ts';
 export { deleteAcls } from './delete-acls.ts';

@@ -1,11 +1,13 @@
 /** The calls on claimable jobs, which the leader of their status topic serves. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { statusTopicOf as statusTopicName } from '../../../protocol/job-tracking.ts';
-import { callBytesOf, QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
+import { type CallBatch, callBytesOf, QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
+import type { CheckQueue } from '../../../queues/jobs/claims/changes.ts';
 import { type ClaimService, onlyRenews } from '../../../queues/jobs/claims/claim-service.ts';
-import { deferredPermission, revocationOf } from '../auth/access-control.ts';
+import { runAdderCalls } from '../adder-calls.ts';
+import { denialOf, revocationOf } from '../auth/access-control.ts';
+import { JobAccess } from '../auth/job-access.ts';
 import type { BrokerContext } from '../context.ts';
 import { closeCallbacks } from '../request-context.ts';
 import { serves } from '../serves.ts';
@@ -14,27 +16,35 @@ import { statusTopicOf } from './tracked-jobs.ts';
 /** The size of a small job in a call, from which their number is estimated before the calls are parsed. */
 const BYTES_PER_JOB = 250;
 
-export const runJobCalls = serves(RunJobCalls, async (context, { topic, batches }, from) => {
-  const checkQueue = (queue: string) => {
-    const other = statusTopicName(queue);
-    if (deferredPermission(RunJobCalls, 'write', context, from)?.(other) !== false) return;
-    context.audit.denied(RunJobCalls.name, from, [
-      { operation: 'write', resourceType: 'topic', resource: other },
-    ]);
-    throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', context.access.explain(from, 'write', 'topic', other));
+export const runJobCalls = serves(RunJobCalls, async (context, request, from) => {
+  const { topic } = request;
+  const isRestricted = context.access.stampOf(from) !== undefined;
+  // Without the permissions of its own ACLs, only the role can have admitted the caller.
+  const onlyAdds = isRestricted && denialOf(RunJobCalls, context, request, from) !== undefined;
+  const access = new JobAccess(context, from, RunJobCalls.name, topic, onlyAdds);
+  const checkQueue: CheckQueue = (queue, use) => {
+    const denial =
+      isRestricted && (access.ofWrite(statusTopicName(queue)) ?? (use === 'job' && access.ofTarget(queue)));
+    if (denial) throw denial;
   };
-  return await withClaims(
-    context,
-    topic,
-    (claims) => claims.change(batches, checkQueue),
-    callBytesOf({ batches }) / BYTES_PER_JOB,
-    onlyRenews(batches),
-  );
+  const run = (batches: readonly CallBatch[]) =>
+    withClaims(
+      context,
+      topic,
+      (claims) => claims.change(batches, checkQueue),
+      callBytesOf({ batches }) / BYTES_PER_JOB,
+      onlyRenews(batches),
+    );
+  return await (onlyAdds ? runAdderCalls({ context, from, access }, request, run) : run(request.batches));
 });
 
 export const queryJobs = serves(QueryJobs, async (context, request, from) => {
   const { topic, calls, waitMs } = request;
   const stamp = context.access.stampOf(from);
+  // The owner wakes one waiting worker for each job, so a caller that cannot claim the job would delay it.
+  const isWorking = stamp && calls.some(({ name }) => name === 'work');
+  const unable = isWorking && new JobAccess(context, from, QueryJobs.name, topic, false).ofWrite(topic);
+  if (unable) throw unable;
   const waits = closeCallbacks(from.caller);
   try {
     const response = await withClaims(context, topic, async (claims) => ({

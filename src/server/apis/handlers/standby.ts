@@ -1,6 +1,6 @@
 /** The APIs of standbys. The controller of the source or of the target handles all of them. */
 
-import { isAdministrator } from '../../../cluster/controller/standbys/access.ts';
+import { feedersOf, isAdministrator } from '../../../cluster/controller/standbys/access.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import {
   DescribeHeldCut,
@@ -41,6 +41,7 @@ export const storeStandbyCut: ServedApi = {
     if (
       isEnabled &&
       !superUsers.includes(caller) &&
+      !feedersOf(context.image()).includes(caller) &&
       !context.image().acls.find((acl) => acl.principal === caller && isAdministrator(acl))
     )
       throw new KafkaError(

@@ -1,26 +1,50 @@
 /** The requests that the leader of a status topic serves. */
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
-import { UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
+import { JOB_VERDICT, type JobResult, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
 import { addedBytesMax } from '../../../queues/jobs/claims/adding.ts';
 import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
 import { oldestAgeMs } from '../../../queues/jobs/claims/statistics.ts';
 import { countOf, pageOf } from '../../../queues/jobs/claims/tracked-commands.ts';
 import type { JobTable } from '../../../queues/jobs/job-table.ts';
+import { rejection } from '../../../queues/jobs/verdicts.ts';
+import { denialOf } from '../auth/access-control.ts';
+import { JobAccess } from '../auth/job-access.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 
-export const updateJobs = serves(UpdateJobs, async ({ image, catchUp, jobs }, { topic: name, commands }) => {
+export const updateJobs = serves(UpdateJobs, async (context, request, from) => {
+  const { image, catchUp, jobs } = context;
+  const { topic: name, commands } = request;
   const isKnown = () => {
     const targets = image().topicByName(name)?.config.jobs?.targets;
     return targets && commands.every((command) => command.jobs.every(({ topic }) => targets.includes(topic)));
   };
   // The client may just have created the topic, or have added a target to it.
   if (!isKnown()) await catchUp.confirm();
-  return await jobs.update(statusTopicOf(image(), name), commands);
+  const topic = statusTopicOf(image(), name);
+  if (!context.access.stampOf(from)) return await jobs.update(topic, commands);
+  const onlyAdds = denialOf(UpdateJobs, context, request, from) !== undefined;
+  const denials = await new JobAccess(context, from, UpdateJobs.name, name, onlyAdds).ofCommands(
+    topic,
+    commands,
+  );
+  const response = await jobs.update(
+    topic,
+    commands.filter((_, at) => !denials[at]),
+  );
+  let next = 0;
+  const results = denials.map((denial) => {
+    const result = denial ? rejection(denial) : (response.results[next++] as JobResult);
+    // The token of another client's job would let an adder predict and take that client's next tokens.
+    return onlyAdds && result.errorCode === ERROR_CODE.NONE && result.verdict === JOB_VERDICT.ignored
+      ? { ...result, text: null }
+      : result;
+  });
+  return { ...response, results };
 });
 
 export const describeJobs = serves(DescribeJobs, async (context, { topic }, from) => {

@@ -144,6 +144,11 @@ export function resetWorld(): void {
   });
   const decompression = new DecompressionLimiter({ bytesMax: 2 ** 20, clock: time });
   world.context = {
+    flows: {
+      isStrict: false,
+      logger: world.logger,
+      send: () => Promise.reject(new Error('the fake broker has no peers')),
+    },
     nodeId: NODE,
     prober: { onProbe: () => false },
     get config() {
