@@ -11,7 +11,6 @@ import { route } from './navigation.ts';
 import { may } from './permissions.ts';
 import { linkTo } from './route.ts';
 import { user } from './session.ts';
-import { TopicsPage } from './topics/topics-page.tsx';
 import { Icon, type IconName } from './ui/icons.tsx';
 import { lazyPage } from './ui/lazy-page.tsx';
 import { Notice } from './ui/notice.tsx';
@@ -44,7 +43,7 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     title: 'Topics',
     name: 'topics',
     icon: 'topics',
-    page: TopicsPage,
+    page: lazyPage(() => import('./topics/topics-page.tsx').then((all) => all.TopicsPage)),
     detail: lazyPage(async () => {
       // Preload the schema parsers and the compression codecs, so that records can still be decoded if the
       // node that serves the console goes down.

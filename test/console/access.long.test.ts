@@ -128,7 +128,7 @@ test.skipIf(!chromium)('ACLs are grouped by principal, searched, and removed by 
   await dialog.getByLabel('allow read').uncheck();
   await dialog.getByRole('button', { name: 'Remove' }).click();
   await texts('.operations').toEqual(['read']);
-  expect(await admin.listAcls()).toHaveLength(28);
+  expect(await admin.listAcls()).toHaveLength(27);
 });
 
 test.skipIf(!chromium)('an expired token leads to the login dialog, also after a reload', async () => {

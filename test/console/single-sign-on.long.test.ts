@@ -151,7 +151,7 @@ test.skipIf(!chromium)('below the feature level, a password works and nothing is
   await button('Continue with staff').click();
   await page.getByText('single sign-on requires feature level 24').waitFor();
   await logInWithPassword();
-  await page.getByText('This login lasts until the tab reloads').waitFor();
+  await page.getByText('until the tab reloads: sessions require feature level 24').waitFor();
   await page.getByRole('link', { name: 'Access' }).click();
   await page.getByRole('table', { name: 'Users' }).getByText('admin').waitFor();
   expect(await page.getByRole('alert').allTextContents()).toEqual([]);

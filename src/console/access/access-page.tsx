@@ -1,3 +1,4 @@
+import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { UserListing } from '../../client/index.ts';
 import { Feed, useFeeds } from '../feed.ts';
@@ -5,19 +6,19 @@ import { may } from '../permissions.ts';
 import { admin } from '../session.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
-import { notify } from '../ui/notice.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { AclPanel } from './acl-panel.tsx';
-import { NewUser } from './new-user.tsx';
+import { SessionsPanel } from './sessions-panel.tsx';
+import { NewUser, RemoveUser, RotatePassword } from './user-dialogs.tsx';
 
 const users = new Feed(() => admin().listUsers(), 5_000);
 
-/** Lists and edits users and ACLs. */
+/** Lists and edits users, ACLs and sessions. */
 export function AccessPage() {
   useFeeds(users);
-  const [isNew, setNew] = useState(false);
+  const [dialog, open] = useState<VNode | undefined>(undefined);
   const close = () => {
-    setNew(false);
+    open(undefined);
     void users.refresh();
   };
   return (
@@ -29,7 +30,7 @@ export function AccessPage() {
         <div class="panel-head">
           <h2>Users</h2>
           {may('alter') && (
-            <button type="button" class="end" onClick={() => setNew(true)}>
+            <button type="button" class="end" onClick={() => open(<NewUser close={close} />)}>
               <Icon name="plus" />
               New user
             </button>
@@ -39,7 +40,7 @@ export function AccessPage() {
         {users.value.value && (
           <Table
             label="Users"
-            columns={may('alter') ? [...USERS, REMOVE_USER] : USERS}
+            columns={may('alter') ? [...USERS, ...actionColumns(open, close)] : USERS}
             rows={users.value.value}
             keyOf={({ user }) => user}
           >
@@ -48,30 +49,9 @@ export function AccessPage() {
         )}
       </section>
       <AclPanel />
-      {isNew && <NewUser close={close} />}
+      {may('alter') && <SessionsPanel />}
+      {dialog}
     </>
-  );
-}
-
-async function removeUser(user: string): Promise<void> {
-  await admin().deleteUser(user);
-  await users.refresh();
-  notify(`Removed user ${user}`);
-}
-
-/** A remove button that requires a second click to confirm. */
-function Remove({ what, remove }: { readonly what: string; readonly remove: () => Promise<void> }) {
-  const [isSure, setSure] = useState(false);
-  return (
-    <button
-      type="button"
-      class={isSure ? 'danger small' : 'quiet small'}
-      aria-label={isSure ? `Confirm removal of ${what}` : `Remove ${what}`}
-      onBlur={() => setSure(false)}
-      onClick={() => (isSure ? void remove().catch((error: Error) => notify(error.message)) : setSure(true))}
-    >
-      {isSure ? 'Confirm' : <Icon name="close" />}
-    </button>
   );
 }
 
@@ -80,8 +60,33 @@ const USERS: readonly Column<UserListing>[] = [
   { title: 'SASL mechanisms', width: 2, cell: ({ mechanisms }) => mechanisms.join(', ') },
 ];
 
-const REMOVE_USER: Column<UserListing> = {
-  title: 'Remove',
-  isNumber: true,
-  cell: ({ user }) => <Remove what={user} remove={() => removeUser(user)} />,
-};
+const actionColumns = (open: (dialog: VNode) => void, close: () => void): Column<UserListing>[] => [
+  {
+    title: 'Password',
+    isNumber: true,
+    cell: ({ user }) => (
+      <button
+        type="button"
+        class="quiet small"
+        aria-label={`Rotate the password of ${user}`}
+        onClick={() => open(<RotatePassword user={user} close={close} />)}
+      >
+        Rotate
+      </button>
+    ),
+  },
+  {
+    title: 'Remove',
+    isNumber: true,
+    cell: ({ user }) => (
+      <button
+        type="button"
+        class="quiet small"
+        aria-label={`Remove ${user}`}
+        onClick={() => open(<RemoveUser user={user} close={close} />)}
+      >
+        <Icon name="close" />
+      </button>
+    ),
+  },
+];

@@ -25,6 +25,7 @@ import {
   searchRows,
 } from './acl-rows.ts';
 import { NewEntry } from './new-entry.tsx';
+import { UnmatchedAcls } from './unmatched-acls.tsx';
 
 const PRINCIPALS_SHOWN_MAX = 200;
 /** A list of this many principals or fewer, such as the result of a search, starts expanded. */
@@ -67,6 +68,7 @@ export function AclPanel({ topic }: { readonly topic?: string }) {
         )}
       </div>
       {entries.error.value && !isOff && <Failure error={entries.error.value} />}
+      {topic === undefined && entries.value.value && <UnmatchedAcls entries={entries.value.value} />}
       {isOff && (
         <div class="empty">
           <p>Authorization is disabled, so all operations are allowed.</p>

@@ -80,7 +80,7 @@ function resourceOf({ resource, name, pattern, keys }: AclEntry): string {
   return `${resource} ${name}${pattern === 'prefixed' ? '*' : ''}${queue ? ` (queue ${queue})` : ''}${keys ? `, keys ${keys}` : ''}`;
 }
 
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, [T, ...T[]]> {
+export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, [T, ...T[]]> {
   const groups = new Map<string, [T, ...T[]]>();
   for (const item of items) {
     const group = groups.get(keyOf(item));

@@ -51,9 +51,12 @@ export function NewEntry({ topic, close }: { readonly topic: string; readonly cl
       <Form
         submit={add}
         action="Add"
-        isReady={/^User:./.test(entry.principal) && (isCluster || entry.name !== '')}
+        isReady={/^(User(@[^:]+)?|Group@[^:]+):./.test(entry.principal) && (isCluster || entry.name !== '')}
       >
-        <Field label="Principal" hint="User:alice, or User:* for all users">
+        <Field
+          label="Principal"
+          hint="User:alice, User@staff:alice, Group@staff:support, or User:* for all users"
+        >
           <input
             autofocus
             value={entry.principal}

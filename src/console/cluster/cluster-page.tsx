@@ -8,6 +8,7 @@ import { bytes, counted, rate, shortCount } from '../text/format.ts';
 import { Chart } from '../ui/chart.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
+import { erasureCheck } from './erasure-check.ts';
 import { FailureImpacts } from './failure-impacts.tsx';
 import { nodeRate, rates, samples } from './history.ts';
 import { LastBackup } from './last-backup.tsx';
@@ -23,6 +24,8 @@ export function ClusterPage() {
   const hasQueues = topics.value.value?.some(({ queue }) => queue) === true;
   useFeeds(quorum);
   useEffect(() => (hasQueues ? queueCheck.watch() : undefined), [hasQueues]);
+  const mayCheckErasure = may('describeConfigs');
+  useEffect(() => (mayCheckErasure ? erasureCheck.watch() : undefined), [mayCheckErasure]);
   const cluster = nodes.value.value;
   if (!cluster || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
   const known = {
@@ -31,7 +34,7 @@ export function ClusterPage() {
     disks: logs.value.value?.brokers,
     topics: topics.value.value ?? [],
   };
-  const problems = problemsOf(known);
+  const problems = [...problemsOf(known), ...(erasureCheck.value.value ?? [])];
   return (
     <>
       <header class="page-head">

@@ -18,7 +18,12 @@ export function Login({ isNeeded }: { readonly isNeeded: boolean }) {
   return (
     <>
       {user.value ? (
-        <button type="button" class="quiet login" onClick={() => void leave()} title="Log out">
+        <button
+          type="button"
+          class="quiet login"
+          onClick={() => void leave()}
+          title={`Log out ${user.value}`}
+        >
           <Icon name="leave" />
           <span>Log out {user.value}</span>
         </button>

@@ -32,7 +32,11 @@ export async function logIn(secret: Secret, isKept: boolean): Promise<void> {
       if (isKept) return enterSession(await createSession(client, secret), true);
     } catch (error) {
       // Operators need the console most during an upgrade or without a controller, when no session can be stored.
-      notify(`This login lasts until the tab reloads: ${(error as Error).message}`);
+      const { code, message } = error as Error & { readonly code?: string };
+      const isOld = /^unsupported.version$/i.test(code ?? '');
+      notify(
+        `This login lasts until the tab reloads: ${isOld ? `sessions require feature level ${CreateConsoleSession.since}` : message}`,
+      );
     }
     actAs('token' in secret ? 'token' : secret.username, sasl);
   } finally {

@@ -57,7 +57,7 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
 }
 
 /** Sends a request to every unfenced broker, and returns the results of those that respond, by broker id. */
-async function queryBrokers<T>(
+export async function queryBrokers<T>(
   admin: AdminRequests,
   { brokers }: ClusterDescription,
   request: (admin: AdminRequests, broker: number) => Promise<T>,
