@@ -123,10 +123,16 @@ test('every duration and size accepts a unit in a file, in the environment and i
   expect(withUnits.map(({ key }) => key.name)).toEqual(
     expect.arrayContaining(['limits.groupRebalanceTimeoutMsMax', 'limits.bytesBeforeLoginMax']),
   );
-  const sections = ['limits', 'security', 'tieredStorage', 'topicPolicy'].map((section) => {
-    const own = withUnits.filter(({ key }) => key.name.startsWith(`${section}.`));
-    return `${section}: { ${own.map(({ key, text }) => `${key.name.split('.')[1]}: ${text}`).join(', ')} }\n`;
-  });
+  const tree: Record<string, unknown> = {};
+  for (const { key, text } of withUnits) {
+    const path = key.name.split('.');
+    let section = tree;
+    for (const [at, name] of path.entries()) {
+      section[name] ??= at === path.length - 1 ? text : {};
+      section = section[name] as typeof tree;
+    }
+  }
+  const sections = Object.entries(tree).map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`);
   const unitless = withUnits
     .filter(({ key }) => key.default === undefined)
     .map(({ key }) => `${key.name}=${key.min}`);
