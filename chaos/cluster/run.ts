@@ -149,7 +149,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     // With 1, the only in-sync replica could lose its disk, and no system can recover from that.
     topicDefaults: { minInsyncReplicas: 2 },
     ...(hasLogins && {
-      security: { ...SECURITY, ...(plan.pausesMs.removedUsers && { isolatedSessionMsMax: 3000 }) },
+      security: { ...SECURITY, ...(plan.pausesMs.removedUsers && { isolatedSessionMsMax: 4000 }) },
     }),
   });
   const recorder = new Recorder();

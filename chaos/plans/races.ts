@@ -398,25 +398,23 @@ export const RACES = {
   ),
   /** Users are removed while nodes restart, or are cut off from the others but not from their clients. */
   removedUsers: aPlan(
-    rounds(
-      fc.tuple(
-        aStep(
-          [1000, 8000],
-          [500, 14_000],
-          fc.record({
-            kind: kind('isolate'),
-            target: anyNode,
-            direction: fc.constantFrom('both', 'in', 'out'),
-          }),
-        ),
-        quickKill(anyNode),
+    fc.tuple(
+      // The isolation begins while the first user is connected, and outlasts the deadline of its removal.
+      aStep(
+        [1500, 3000],
+        [12_000, 16_000],
+        fc.record({
+          kind: kind('isolate'),
+          target: anyNode,
+          direction: fc.constantFrom('both', 'in', 'out'),
+        }),
       ),
-      THREE_ROUNDS,
+      quickKill(anyNode).map((step) => ({ ...step, afterMs: step.afterMs + 14_000 })),
     ),
   ).map(
     (plan): Plan => ({
       ...plan,
-      forMs: 30_000,
+      forMs: 20_000,
       pausesMs: { producers: 500, removedUsers: 200 },
       hasLogins: true,
     }),

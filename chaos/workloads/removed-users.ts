@@ -48,7 +48,7 @@ export const removedUsers: WorkloadKind = {
       );
       try {
         await Promise.all(clients.map(isServed));
-        await machine.sleep(context.random.exponential(2000));
+        await machine.sleep(3000 + context.random.exponential(1000));
         await admin.deleteUser(user.username);
         await Promise.all([machine.sleep(DEADLINE_MS), admin.setPassword(user.username, 'new')]);
         const at = (await Promise.all(clients.map(isServed))).indexOf(true);

@@ -186,7 +186,7 @@ const security = z.strictObject({
   isolatedSessionMsMax: ms(0, 24 * 3600 * 1000)
     .optional()
     .describe(
-      'A node that has had no contact with the metadata quorum for this long ends the sessions of users, because it would not learn of a removal. 0 keeps them. Defaults to 0, and with edition 2027 to 3 s or three election timeouts, whichever is longer.',
+      'A node that has had no contact with the metadata quorum for this long ends the sessions of users, because it would not learn of a removal. 0 keeps them. Defaults to 0, and with edition 2027 and ACLs or required authentication to 4 s or four election timeouts, whichever is longer.',
     ),
   console: consoleLogin.prefault({}).describe('Sessions and single sign-on of the web console.'),
   connectionsMaxReauthMs: ms(0, 400 * 24 * 3600 * 1000)

@@ -1,12 +1,10 @@
 /** Notices that a node no longer receives the metadata, and therefore cannot know which credentials are valid. */
 
-import type { RaftNode } from '../cluster/raft/raft-node.ts';
 import type { Logger, Timers } from '../platform/ports.ts';
 
 interface IsolationOptions {
   /** 0 disables the watch. */
   readonly silenceMsMax: number;
-  readonly raft: Pick<RaftNode, 'role' | 'lastLeader'>;
   readonly timers: Timers;
   readonly logger: Logger;
   /** Resolves once the node has applied all committed metadata. */
@@ -14,14 +12,15 @@ interface IsolationOptions {
   onChange(isIsolated: boolean): void;
 }
 
-const TICK_MS = 250;
+const TICK_MS = 500;
 
 export class IsolationWatch {
   readonly #options: IsolationOptions;
   #timer: ReturnType<Timers['set']> | undefined;
-  #contactMs: number | undefined;
-  /** Counted in ticks, so that a pause of this process is no silence. Undefined before the first contact. */
-  #silentMs: number | undefined;
+  /** Counted in ticks, so that a pause of this process is no silence. */
+  #nowMs = 0;
+  /** The node has all metadata that was committed before this time. A starting node authenticates no user anyway. */
+  #currentAtMs: number | undefined;
   #isIsolated = false;
 
   constructor(options: IsolationOptions) {
@@ -37,23 +36,21 @@ export class IsolationWatch {
   }
 
   #tick(): void {
-    const { raft, timers, silenceMsMax, confirm } = this.#options;
+    const { timers, silenceMsMax, confirm } = this.#options;
     this.#timer = timers.set(TICK_MS, () => this.#tick());
-    const contactMs = raft.lastLeader?.contactMs;
-    // A leader without a majority resigns.
-    if (raft.role === 'leader' || contactMs !== this.#contactMs) {
-      this.#contactMs = contactMs;
-      this.#silentMs = 0;
-      // Contact is not enough, since a removal may be among the missed entries. The next tick retries.
-      if (this.#isIsolated)
-        confirm().then(
-          () => this.#set(false),
-          () => {},
-        );
-    } else if (this.#silentMs !== undefined) {
-      this.#silentMs += TICK_MS;
-      if (this.#silentMs >= silenceMsMax) this.#set(true);
-    }
+    this.#nowMs += TICK_MS;
+    const startMs = this.#nowMs;
+    const review = () =>
+      this.#set(this.#nowMs - (this.#currentAtMs ?? this.#nowMs) >= Math.max(silenceMsMax, 2 * TICK_MS));
+    review();
+    // Heartbeats prove nothing: a node whose responses are lost still receives them, but no entries.
+    confirm().then(
+      () => {
+        this.#currentAtMs = Math.max(this.#currentAtMs ?? 0, startMs);
+        review();
+      },
+      () => {},
+    );
   }
 
   #set(isIsolated: boolean): void {

@@ -303,7 +303,6 @@ export class OdradekNode {
       context.authenticator.sessions,
       new IsolationWatch({
         silenceMsMax: isolatedSessionMsOf(config),
-        raft: this.raft,
         timers: platform.timers,
         logger: context.logger,
         confirm: () => this.#catchUp.confirm(),

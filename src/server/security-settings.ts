@@ -129,8 +129,14 @@ export function authenticationOptions(
   };
 }
 
-export const isolatedSessionMsOf = ({ edition, security, limits }: NodeConfig): number =>
-  security.isolatedSessionMsMax ?? (edition === undefined ? 0 : Math.max(3000, 3 * limits.electionTimeoutMs));
+export function isolatedSessionMsOf(config: NodeConfig): number {
+  const { edition, security, limits } = config;
+  const isGuarded = security.acls || listenerConfigs(config).some(({ loginRequired }) => loginRequired);
+  return (
+    security.isolatedSessionMsMax ??
+    (edition !== undefined && isGuarded ? Math.max(4000, 4 * limits.electionTimeoutMs) : 0)
+  );
+}
 
 export function warnOfSharedNames(config: NodeConfig, logger: Logger): void {
   if (config.security.acls && issuersOf(config).some(({ name }) => name === DEFAULT_ISSUER))
