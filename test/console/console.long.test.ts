@@ -380,6 +380,8 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByLabel('Name').fill('alice');
     await page.getByLabel('Password').fill('in wonderland');
     await page.getByRole('button', { name: 'Save' }).click();
+    await page.getByText('inherits the status of a super user').waitFor();
+    await page.getByRole('button', { name: 'Save anyway' }).click();
     await page.getByRole('table', { name: 'Users' }).getByText('alice').waitFor();
     expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'Log in' }).click();
