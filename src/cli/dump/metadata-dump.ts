@@ -4,6 +4,7 @@
  * with the topic name.
  */
 
+import { USER_PREFIX } from '../../cluster/metadata/followed-items.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { decodeRecords, type MetadataRecord } from '../../cluster/metadata/records.ts';
 import { decodeSnapshotRecords } from '../../cluster/metadata/snapshot.ts';
@@ -12,6 +13,9 @@ import { asError } from '../../platform/as-error.ts';
 import { HIDDEN } from '../../platform/text/passwords.ts';
 import type { JsonLines } from './json-lines.ts';
 import { imageOf, type RaftDirectory, type ReadSnapshot, type ReadWal } from './raft-directory.ts';
+
+/** These fields are hidden in every record, because they would allow offline password guessing. */
+const SCRAM_KEYS: ReadonlySet<string> = new Set(['storedKey', 'serverKey']);
 
 export interface MetadataDumpOptions {
   /** The index of the first metadata log entry to print. */
@@ -124,13 +128,11 @@ export class MetadataDump {
     }
   }
 
-  #record({ type: record, ...fields }: MetadataRecord, of: object): Promise<void> | undefined {
-    // Hide the SCRAM keys, which would allow offline password guessing.
-    const secrets = record === 'ScramCredential' && {
-      storedKey: HIDDEN,
-      serverKey: HIDDEN,
-      ...('previous' in fields && fields.previous && { previous: HIDDEN }),
-    };
+  #record(whole: MetadataRecord, of: object): Promise<void> | undefined {
+    const { type: record, ...fields } = whole;
+    const secrets = whole.type === 'StandbyItem' &&
+      whole.data &&
+      whole.key.startsWith(USER_PREFIX) && { data: HIDDEN };
     const idKey = record === 'ProducerIdOwnership' && { secret: HIDDEN };
     return this.#out.write({
       type: 'record',
@@ -147,7 +149,7 @@ export class MetadataDump {
     if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
     const fields = Object.entries(value).flatMap(([name, field]): [string, unknown][] => {
       const topic = name === 'topicId' ? this.#topics.get(String(field)) : undefined;
-      const own: [string, unknown] = [name, this.#named(field)];
+      const own: [string, unknown] = [name, SCRAM_KEYS.has(name) ? HIDDEN : this.#named(field)];
       return topic === undefined || 'name' in value ? [own] : [own, ['topic', topic]];
     });
     return Object.fromEntries(fields);
