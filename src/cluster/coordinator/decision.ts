@@ -10,6 +10,8 @@ export interface ClientInfo {
   readonly clientHost: string;
   /** The sender's principal, such as `User:alice`. Set only when authorization applies. */
   readonly principal?: string;
+  /** Returns the principal with its token's groups. They can be large, and only a regex subscription needs them. */
+  regexPrincipal?(): string;
   /** If the request creates a group, the group counts towards this principal's `groupsPerPrincipalMax` limit. */
   readonly owner?: string | null;
   /** The id of the request's connection. Newer connections have higher ids. */

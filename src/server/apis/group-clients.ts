@@ -47,7 +47,11 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
     clientId: clientId ?? '',
     // The port is left out, because it changes with each connection while the member stays the same.
     clientHost: caller.remote.replace(/:\d+$/, ''),
-    ...(storesPrincipal && { principal: storedPrincipal(caller.principal) }),
+    ...(storesPrincipal && { principal: principalText(caller.principal) }),
+    ...(storesPrincipal &&
+      image().featureLevel >= FEATURE_LEVEL.sessions && {
+        regexPrincipal: () => storedPrincipal(caller.principal),
+      }),
     owner: ownerOf(context, from),
     connectionId: caller.connectionId,
     isPooled: isPooled(caller),

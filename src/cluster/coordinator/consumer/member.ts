@@ -46,6 +46,8 @@ export function withHeartbeat(
   featureLevel: number,
 ): Member {
   const sessionTimeoutMs = sessionTimeoutOf(request, client, limits, featureLevel);
+  const subscription = subscriptionOf(request, known);
+  const principal = (subscription.subscribedTopicRegex && client.regexPrincipal?.()) || client.principal;
   const member: Member = {
     memberEpoch: 0,
     ...NOTHING_HELD,
@@ -55,7 +57,7 @@ export function withHeartbeat(
     rackId: request.rackId ?? known?.rackId ?? null,
     clientId: client.clientId,
     clientHost: client.clientHost,
-    ...(client.principal !== undefined && { principal: client.principal }),
+    ...(principal !== undefined && { principal }),
     rebalanceTimeoutMs: rebalanceTimeoutMs(
       known,
       request,
@@ -63,7 +65,7 @@ export function withHeartbeat(
       limits,
     ),
     serverAssignor: request.serverAssignor ?? known?.serverAssignor ?? null,
-    ...subscriptionOf(request, known),
+    ...subscription,
     sessionTimeoutMs,
     classic: null,
     ...classic,
