@@ -108,6 +108,13 @@ function issuerOf<Rules extends TokenRules>(issuers: readonly Rules[], payload: 
 export function tokenPrincipal(rules: TokenRules, payload: JWTPayload): Principal {
   const name = nameIn(payload, rules.subClaimName);
   if (name === '*' && rules.name !== undefined) throw new Error('the user name * is reserved');
+  // Amazon Cognito sends the flag as a string.
+  if (
+    rules.name !== undefined &&
+    rules.subClaimName === 'email' &&
+    String(payload.email_verified) === 'false'
+  )
+    throw new Error('the provider has not verified the email address');
   const principal: Principal = {
     type: typeAt(USER, rules.name),
     name,
@@ -160,6 +167,9 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
     // The verification above accepts a token that expired within the clock tolerance. Reject it here, because
     // the tolerance is meant only for tokens that are not yet valid.
     if (untilMs <= nowMs) throw new Error('it has expired');
+    // Such a token would outlive an end of its user's sessions.
+    if (issuer.name !== undefined && (payload.iat ?? 0) > nowMs / 1000 + CLOCK_SKEW_SECONDS)
+      throw new Error('its claim iat is in the future; check the clocks of the issuer and this node');
     const scopes = [payload[scopeClaimName]].flat().flatMap((scope) => String(scope).split(' '));
     if (requiredScope !== undefined && !scopes.includes(requiredScope))
       throw new Error(`it lacks the scope ${requiredScope}`);

@@ -4,7 +4,7 @@ import { exportSPKI, generateKeyPair } from 'jose';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { CLIENT, startProvider } from '../console/support/provider.ts';
-import { security } from './support/owner.ts';
+import { owner, security } from './support/owner.ts';
 
 /** It is never requested. */
 const redirectUri = 'https://console.invalid/';
@@ -76,6 +76,24 @@ test('a code works once, and only for the tab that began its login', async () =>
   expect(await failureOf({ redirectUri: 7 })).toContain('JSON object');
   expect(await failureOf(own)).toBeUndefined();
   expect(await failureOf(own)).toContain('invalid_grant');
+});
+
+test('an end user gets no session', async () => {
+  const { cluster, call, visit } = await start();
+  await cluster
+    .client(owner)
+    .admin()
+    .createAcls([
+      {
+        permission: 'allow',
+        principal: 'User@staff:*',
+        operation: 'read',
+        resource: 'topic',
+        name: 't',
+        keys: '{sub}',
+      },
+    ]);
+  expect(await call('finish', await visit())).toEqual({ message: expect.stringContaining('end users') });
 });
 
 const publicKey = await exportSPKI((await generateKeyPair('RS256')).publicKey);

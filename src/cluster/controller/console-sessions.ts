@@ -15,7 +15,7 @@ const IDENTITY_CHARS_MAX = 16_384;
 
 export function alterConsoleSessions(
   image: MetadataImage,
-  { added, removed }: RequestOf<typeof AlterConsoleSessions>,
+  { added, removed, isAdministrator }: RequestOf<typeof AlterConsoleSessions>,
 ): Decision<ResponseOf<typeof AlterConsoleSessions>> {
   const draft = new Draft(image);
   if (removed !== null && image.consoleSessions.has(removed))
@@ -26,7 +26,7 @@ export function alterConsoleSessions(
         'POLICY_VIOLATION',
         `the user's name and groups exceed ${IDENTITY_CHARS_MAX} characters; have the issuer send only the groups that ACLs name`,
       );
-    const displaced = displacedBy(added, draft.image);
+    const displaced = displacedBy(added, draft.image, isAdministrator);
     if (displaced) draft.push({ type: 'RemoveConsoleSession', username: displaced.username });
     draft.push({ type: 'ConsoleSession', ...added });
   }
@@ -35,15 +35,20 @@ export function alterConsoleSessions(
 
 /**
  * A closed tab leaves its session behind, so at a limit the oldest session of the largest user makes room. Nobody
- * loses their only session to another user.
+ * loses their only session to another user, except to an administrator.
  */
-function displacedBy(added: ConsoleSession, { consoleSessions }: MetadataImage): ConsoleSession | undefined {
+function displacedBy(
+  added: ConsoleSession,
+  { consoleSessions }: MetadataImage,
+  isAdministrator: boolean,
+): ConsoleSession | undefined {
   const byPrincipal = groupBy([...consoleSessions.values()], ({ principal }) => principal);
   const own = byPrincipal.get(added.principal) ?? [];
   if (own.length < SESSIONS_PER_PRINCIPAL_MAX && consoleSessions.size < SESSIONS_MAX) return undefined;
   let largest = own;
   for (const sessions of byPrincipal.values())
     if (sessions.length > Math.max(largest.length, 1)) largest = sessions;
+  if (largest.length === 0 && isAdministrator) largest = [...consoleSessions.values()];
   if (largest.length === 0)
     throw new KafkaError(
       'POLICY_VIOLATION',

@@ -7,7 +7,7 @@ import type { Digests } from '../../platform/ports.ts';
 import { NODES_ONLY } from '../access.ts';
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
-import { array, bytes, int8, int32, int64, string, struct } from '../schema.ts';
+import { array, bool, bytes, int8, int32, int64, string, struct } from '../schema.ts';
 import { toBase64 } from '../scram.ts';
 
 const common = { since: FEATURE_LEVEL.sessions, minVersion: 0, maxVersion: 0 } as const;
@@ -71,6 +71,11 @@ export const AlterConsoleSessions = api({
   key: 10212,
   name: 'AlterConsoleSessions',
   access: NODES_ONLY,
-  request: struct({ added: struct(consoleSessionFields).nullable(), removed: string(255).nullable() }),
+  request: struct({
+    added: struct(consoleSessionFields).nullable(),
+    removed: string(255).nullable(),
+    /** True if the user may alter the cluster, and so could end the sessions of others anyway. */
+    isAdministrator: bool(),
+  }),
   response: struct({ throttleTimeMs: int32() }),
 });

@@ -18,6 +18,7 @@ import { senderOf } from '../apis/auth/http-access.ts';
 import { storeConsoleSession } from '../apis/console-session-store.ts';
 import type { BrokerContext } from '../apis/context.ts';
 import { BROKER_METRICS } from '../apis/metrics.ts';
+import type { RequestContext } from '../apis/request-context.ts';
 import type { NodeConfig } from '../config.ts';
 import { NODE_LISTENER } from '../listener-config.ts';
 import { Provider, type ProviderLogin, reasonOf } from './provider.ts';
@@ -61,7 +62,8 @@ export class SingleSignOn {
 
   async handle(step: 'begin' | 'finish', call: HttpCall): Promise<[status: number, body: object]> {
     const { authenticator, image, meter = silentMeter } = this.#context;
-    const { caller } = senderOf(call, NODE_LISTENER);
+    const from = senderOf(call, NODE_LISTENER);
+    const { caller } = from;
     // The response holds the session's password, so the rule for tokens applies.
     if (!authenticator.offeredTo(caller).includes(BEARER)) return [403, { message: NEEDS_TLS }];
     const request = requestIn(call.body);
@@ -71,8 +73,8 @@ export class SingleSignOn {
       requireLevel(image(), FEATURE_LEVEL.sessions, 'single sign-on requires');
       if (step === 'begin') return [200, await this.#provider.begin(request.redirectUri)];
       const principal = await this.#authenticate(request, call.remote);
-      const session = await this.#createSession(principal);
       caller.identify(principal);
+      const session = await this.#createSession(from);
       authenticator.emit({ ...event, type: 'login', principal: principalText(principal) });
       return [200, session];
     } catch (error) {
@@ -109,9 +111,6 @@ export class SingleSignOn {
     const holder = { ...ANONYMOUS, claims: claimsOf(claims) };
     const isComplete = [subClaimName, groupsClaimName].every((name) => !name || claimOf(holder, name));
     const all = isComplete ? claims : { ...(await userInfo()), ...claims };
-    // Amazon Cognito sends the flag as a string.
-    if (subClaimName === 'email' && String(all.email_verified) === 'false')
-      throw new Error('the provider has not verified the email address');
     try {
       return tokenPrincipal(this.#issuer, all);
     } catch (error) {
@@ -119,11 +118,16 @@ export class SingleSignOn {
     }
   }
 
-  async #createSession(principal: Principal): Promise<object> {
+  async #createSession(from: RequestContext): Promise<object> {
+    const { principal } = from.caller;
     // An earlier end of the user's sessions, which this node has yet to learn of, would end the new one too.
     await this.#context.catchUp.confirm();
+    if (this.#context.access.endUserOfClient(from.caller) !== undefined)
+      throw new Error(
+        `end users get no console session, and ${principalText(principal)} has no grant without a key pattern`,
+      );
     const { session, password } = this.#context.authenticator.consoleSessions.issue(principal);
-    await storeConsoleSession(this.#context, { added: session });
+    await storeConsoleSession(this.#context, from, { added: session });
     return { name: principal.name, username: session.username, password, logoutUrl: this.#logoutUrl };
   }
 }

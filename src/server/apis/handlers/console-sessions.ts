@@ -34,13 +34,13 @@ export const createConsoleSession = serves(CreateConsoleSession, async (context,
     used,
     untilMs: claims && Number(claims.get('exp')) * 1000,
   });
-  await storeConsoleSession(context, { added: session });
+  await storeConsoleSession(context, from, { added: session });
   const { salt = new Uint8Array(0), iterations = 0 } = used ?? {};
   return { throttleTimeMs: 0, name, username: session.username, seed, salt, iterations };
 });
 
-export const endConsoleSession = serves(EndConsoleSession, async (context, _, { caller }) => {
-  const removed = caller.principal.credential?.consoleSession;
-  if (removed !== undefined) await storeConsoleSession(context, { removed });
+export const endConsoleSession = serves(EndConsoleSession, async (context, _, from) => {
+  const removed = from.caller.principal.credential?.consoleSession;
+  if (removed !== undefined) await storeConsoleSession(context, from, { removed });
   return { throttleTimeMs: 0 };
 });
