@@ -44,9 +44,9 @@ export function warnAfterSet(name: string, before: User): void {
       warn(`the new user ${name} is a super user, because security.superUsers lists it`);
     if (before.grants + before.quotas > 0)
       warn(`the new user ${name} already has ${rightsText(name, before)}`);
-  } else if (!before.isStrict)
+  } else if (!before.endsReplacedSessions)
     warn(
-      `sessions of the old password stay open; end them with "odradek sessions end User:${name}", or adopt edition 2027 on the nodes`,
+      `sessions of the old password stay open; end them with "odradek sessions end User:${name}", or adopt edition 2027 on the nodes. Below feature level 24, remove the user instead`,
     );
   if (before.isRotating) warn('this replaced both passwords of the rotation');
   if (before.credentials.some(({ mechanism }) => mechanism === SCRAM_MECHANISMS['SCRAM-SHA-512'].number))
@@ -59,6 +59,9 @@ export function warnAfterRemoval(name: string, before: User): void {
   if (before.isSuperUser)
     warn(`remove User:${name} from security.superUsers, or a new user of that name will be a super user`);
   if (before.grants + before.quotas === 0) return;
-  if (before.isStrict) note('removed its grants and quotas too');
-  else warn(`a new user named ${name} would inherit its ${rightsText(name, before)}; remove them`);
+  if (before.removesGrants) note('removed its grants and quotas too');
+  else
+    warn(
+      `a new user named ${name} would inherit its ${rightsText(name, before)}; remove them, unless a certificate has that name or security.allowEveryoneIfNoAclFound would open their resources`,
+    );
 }

@@ -3,8 +3,9 @@
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { ConsoleSession } from '../cluster/metadata/sections/console-sessions.ts';
 import { credentialKey, passwordsOf } from '../cluster/metadata/sections/scram-credentials.ts';
+import { sessionEndKey } from '../cluster/metadata/session-end-keys.ts';
 import { isEqual } from '../protocol/scram.ts';
-import { type Principal, parsePrincipal, principalText } from './principal.ts';
+import { type Principal, parsePrincipal, sessionNamesOf, USER } from './principal.ts';
 
 /** True if no credential can have ended between two images. */
 export const hasSameCredentials = (a: MetadataImage, b: MetadataImage): boolean =>
@@ -14,7 +15,9 @@ export const hasSameCredentials = (a: MetadataImage, b: MetadataImage): boolean 
 
 /** Returns when an operator last ended the sessions of a principal or of its whole namespace, or 0. */
 export const lastEndMs = ({ sessionEnds }: MetadataImage, principal: Principal): number =>
-  Math.max(sessionEnds.get(principalText(principal)) ?? 0, sessionEnds.get(`${principal.type}:*`) ?? 0);
+  sessionEnds.size === 0
+    ? 0
+    : Math.max(...sessionNamesOf(principal).map((name) => sessionEnds.get(sessionEndKey(name)) ?? 0));
 
 /** Returns the principal as which a console session acts. */
 export const consolePrincipal = ({ username, principal, groups, password }: ConsoleSession): Principal => ({
@@ -38,7 +41,7 @@ export function endOf(
   principal: Principal,
   knownEndMs = Number.POSITIVE_INFINITY,
 ): string | undefined {
-  const { password, consoleSession, issuedAtMs = Number.POSITIVE_INFINITY } = principal.credential ?? {};
+  const { kind, password, consoleSession, issuedAtMs } = principal.credential ?? {};
   const issued = consoleSession === undefined ? undefined : image.consoleSessions.get(consoleSession);
   if (password) {
     const stored = image.scramCredentials.get(
@@ -55,7 +58,11 @@ export function endOf(
   if (consoleSession !== undefined && !issued) return 'the console session has ended';
   const endMs = lastEndMs(image, principal);
   if (endMs > (issued?.knownEndMs ?? knownEndMs)) return 'an operator ended the session';
-  return endMs > 0 && issuedAtMs <= endMs
+  if (endMs === 0) return undefined;
+  // Without the edition, an issuer may never send `iat`, and one end would lock its user out permanently.
+  if (kind === 'token' && issuedAtMs === undefined && principal.type !== USER)
+    return 'an operator has ended the sessions of this user, so its tokens require the claim iat';
+  return issuedAtMs !== undefined && issuedAtMs <= endMs
     ? 'the credential was issued before an operator ended the sessions of its user'
     : undefined;
 }

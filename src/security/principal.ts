@@ -57,6 +57,13 @@ export const typeAt = (type: string, issuer: string | undefined): string =>
 export const wildcardsOf = ({ type }: Principal): string[] =>
   type === USER ? ['User:*'] : [`${type}:*`, 'User:*'];
 
+/** Returns the principals whose sessions include those of this one. Adopting the edition must not revive a token. */
+export const sessionNamesOf = (principal: Principal): string[] => [
+  principalText(principal),
+  ...wildcardsOf(principal),
+  ...(principal.type === typeAt(USER, DEFAULT_ISSUER) ? [`${USER}:${principal.name}`] : []),
+];
+
 /** Whether the key patterns of `User:*` apply. Two issuers can give the same `sub` to different people. */
 export const sharesKeysOfUsers = ({ type }: Principal): boolean =>
   type === USER || type === typeAt(USER, DEFAULT_ISSUER);
@@ -66,6 +73,12 @@ export const quotaUserOf = (principal: Principal): string =>
   principal.type.includes('@') || /^(User:)*User@[^:]+:/.test(principal.name)
     ? principalText(principal)
     : principal.name;
+
+/** For a result of `quotaUserOf`, returns the name that a user of `security.oauthBearer` had without the edition. */
+export function formerQuotaUserOf(user: string): string | undefined {
+  const prefix = `${typeAt(USER, DEFAULT_ISSUER)}:`;
+  return user.startsWith(prefix) ? quotaUserOf({ type: USER, name: user.slice(prefix.length) }) : undefined;
+}
 
 /** Returns a text from which `parsePrincipal` restores all that ACLs without key patterns depend on. */
 export function storedPrincipal(principal: Principal): string {

@@ -25,6 +25,7 @@ import type { AccessControl } from './apis/auth/access-control.ts';
 import type { NodeConfig } from './config.ts';
 import { erasureOf } from './erasure.ts';
 import { VoterChanges } from './quorum.ts';
+import { userRulesOf } from './security-settings.ts';
 
 export interface ActiveControllerOptions {
   readonly config: NodeConfig;
@@ -91,7 +92,7 @@ export class ActiveController {
         defaultPartitions: topicDefaults.partitions,
         defaultReplicationFactor: topicDefaults.replicationFactor,
         defaultMinInsyncReplicas: topicDefaults.minInsyncReplicas,
-        hasStrictUsers: options.config.edition !== undefined,
+        ...userRulesOf(options.config),
         raisesMinIsr: options.config.edition !== undefined,
         allowTopicDeletion: options.config.allowTopicDeletion,
         topicPolicy: options.config.topicPolicy,

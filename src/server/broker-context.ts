@@ -38,7 +38,7 @@ import type { MetadataStore } from './metadata-store.ts';
 import type { NodeSender } from './node-sender.ts';
 import { quorumResponse } from './quorum.ts';
 import type { StoredAddresses } from './relocation.ts';
-import { authenticationOptions, mustNodesAuthenticate } from './security-settings.ts';
+import { authenticationOptions, mustNodesAuthenticate, userRulesOf } from './security-settings.ts';
 import { EndUserStatuses } from './subscriptions/end-user-statuses.ts';
 import { SubscriptionService } from './subscriptions/service.ts';
 
@@ -181,7 +181,7 @@ export function brokerContext(
       image: () => node.store.image,
     }),
     nodeId,
-    config: { ...brokerConfig(node.config, node.erasure), hasStrictUsers: node.config.edition !== undefined },
+    config: { ...brokerConfig(node.config, node.erasure), ...userRulesOf(node.config) },
     replicas: node.replicas,
     coordinator: node.coordinator,
     transactions: node.transactions,

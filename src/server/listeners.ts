@@ -7,7 +7,12 @@ import type { RpcServer } from '../transport/rpc/rpc-server.ts';
 import type { NodeConfig } from './config.ts';
 import type { ListenerHttpHandler } from './http-api.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
-import { openListeners, plaintextCredentialListeners, warnOfSharedNames } from './security-settings.ts';
+import {
+  openListeners,
+  plaintextCredentialListeners,
+  warnOfIsolation,
+  warnOfSharedNames,
+} from './security-settings.ts';
 
 type HttpOptions = Pick<ListenOptions, 'onHttp' | 'clusterAddresses'>;
 
@@ -54,6 +59,7 @@ export class Listeners {
           'This node is reachable from other machines and does not require authentication',
         );
       warnOfSharedNames(this.#config, this.#platform.logger);
+      warnOfIsolation(this.#config, this.#platform.logger);
       const plaintext = plaintextCredentialListeners(this.#config);
       if (plaintext.length > 0)
         this.#platform.logger.warn(

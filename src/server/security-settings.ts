@@ -1,3 +1,4 @@
+import type { UserRules } from '../cluster/controller/scram-users.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import { editionAdvice } from '../platform/editions.ts';
 import type { Logger, Platform, Random } from '../platform/ports.ts';
@@ -129,13 +130,35 @@ export function authenticationOptions(
   };
 }
 
+export function userRulesOf(config: NodeConfig): UserRules {
+  const hasEdition = config.edition !== undefined;
+  const hasCertificates = listenerConfigs(config).some(({ tls }) => tls && tls.clientCertificates !== 'none');
+  return {
+    endsReplacedSessions: hasEdition,
+    // A certificate may have the user's name, and the last ACL of a resource may be all that keeps others out.
+    removesGrants: hasEdition && !hasCertificates && !config.security.allowEveryoneIfNoAclFound,
+  };
+}
+
+const isGuarded = (config: NodeConfig): boolean =>
+  config.security.acls || listenerConfigs(config).some(({ loginRequired }) => loginRequired);
+
 export function isolatedSessionMsOf(config: NodeConfig): number {
   const { edition, security, limits } = config;
-  const isGuarded = security.acls || listenerConfigs(config).some(({ loginRequired }) => loginRequired);
   return (
     security.isolatedSessionMsMax ??
-    (edition !== undefined && isGuarded ? Math.max(4000, 4 * limits.electionTimeoutMs) : 0)
+    (edition !== undefined && isGuarded(config) ? Math.max(4000, 4 * limits.electionTimeoutMs) : 0)
   );
+}
+
+export function warnOfIsolation(config: NodeConfig, logger: Logger): void {
+  const { edition, security, voters, nodeId } = config;
+  const isChosen = (edition ?? security.isolatedSessionMsMax) !== undefined;
+  if (!isChosen && isGuarded(config) && voters.some(({ id }) => id !== nodeId))
+    logger.warn(
+      { configKey: 'security.isolatedSessionMsMax', advice: editionAdvice('security.isolatedSessionMsMax') },
+      'Without contact to the quorum, this node keeps the sessions of removed users',
+    );
 }
 
 export function warnOfSharedNames(config: NodeConfig, logger: Logger): void {

@@ -2,7 +2,12 @@
 
 import { SignJWT } from 'jose';
 import { expect, onTestFinished, test } from 'vitest';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
+import { createBackup } from '../../src/connectors/backup/create.ts';
+import { planRestore, runRestore } from '../../src/connectors/backup/restore/restore.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { CreateAcls } from '../../src/protocol/messages/create-acls.ts';
 import { parsePrincipal, quotaUserOf, storedPrincipal } from '../../src/security/principal.ts';
 import { unmatchedReason } from '../../src/security/unmatched-acls.ts';
@@ -11,6 +16,7 @@ import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 import { http, oauthBearer, originOf, tokenOf } from '../server/http/support.ts';
 import { RawClient } from '../server/support/end-users.ts';
 import { owner, security } from '../server/support/owner.ts';
+import { MemoryObjectStore } from '../storage/object-store/memory-store.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const secretOf = (name: string) => name.padEnd(32, '.');
@@ -127,6 +133,7 @@ test('unusable tokens are rejected', async () => {
     sign('staff', 'sam', [], {}, 'customers'),
     sign('unknown', 'sam', [], {}, 'staff'),
     sign('staff', '*'),
+    sign('staff', 'sam', [], { iat: nowSeconds() + 600 }),
     sign('staff', 'sam', [], { iat: undefined }),
     sign('staff', 'sam', [{ name: 'contractors' }]),
     sign(
@@ -151,8 +158,83 @@ test.each(['User@staff:sam', 'User@staff:*'])('ending %s revokes earlier tokens'
   expect(await write(token)).toBe(401);
   await raw.closed;
   expect((await admin.listSessions()).sessions).toMatchObject([{ principal: 'User@customers:sam' }]);
-  expect(await write(sign('staff', 'sam', ['operators'], { iat: nowSeconds() + 1 }))).toBe(200);
+  expect(await write(sign('staff', 'sam', ['operators']))).toBe(200);
 });
+
+test('ending User:* covers every issuer, as an ACL does', async () => {
+  const { admin, write } = await start();
+  const token = sign('staff', 'sam', ['operators']);
+  await admin.endSessions('User:*');
+  expect(await write(token)).toBe(401);
+});
+
+test('a restore keeps a token revoked, and the metadata does not name its user', async () => {
+  const token = sign('staff', 'samantha', ['operators']);
+  const [source, target, older] = [await start(), await start(), await start({ catalogueVersion: 23 })];
+  await source.admin.endSessions('User@staff:samantha');
+  const store = new MemoryObjectStore();
+  await createBackup({ cluster: source.cluster.client(owner).internalCluster(), store });
+  const restore = async ({ cluster }: typeof target) => {
+    const link = cluster.client(owner).internalCluster();
+    const plan = await planRestore(link, store, { only: ['users'] });
+    await runRestore(link, plan);
+    return plan.warnings;
+  };
+  expect(await target.write(token)).toBe(200);
+  await restore(target);
+  expect(await target.write(token)).toBe(401);
+  expect(await restore(older)).toContainEqual(expect.stringContaining('Revoked tokens'));
+  const snapshot = encodeSnapshot(source.cluster.node(1).image as MetadataImage);
+  expect(Buffer.concat([...snapshot]).includes('samantha')).toBe(false);
+});
+
+test('an unverified email address is no user name', async () => {
+  const { write } = await start({
+    security: { issuers: { staff: { ...issuers.staff, subClaimName: 'email' } } },
+  });
+  const statuses = [true, false, 'false'].map((flag) =>
+    write(sign('staff', '7', ['operators'], { email: 'sam@example.com', email_verified: flag })),
+  );
+  expect(await Promise.all(statuses)).toEqual([200, 401, 401]);
+});
+
+test('with the edition, the quota and the revocation of User:NAME still apply to its tokens', async () => {
+  const { admin, write, messages } = await start({ edition: 2027, security: { oauthBearer } });
+  await admin.createAcls([{ ...WRITE, principal: 'User:*' }]);
+  await admin.alterQuotas({ user: 'bob' }, { producer_byte_rate: 1000 });
+  await admin.endSessions('User:ann');
+  // These tokens have no `iat`.
+  expect(await write(tokenOf('ann'))).toBe(401);
+  expect(await write(tokenOf('bob'), 'k'.repeat(12_000))).toBe(200);
+  expect(messages()).toContain('Throttling a client that exceeds its quota');
+});
+
+test.each([
+  [24, 't.*', true],
+  [24, null, false],
+  [23, 't.*', false],
+])(
+  'at level %i, a member with the regex %s stores its groups: %s',
+  async (catalogueVersion, regex, isStored) => {
+    const { cluster } = await start({ catalogueVersion });
+    const token = () => sign('staff', 'sam', ['operators']);
+    const request = {
+      groupId: 'g',
+      memberId: 'm',
+      memberEpoch: 0,
+      instanceId: null,
+      rackId: null,
+      rebalanceTimeoutMs: 60_000,
+      subscribedTopicNames: ['t'],
+      subscribedTopicRegex: regex,
+      serverAssignor: null,
+      topicPartitions: [],
+    };
+    await cluster.client({ sasl: { token } }).internalCluster().sendAny(ConsumerGroupHeartbeat, request, 0);
+    const snapshot = Buffer.concat([...encodeSnapshot(cluster.node(1).image as MetadataImage)]);
+    expect([snapshot.includes('User@staff'), snapshot.includes('Group@staff')]).toEqual([true, isStored]);
+  },
+);
 
 test.each([undefined, 2027])('security.oauthBearer with the edition %s', async (edition) => {
   const { admin, write, messages } = await start({ edition, security: { oauthBearer } });

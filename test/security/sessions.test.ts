@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Kafka, logLevel } from 'kafkajs';
 import { expect, onTestFinished, test } from 'vitest';
 import { makeCertificate } from '../../src/cli/cluster/certificates.ts';
 import { entriesOf } from '../../src/client/admin/roles.ts';
@@ -80,7 +81,8 @@ async function start(
 }
 
 test('removing a super user ends all its sessions, even if it is created again at once', async () => {
-  const { cluster, admin, begin, login, records } = await start({}, 3);
+  const { cluster, admin, begin, login, records, messages } = await start({}, 3);
+  expect(messages()).toContainEqual(expect.stringContaining('keeps the sessions of removed users'));
   for (const id of [1, 2, 3])
     await expect
       .poll(
@@ -235,6 +237,7 @@ test('a node without a quorum ends sessions, can be diagnosed, and serves again 
   expect(await raw.closed).toContain('no contact with the metadata quorum');
   expect(await isServed(await login('first'))).toBe(false);
   expect(await statusOf(records)).toBe(503);
+  expect(await statusOf(`${originOf(cluster)}/registry/subjects`)).toBe(503);
   expect(await statusOf(`${originOf(cluster)}/metrics`)).toBe(200);
   await cluster
     .client({ sasl: { username: 'admin', password: 'first' } })
@@ -244,11 +247,61 @@ test('a node without a quorum ends sessions, can be diagnosed, and serves again 
   await expect.poll(async () => isServed(await login('first')), { timeout: 15_000 }).toBe(true);
 });
 
-test('an operator lists and ends the session of a certificate', async () => {
+function mutualTls() {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-sessions-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const { certFile, keyFile } = makeCertificate(directory);
-  const tls = { certFile, keyFile, caFile: certFile, clientCertificates: 'requested' } as const;
+  return { certFile, keyFile, caFile: certFile, clientCertificates: 'requested' } as const;
+}
+
+test.each([
+  ['they keep others out', () => ({ allowEveryoneIfNoAclFound: true })],
+  ['a certificate can have its name', () => ({ tls: { ...mutualTls(), mode: 'allowed' as const } })],
+])('the edition keeps the grants of a removed user if %s', async (_, keys) => {
+  const { admin, messages } = await start({ edition: 2027, security: { ...security, ...keys() } });
+  await admin.createAcls([
+    { principal: 'User:admin', permission: 'allow', operation: 'read', resource: 'topic', name: 't' },
+  ]);
+  await admin.deleteUser('admin');
+  expect(await admin.listAcls()).toHaveLength(1);
+  expect(messages()).toContainEqual(expect.stringContaining('of a removed user remain'));
+});
+
+test('below the feature level, the edition warns that a replaced password keeps its sessions', async () => {
+  const { admin, messages } = await start({ edition: 2027, catalogueVersion: 23 });
+  await admin.setPassword('admin', 'second');
+  expect(messages()).toContainEqual(expect.stringContaining('replaced password stay open'));
+});
+
+test('kafkajs authenticates with both passwords of a rotation', async () => {
+  const { cluster, admin } = await start();
+  const outcomesOf = (password: string) =>
+    Promise.all(
+      [{ mechanism: 'scram-sha-256' } as const, { mechanism: 'plain' } as const].map((sasl) => {
+        const kafka = new Kafka({
+          brokers: cluster.kafkaBootstrap.split(','),
+          sasl: { ...sasl, username: 'admin', password },
+          logLevel: logLevel.NOTHING,
+          retry: { retries: 0 },
+        }).admin();
+        return kafka
+          .connect()
+          .then(() => kafka.listTopics())
+          .then((topics) => topics.includes('t'))
+          .catch((error: Error) => error.message)
+          .finally(() => kafka.disconnect());
+      }),
+    );
+  await admin.addPassword('admin', 'second');
+  for (const password of ['first', 'second']) expect(await outcomesOf(password)).toEqual([true, true]);
+  await admin.revokePassword('admin', 'old');
+  expect(await outcomesOf('second')).toEqual([true, true]);
+  for (const outcome of await outcomesOf('first')) expect(outcome).toContain('authentication failed');
+});
+
+test('an operator lists and ends the session of a certificate', async () => {
+  const tls = mutualTls();
+  const { certFile, keyFile } = tls;
   await using cluster = await startCluster({ config: { security: { tls } } });
   const [cert, key] = [readFileSync(certFile), readFileSync(keyFile)];
   const raw = await RawClient.open(cluster.node(1).url.replace('ws:', 'wss:'), { ca: cert, cert, key });

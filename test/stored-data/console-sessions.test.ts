@@ -43,8 +43,9 @@ const imageWith = (length: number, principalOf: (at: number) => string) =>
     })),
     1,
   );
-const add = (image: MetadataImage, change = {}) =>
-  alterConsoleSessions(image, { added: { ...SESSION, ...change }, removed: null }).draft.records;
+const add = (image: MetadataImage, change = {}, isAdministrator = false) =>
+  alterConsoleSessions(image, { added: { ...SESSION, ...change }, removed: null, isAdministrator }).draft
+    .records;
 
 test('at a limit, the oldest session of the largest user makes room, but never the only one of another', () => {
   expect(add(imageWith(SESSIONS_PER_PRINCIPAL_MAX, () => 'User:a'))).toEqual([removalOf('0'), SESSION]);
@@ -55,6 +56,7 @@ test('at a limit, the oldest session of the largest user makes room, but never t
   ]);
   const full = imageWith(SESSIONS_MAX, (at) => `User:${at}`);
   expect(add(full, { principal: 'User:5' })[0]).toEqual(removalOf('5'));
+  expect(add(full, {}, true)).toEqual([removalOf('0'), SESSION]);
   expect(() => add(full)).toThrow('sessionLifetimeMs');
   expect(() => add(MetadataImage.EMPTY, { groups: ['g'.repeat(20_000)] })).toThrow('groups exceed');
 });
@@ -63,7 +65,7 @@ test('the controller removes a session that has expired or lost its credential',
   const image = imageWith(1, () => 'User:a');
   expect(removeEndedSessions(image, 4, isSessionRevoked).records).toEqual([]);
   expect(removeEndedSessions(image, 5).records).toEqual([removalOf('0')]);
-  const ended = image.apply([{ type: 'SessionEnd', principal: 'User:a', atMs: 4 }], 2);
+  const ended = image.apply([{ type: 'SessionEnd', key: 'User:*', atMs: 4 }], 2);
   expect(removeEndedSessions(ended, 4, isSessionRevoked).records).toEqual([removalOf('0')]);
   expect(removeEndedSessions(image.apply([SESSION], 2), 4, isSessionRevoked).records).toEqual([
     removalOf('s'),

@@ -2,8 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { Draft } from '../../src/cluster/controller/draft.ts';
-import { endSessions } from '../../src/cluster/controller/session-ends.ts';
+import { copySessionEnd, endSessions } from '../../src/cluster/controller/session-ends.ts';
 import { followUser } from '../../src/cluster/controller/standbys/access.ts';
+import { changedItems } from '../../src/cluster/metadata/followed-items.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords, type RecordOf } from '../../src/cluster/metadata/records.ts';
 import {
@@ -12,6 +13,8 @@ import {
   scramCredentials,
 } from '../../src/cluster/metadata/sections/scram-credentials.ts';
 import { sessionEnds } from '../../src/cluster/metadata/sections/session-ends.ts';
+import { endInItemKey, sessionEndKey } from '../../src/cluster/metadata/session-end-keys.ts';
+import { selectionOf } from '../../src/cluster/metadata/standby-selection.ts';
 
 const keys = (byte: number) => ({ storedKey: Uint8Array.of(byte), serverKey: Uint8Array.of(byte + 1) });
 const USER = {
@@ -22,10 +25,9 @@ const USER = {
   iterations: 4096,
 } as const;
 const ROTATING = { ...USER, ...keys(2), passwordId: 7, previous: { ...keys(4), passwordId: 6 } };
-const END = { type: 'SessionEnd', principal: 'User:a', atMs: 8 } as const;
-const RECORDS = [ROTATING, END, { type: 'RemoveSessionEnd', principal: 'User:b' }] as const;
-const STORED =
-  '93922098a16101c40101cd1000c40102c401030793c40104c401050692ccdc92a6557365723a610892ccdd91a6557365723a62';
+const END = { type: 'SessionEnd', key: 'User:*', atMs: 8 } as const;
+const RECORDS = [ROTATING, END, { type: 'RemoveSessionEnd', key: 'b' }] as const;
+const STORED = '93922098a16101c40101cd1000c40102c401030793c40104c401050692ccdc92a6557365723a2a0892ccdd91a162';
 const EMPTY = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: 24 }], 1);
 
 test('the records have a fixed encoding, and are part of a snapshot', () => {
@@ -53,13 +55,30 @@ test('a standby follows a rotation, and keeps the id of each password', () => {
 
 test('ends are bounded, and their times increase despite the clock', () => {
   const full = EMPTY.apply(
-    Array.from({ length: 10_000 }, (_, at) => ({ ...END, principal: `User:${at}`, atMs: at + 1 })),
+    Array.from({ length: 10_000 }, (_, at) => ({ ...END, key: `${at}`, atMs: at + 1 })),
     2,
   );
   expect(() => endSessions(full, 'User:new', 20_000)).toThrow('User@ISSUER:*');
   expect(endSessions(full, 'User:*', 5).draft.records).toMatchObject([{ atMs: 10_001 }]);
   expect(endSessions(full, 'User:new', 31 * 86_400_000).draft.records).toMatchObject([
-    { principal: 'User:0' },
-    { principal: 'User:new' },
+    { key: '0' },
+    { key: sessionEndKey('User:new') },
   ]);
+});
+
+test('a name is stored as a digest, and reaches a standby in an item that any release can decode', () => {
+  const key = '+jcv2Vw2hM1Yf8i/yhWvw7QydgG+cXOvqo1JWOpf6tE=';
+  const all = { include: [], exclude: [] };
+  const select = (image: MetadataImage) => selectionOf(image, { topicPatterns: all, groupPatterns: all });
+  const { image } = endSessions(EMPTY, 'User:a', 8).draft;
+  expect([...changedItems(select(EMPTY), select(image))]).toEqual([
+    { key: `ended ${key} 8`, data: encodeRecords([], 23) },
+  ]);
+  expect(endInItemKey(`ended ${key} 8`)).toEqual({ key, atMs: 8 });
+});
+
+test('a copied end cannot reject the tokens of the future', () => {
+  const draft = new Draft(EMPTY);
+  copySessionEnd(draft, { key: 'User:*', atMs: 1e14 }, 0);
+  expect(draft.records).toMatchObject([{ atMs: 30_000 }]);
 });

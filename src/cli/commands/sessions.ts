@@ -65,5 +65,9 @@ function end({ bootstrap, json, principal }: CommonOptions & { principal: string
       say(
         `ended the sessions of ${printable(principal)}; a password, a certificate or a new token can authenticate again`,
       );
+    if (!principal.startsWith('User:')) return;
+    if (principal !== 'User:*')
+      note('this does not cover the tokens of security.issuers, whose users are User@ISSUER:NAME');
+    note('on nodes without edition 2027, a token without the claim iat stays valid');
   });
 }

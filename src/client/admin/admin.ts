@@ -804,7 +804,7 @@ export class Admin {
     return this.#calls.run(options, async (calls) => (await sessions()).endSessions(calls, principal));
   }
 
-  /** Deletes a user's credentials. Its sessions end. On nodes with the edition, its grants and quotas are deleted too. */
+  /** Deletes a user's credentials. Its sessions end. Nodes with the edition usually delete its grants and quotas too. */
   deleteUser(user: string, options?: CallOptions): Promise<void> {
     return this.#calls.run(options, (calls) =>
       calls.change('RESOURCE_NOT_FOUND', async (attempt) =>

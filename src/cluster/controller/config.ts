@@ -37,8 +37,10 @@ export interface ControllerConfig {
   readonly defaultMinInsyncReplicas: number | undefined;
   /** If true, an existing topic without `min.insync.replicas` gets it too (`unset-min-isr.ts`). */
   readonly raisesMinIsr: boolean;
-  /** If true, replacing a password ends its sessions, and removing a user removes its grants and quotas. */
-  readonly hasStrictUsers: boolean;
+  /** If true, replacing a password ends its sessions, once the feature level allows it. */
+  readonly endsReplacedSessions: boolean;
+  /** If true, removing a user removes its grants and quotas. */
+  readonly removesGrants: boolean;
   /** If false, requests to delete or overwrite a topic are rejected. */
   readonly allowTopicDeletion: boolean;
   readonly topicPolicy: TopicPolicy;
@@ -75,7 +77,8 @@ export const CONTROLLER_DEFAULTS: ControllerConfig = {
   defaultReplicationFactor: 1,
   defaultMinInsyncReplicas: undefined,
   raisesMinIsr: false,
-  hasStrictUsers: false,
+  endsReplacedSessions: false,
+  removesGrants: false,
   allowTopicDeletion: true,
   topicPolicy: {},
   hasObjectStore: false,

@@ -163,9 +163,7 @@ export class ControllerCore {
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),
-      decider(AlterUserScramCredentials, (image, request) =>
-        alterScramUsers(image, request, config.hasStrictUsers),
-      ),
+      decider(AlterUserScramCredentials, (image, request) => alterScramUsers(image, request, config)),
       decider(RotatePassword, rotatePassword),
       decider(EndSessions, (image, { principal }, { wallMs }) => endSessions(image, principal, wallMs)),
       decider(ElectLeaders, electLeaders),
@@ -273,6 +271,7 @@ const FREEZABLE: ReadonlySet<number> = new Set(
     AlterClientQuotas,
     AlterUserScramCredentials,
     RotatePassword,
+    EndSessions,
   ].map(({ key }) => key),
 );
 

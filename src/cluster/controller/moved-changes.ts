@@ -6,6 +6,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { type FreezeImage, freezeError, movedReason } from '../metadata/sections/freezes.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
+import { sessionEndKey } from '../metadata/session-end-keys.ts';
 import { isSelectedByDefault } from '../metadata/standby-selection.ts';
 import type { Draft } from './draft.ts';
 import { feedersOf, isAdministrator, keptPrincipalsOf } from './standbys/access.ts';
@@ -68,6 +69,8 @@ function isMoved(
     case 'ScramCredential':
     case 'RemoveScramCredential':
       return !operators.has(`User:${record.user}`);
+    case 'SessionEnd':
+      return ![...operators].map(sessionEndKey).includes(record.key);
     case 'GroupConfig':
     case 'ClientQuota':
       return true;

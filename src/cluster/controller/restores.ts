@@ -21,6 +21,7 @@ import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { unknownPartition } from './responses.ts';
 import { checkCredential, credentialRecord } from './scram-users.ts';
+import { copySessionEnd } from './session-ends.ts';
 import type { Entropy, Topics } from './topics.ts';
 
 const RESTORE_ID_CHARS_MAX = 512;
@@ -106,12 +107,13 @@ export function endRestore(
 /** Handles RestoreState. */
 export function restoreState(
   image: MetadataImage,
-  { credentials, offsets, sharePartitions, lineages = [] }: RestoreStateRequest,
+  { credentials, offsets, sharePartitions, lineages = [], sessionEnds = [] }: RestoreStateRequest,
   wallMs: number,
   config: ControllerConfig,
 ): Decision<typeof DONE> {
   checkLevel(image);
   const draft = new Draft(image);
+  for (const end of sessionEnds) copySessionEnd(draft, end, wallMs);
   for (const credential of credentials) {
     checkCredential(credential);
     if (!draft.image.scramCredentials.has(credentialKey(credential)))

@@ -19,6 +19,7 @@ import {
   type ScramCredentialImage,
 } from '../metadata/sections/scram-credentials.ts';
 import { rightsOf } from '../metadata/user-rights.ts';
+import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { attempt, countBy, groupBy } from './responses.ts';
 
@@ -27,6 +28,9 @@ const USER_CHARS_MAX = 255;
 const UPSERTIONS_MAX = 65_536;
 /** The audit log of the node that received the request names every user. */
 const LOGGED_USERS_MAX = 100;
+const LOGGED_REMOVALS_MAX = 100;
+
+export type UserRules = Pick<ControllerConfig, 'endsReplacedSessions' | 'removesGrants'>;
 
 type Deletion = AlterUserScramCredentialsRequest['deletions'][number];
 type Upsertion = AlterUserScramCredentialsRequest['upsertions'][number];
@@ -35,7 +39,7 @@ type Upsertion = AlterUserScramCredentialsRequest['upsertions'][number];
 export function alterScramUsers(
   image: MetadataImage,
   { deletions, upsertions }: AlterUserScramCredentialsRequest,
-  isStrict = false,
+  rules: Partial<UserRules> = {},
 ): Decision<AlterUserScramCredentialsResponse> {
   if (upsertions.length > UPSERTIONS_MAX)
     throw new KafkaError(
@@ -50,7 +54,7 @@ export function alterScramUsers(
       const changes = [
         ...(deletionsOf.get(user) ?? []).map((each) => deletionOf(image, each)),
         ...(upsertionsOf.get(user) ?? []).map((each) =>
-          credentialRecord(image, credentialOf(each), !isStrict),
+          credentialRecord(image, credentialOf(each), !rules.endsReplacedSessions),
         ),
       ];
       if (changes.some(({ mechanism }) => (named.get(`${mechanism} ${user}`) ?? 0) > 1))
@@ -64,13 +68,13 @@ export function alterScramUsers(
   reviewUsers(
     draft,
     results.map(({ user }) => user),
-    isStrict,
+    rules,
   );
   return { draft, reply: () => ({ throttleTimeMs: 0, results }) };
 }
 
 /** Removes or reports what outlives a change to these users: their rights, and the sessions of old passwords. */
-function reviewUsers(draft: Draft, users: readonly string[], isStrict: boolean): void {
+function reviewUsers(draft: Draft, users: readonly string[], rules: Partial<UserRules>): void {
   const exists = (image: MetadataImage, user: string) => credentialsOf(image, user).length > 0;
   const rights = [
     ...rightsOf(
@@ -91,13 +95,20 @@ function reviewUsers(draft: Draft, users: readonly string[], isStrict: boolean):
     rights.filter(({ user }) => exists(draft.image, user)),
     'A new user has grants or quotas that existed before it',
   );
-  if (isStrict) draft.pushAll(left.map(({ removal }) => removal));
-  else {
-    warn(left, 'The grants and quotas of a removed user remain; edition 2027 removes them');
+  if (!rules.removesGrants) warn(left, 'The grants and quotas of a removed user remain');
+  else if (left.length > 0) {
+    const removals = left.map(({ removal }) => removal);
+    draft.pushAll(removals);
+    draft.note(
+      { count: removals.length, removals: removals.slice(0, LOGGED_REMOVALS_MAX) },
+      'Removed the grants and quotas of a removed user',
+    );
+  }
+  if (!rules.endsReplacedSessions || draft.base.featureLevel < FEATURE_LEVEL.sessions) {
     const set = draft.records.filter((record) => record.type === 'ScramCredential');
     warn(
       set.filter(({ user }) => exists(draft.base, user)),
-      'The sessions of a replaced password stay open; edition 2027 ends them',
+      'The sessions of a replaced password stay open; ending them requires edition 2027 and feature level 24, or removing the user',
     );
   }
 }

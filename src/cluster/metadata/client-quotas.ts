@@ -77,8 +77,10 @@ export interface QuotaScope {
 /**
  * Lists the entities whose quotas can apply to a client, most specific first. The first one that has a quota
  * applies (KIP-13). A user's quota is shared by all of that user's client ids.
+ *
+ * @param formerUser Another name of the user, whose quotas apply before the defaults
  */
-export function quotaScopes(user: string, clientId: string): QuotaScope[] {
+export function quotaScopes(user: string, clientId: string, formerUser?: string): QuotaScope[] {
   const ofUser = (entityName: string | null) => ({ entityType: USER, entityName });
   const ofClient = (entityName: string | null) => ({ entityType: CLIENT_ID, entityName });
   const scope = (sharedBy: readonly string[], ...entity: QuotaEntityPart[]): QuotaScope => ({
@@ -91,12 +93,11 @@ export function quotaScopes(user: string, clientId: string): QuotaScope[] {
     ['client', clientId],
   ] as const;
   return [
-    scope(both, ofUser(user), ofClient(clientId)),
-    scope(both, ofUser(user), ofClient(null)),
-    scope(userAlone, ofUser(user)),
-    scope(both, ofUser(null), ofClient(clientId)),
-    scope(both, ofUser(null), ofClient(null)),
-    scope(userAlone, ofUser(null)),
+    ...(formerUser === undefined ? [user, null] : [user, formerUser, null]).flatMap((name) => [
+      scope(both, ofUser(name), ofClient(clientId)),
+      scope(both, ofUser(name), ofClient(null)),
+      scope(userAlone, ofUser(name)),
+    ]),
     scope(clientAlone, ofClient(clientId)),
     scope(clientAlone, ofClient(null)),
   ];

@@ -1,7 +1,7 @@
 /**
  * Divides the metadata that a standby follows into items, and finds those that differ between two images. An item is
  * the whole state of a user, an ACL, a quota, a group, a group's configs, or a group's progress in one topic. It is
- * encoded as metadata records, and the type of the first record is its kind.
+ * encoded as metadata records, and the type of the first record is its kind. An end of sessions has only a key.
  */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -10,6 +10,7 @@ import { inOrder } from './in-order.ts';
 import type { PersistentMap } from './persistent-map.ts';
 import { encodeRecords, type MetadataRecord } from './records.ts';
 import { entryAt, isFeeder } from './roles.ts';
+import { endItemKey } from './session-end-keys.ts';
 import type { Selection } from './standby-selection.ts';
 
 /** An item has not changed while each of its `parts` is the same object. */
@@ -47,6 +48,11 @@ export function* changedItems(before: Selection, after: Selection): Generator<Cu
       key: USER_PREFIX + key,
       data: credential ? encoded([{ type: 'ScramCredential', ...credential }]) : null,
     };
+  }
+  for (const key of changedKeys(old.sessionEnds, image.sessionEnds)) {
+    const [earlierMs, atMs] = [old.sessionEnds.get(key), image.sessionEnds.get(key)];
+    if (earlierMs !== undefined) yield { key: endItemKey({ key, atMs: earlierMs }), data: null };
+    if (atMs !== undefined) yield { key: endItemKey({ key, atMs }), data: encoded([]) };
   }
   // A role travels as its marker, which a standby of any release can store.
   for (const key of new Set([...changedKeys(old.acls, image.acls), ...changedKeys(old.roles, image.roles)])) {

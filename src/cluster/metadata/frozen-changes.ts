@@ -55,6 +55,7 @@ function isFollowed(image: MetadataImage, { topics }: FreezeImage, record: Metad
     case 'RemoveAccessControlEntry':
     case 'ScramCredential':
     case 'RemoveScramCredential':
+    case 'SessionEnd':
     case 'ClientQuota':
       return true;
     default:

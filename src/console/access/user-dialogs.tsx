@@ -135,7 +135,7 @@ export function RotatePassword({ user, close }: UserProps) {
 export function RemoveUser({ user, close }: UserProps) {
   const described = useDescription(user).value.value;
   const kept =
-    described && holdingsOf(described.isStrict ? { ...described, grants: 0, quotas: 0 } : described);
+    described && holdingsOf(described.removesGrants ? { ...described, grants: 0, quotas: 0 } : described);
   const remove = async () => {
     await admin().deleteUser(user);
     notify(`Removed user ${user}`);
@@ -145,7 +145,7 @@ export function RemoveUser({ user, close }: UserProps) {
     <Dialog title={`Remove the user ${user}`} close={close}>
       <Form submit={remove} action="Remove" isDanger>
         {described && (
-          <p>Its sessions end{described.isStrict && ', and its grants and quotas are removed'}.</p>
+          <p>Its sessions end{described.removesGrants && ', and its grants and quotas are removed'}.</p>
         )}
         {kept && <p>A new user of this name would inherit {kept}.</p>}
       </Form>

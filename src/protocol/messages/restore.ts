@@ -92,7 +92,6 @@ export const RestoreState = api({
         /** The old password of a rotation. */
         previous: struct({ storedKey: bytes(), serverKey: bytes() })
           .nullable()
-
           .sinceProtocol(FEATURE_LEVEL.sessions, { ignorable: true })
           .optional(),
       }),
@@ -109,6 +108,9 @@ export const RestoreState = api({
     ),
     lineages: array(struct({ topicId: uuid(), origins: topicOrigins() }))
       .sinceProtocol(FEATURE_LEVEL.topicOrigins)
+      .optional(),
+    sessionEnds: array(struct({ key: string(64), atMs: int64() }), 1000)
+      .sinceProtocol(FEATURE_LEVEL.sessions)
       .optional(),
   }),
   response: struct({ throttleTimeMs: int32() }),

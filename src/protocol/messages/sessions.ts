@@ -59,8 +59,10 @@ export const DescribeUser = api({
     isSuperUser: bool(),
     grants: int32(),
     quotas: int32(),
-    /** True if the node has the edition. */
-    isStrict: bool(),
+    /** True if replacing the password ends its sessions. */
+    endsReplacedSessions: bool(),
+    /** True if removing the user removes its grants and quotas. */
+    removesGrants: bool(),
   }),
 });
 

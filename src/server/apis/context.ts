@@ -145,7 +145,8 @@ export interface BrokerConfig {
   readonly createTopicsOnUse: boolean;
   readonly allowTopicDeletion: boolean;
   /** As in the controller's config. */
-  readonly hasStrictUsers?: boolean;
+  readonly endsReplacedSessions?: boolean;
+  readonly removesGrants?: boolean;
   readonly erasure?: Erasure | undefined;
   /** The listeners for Kafka clients, with the addresses that they bind. The port 0 stands for a free port. */
   readonly kafkaListeners: readonly { readonly name: string; readonly host: string; readonly port: number }[];

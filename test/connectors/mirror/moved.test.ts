@@ -107,6 +107,7 @@ describe('a cluster that has moved', () => {
           topic: () => admin.createTopic({ name: 'new' }),
           record: () => write('t', 'lost'),
           user: () => admin.setPassword('bob', 'a long password'),
+          sessions: () => admin.endSessions('User:ann'),
           acl: () => admin.createAcls([{ ...ACL, principal: 'User:bob' }]),
           revocation: () => admin.deleteAcls({ principal: 'User:ann' }),
           quota: () => admin.alterQuotas({ user: 'ann' }, { producer_byte_rate: 1000 }),

@@ -13,6 +13,7 @@ import {
   sealStandby,
 } from '../../../src/connectors/mirror/standby/held-cut.ts';
 import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../../src/protocol/messages/standby.ts';
+import { lastEndMs } from '../../../src/security/credentials.ts';
 import { count as counted, streams } from '../../../src/streams/index.ts';
 import { between, type sceneOf } from './support.ts';
 
@@ -476,3 +477,23 @@ describe('holds', () => {
     }),
   );
 });
+
+test(
+  'a standby follows ended sessions, and keeps a later end of its own',
+  between(async (scene) => {
+    const { source, target, start, sleep } = scene;
+    const endsIn = (image: MetadataImage) =>
+      ['ann', 'bob'].map((name) => lastEndMs(image, { type: 'User', name }));
+    for (const name of ['ann', 'bob']) await source.admin.endSessions(`User:${name}`);
+    await sleep(60_000);
+    await target.admin.endSessions('User:bob');
+    await sleep(1_000);
+    const [, own] = endsIn(target.image());
+    await start(STANDBY);
+    await sleep(2_000);
+    await source.admin.endSessions('User:ann');
+    await sleep(2_000);
+    expect(endsIn(target.image())).toEqual([endsIn(source.image())[0], own]);
+    expect(target.image().standbyCuts.get('default')?.items.size).toBe(2);
+  }),
+);

@@ -12,10 +12,12 @@ import { aclKey } from '../../metadata/sections/acls.ts';
 import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { isNamed } from '../../metadata/sections/topics.ts';
+import { endInItemKey } from '../../metadata/session-end-keys.ts';
 import type { ControllerConfig } from '../config.ts';
 import type { Draft } from '../draft.ts';
 import { replaceGroup } from '../group-configs.ts';
 import { attempt } from '../responses.ts';
+import { copySessionEnd } from '../session-ends.ts';
 import { followAcl, followQuotas, followUser, keptPrincipalsOf } from './access.ts';
 import {
   clearProgress,
@@ -63,7 +65,11 @@ export class ItemWriter {
     if (!known) return;
     const records = decodeRecords(known);
     const isOwn = stored?.isOwn ?? exists(this.#draft.image, records[0]);
-    const { errorMessage } = attempt(() => this.#apply(records, data === null, isOwn));
+    const end = endInItemKey(key);
+    const { errorMessage } = attempt(() => {
+      if (!end) this.#apply(records, data === null, isOwn);
+      else if (data) copySessionEnd(this.#draft, end, this.#wallMs);
+    });
     if (errorMessage !== null) this.notes.set(key, errorMessage);
     // A removal that was not followed stays pending, so that the next mirror process reports it as well.
     const isStored = data ? stored && isEqual(stored.data, data) : errorMessage !== null;

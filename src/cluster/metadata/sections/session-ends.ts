@@ -6,18 +6,18 @@ import { section } from '../section.ts';
 
 const since = FEATURE_LEVEL.sessions;
 
-/** The wall-clock time at which an operator last ended the sessions of each principal. */
+/** The wall-clock time at which an operator last ended the sessions of each principal, by `sessionEndKey`. */
 export const sessionEnds = section({
   empty: { sessionEnds: persistentMap() as PersistentMap<string, number> },
   records: {
-    SessionEnd: { id: 220, since, fields: struct({ principal: string(), atMs: int64() }) },
-    RemoveSessionEnd: { id: 221, since, fields: struct({ principal: string() }) },
+    SessionEnd: { id: 220, since, fields: struct({ key: string(), atMs: int64() }) },
+    RemoveSessionEnd: { id: 221, since, fields: struct({ key: string() }) },
   },
   apply: {
-    SessionEnd: ({ sessionEnds }, { principal, atMs }) => ({ sessionEnds: sessionEnds.set(principal, atMs) }),
-    RemoveSessionEnd: ({ sessionEnds }, { principal }) => ({ sessionEnds: sessionEnds.delete(principal) }),
+    SessionEnd: ({ sessionEnds }, { key, atMs }) => ({ sessionEnds: sessionEnds.set(key, atMs) }),
+    RemoveSessionEnd: ({ sessionEnds }, { key }) => ({ sessionEnds: sessionEnds.delete(key) }),
   },
   *recordsOf({ sessionEnds }) {
-    for (const [principal, atMs] of inOrder(sessionEnds)) yield { type: 'SessionEnd', principal, atMs };
+    for (const [key, atMs] of inOrder(sessionEnds)) yield { type: 'SessionEnd', key, atMs };
   },
 });

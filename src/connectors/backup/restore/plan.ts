@@ -44,6 +44,8 @@ export interface RestorePlan extends Contents {
   readonly overwrite: boolean;
   /** True if the cluster can store which topics the restored ones continue. */
   readonly storesOrigins: boolean;
+  /** True if the restore revokes the tokens that `odradek sessions end` had revoked. */
+  readonly storesSessionEnds: boolean;
   /** The offsets at which new records continue, for each topic that skips some. */
   readonly resumeOffsets: ReadonlyMap<string, readonly number[]>;
   /** The offsets that are lost to corruption. */
@@ -111,6 +113,7 @@ export async function planRestore(
     newUsers,
     overwrite: options.overwrite === true,
     storesOrigins,
+    storesSessionEnds: await planSessionEnds(target.admin, image, parts, warnings),
     resumeOffsets: options.uniqueJobIds
       ? await planResumeOffsets(target, facts, manifest, contents.topics)
       : new Map(),
@@ -263,4 +266,18 @@ async function planAccess(
       `The dynamic configs of individual brokers are not restored: ${listOf(brokerIds.map(String).sort())}`,
     );
   return [...users].filter((user) => !kept.includes(user)).sort();
+}
+
+async function planSessionEnds(
+  admin: Admin,
+  image: MetadataImage,
+  parts: ReadonlySet<RestorePart>,
+  warnings: string[],
+): Promise<boolean> {
+  if (image.sessionEnds.size === 0 || !(parts.has('users') || parts.has('acls'))) return false;
+  if ((await admin.describeQuorum()).catalogueLevel >= FEATURE_LEVEL.sessions) return true;
+  warnings.push(
+    `Revoked tokens are valid until they expire, because the cluster is below feature level ${FEATURE_LEVEL.sessions}`,
+  );
+  return false;
 }

@@ -117,7 +117,14 @@ export async function restoreGroupConfigs(
 }
 
 /** Restores the planned users, quotas and ACLs. */
-export async function restoreAccess(target: Target, { image, parts }: RestorePlan): Promise<void> {
+export async function restoreAccess(
+  target: Target,
+  { image, parts, storesSessionEnds }: RestorePlan,
+): Promise<void> {
+  // A revoked token must be rejected before its grants return.
+  if (storesSessionEnds)
+    for (const sessionEnds of inRequests(inOrder(image.sessionEnds).map(([key, atMs]) => ({ key, atMs }))))
+      await target.send(RestoreState, { ...NOTHING, sessionEnds });
   if (parts.has('users')) await restoreUsers(target, image);
   if (parts.has('quotas')) await restoreQuotas(target, image);
   if (parts.has('acls')) await restoreAcls(target, image);

@@ -51,6 +51,8 @@ const unauthorized = (headers: HttpCaller['headers'], body = UNAUTHORIZED_BODY):
   headers: { 'www-authenticate': isFromPage(headers) ? BEARER_CHALLENGE : BASIC_CHALLENGE },
 });
 
+const UNAVAILABLE: HttpResponse = { status: 503, body: `${ISOLATED}\n` };
+
 interface CachedCredentials {
   readonly authorization: string;
   readonly session: Session;
@@ -88,13 +90,19 @@ export class HttpAccess {
   }
 
   /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
-  rejection(
+  async rejection(
     request: HttpCaller,
     operation: Operation,
     resourceType: Resource,
     resource: string,
   ): Promise<HttpResponse | undefined> {
-    return this.#authorize(senderOf(request), request, { operation, resourceType, resource });
+    const from = senderOf(request);
+    const rejection = await this.#authorize(from, request, { operation, resourceType, resource });
+    // An operator needs the metrics of an isolated node.
+    if (rejection || operation === 'describe') return rejection;
+    return this.#context.authenticator.sessions.endReasonOf(from.caller) === ISOLATED
+      ? UNAVAILABLE
+      : undefined;
   }
 
   /**
@@ -112,7 +120,7 @@ export class HttpAccess {
     if (rejection) return reword(rejection);
     await this.#context.audit.backlogOf(from);
     const endReason = () => this.#context.authenticator.sessions.endReasonOf(from.caller);
-    if (endReason() === ISOLATED) return reword({ status: 503, body: `${ISOLATED}\n` });
+    if (endReason() === ISOLATED) return reword(UNAVAILABLE);
     const response = await execute(async (...limits) => {
       const body = await request.readBody(...limits);
       // A body that outlasts its session is too late.

@@ -39,6 +39,8 @@ export const ISOLATED = 'the node has no contact with the metadata quorum; use a
 const EXPIRED = 'the SASL session has expired';
 /** A user who has replaced their own password must still receive the response. No request starts in this time. */
 const CLOSE_DELAY_MS = 500;
+/** `iat` has whole seconds, so a token that the client fetched any sooner could count as revoked. */
+const TOKEN_CLOSE_DELAY_MS = 1_000;
 
 export class Sessions {
   readonly #options: SessionsOptions;
@@ -127,8 +129,9 @@ export class Sessions {
       const reason = reasonOf(session);
       if (reason === undefined) continue;
       this.#end(caller, session, reason);
+      const delayMs = session.principal.credential?.kind === 'token' ? TOKEN_CLOSE_DELAY_MS : CLOSE_DELAY_MS;
       if (caller.connectionId === 0) caller.close(reason);
-      else this.#options.timers.set(CLOSE_DELAY_MS, () => caller.close(reason));
+      else this.#options.timers.set(delayMs, () => caller.close(reason));
     }
   }
 

@@ -8,6 +8,7 @@ import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import { TokenBucket } from '../../../platform/time/token-bucket.ts';
 import { bytesOf, toBase64 } from '../../../protocol/scram.ts';
+import { formerQuotaUserOf } from '../../../security/principal.ts';
 
 type Quotas = MetadataImage['clientQuotas'];
 
@@ -168,7 +169,7 @@ export class ClientQuotaLimiter {
 
   #find(quotas: Quotas, user: string, clientId: string): Limit[] {
     const found = new Map<ClientQuotaKey, Limit>();
-    for (const { entityKey, sharedBy } of quotaScopes(user, clientId)) {
+    for (const { entityKey, sharedBy } of quotaScopes(user, clientId, formerQuotaUserOf(user))) {
       for (const [name, quota] of quotas.get(entityKey)?.values ?? []) {
         const key = name as ClientQuotaKey;
         if (!found.has(key))

@@ -3,6 +3,7 @@ import { rightsOf } from '../../../cluster/metadata/user-rights.ts';
 import { truncated } from '../../../platform/logging/bounded-logger.ts';
 import type { ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   CheckAcls,
   DescribeSessions,
@@ -11,7 +12,7 @@ import {
   LISTED_SESSIONS_MAX,
   RotatePassword,
 } from '../../../protocol/messages/sessions.ts';
-import { principalText, typeAt, USER } from '../../../security/principal.ts';
+import { principalText, sessionNamesOf, typeAt, USER } from '../../../security/principal.ts';
 import { unmatchedReason } from '../../../security/unmatched-acls.ts';
 import type { BrokerContext } from '../context.ts';
 import { forwardedToController } from '../forward.ts';
@@ -37,7 +38,7 @@ export const describeSessions = serves(DescribeSessions, (context, { principal: 
     caller,
     { principal, mechanism, clientId, startedAtMs },
   ] of context.authenticator.sessions.open()) {
-    if (wanted !== null && wanted !== principalText(principal) && wanted !== `${principal.type}:*`) continue;
+    if (wanted !== null && !sessionNamesOf(principal).includes(wanted)) continue;
     if (++count > LISTED_SESSIONS_MAX) continue;
     const password = principal.credential?.password;
     const stored =
@@ -81,7 +82,9 @@ export const describeUser = serves(DescribeUser, async (context, { user }) => {
     isSuperUser: context.access.superUsers.includes(`${USER}:${user}`),
     grants: rights.length - quotas,
     quotas,
-    isStrict: context.config.hasStrictUsers === true,
+    endsReplacedSessions:
+      context.config.endsReplacedSessions === true && image.featureLevel >= FEATURE_LEVEL.sessions,
+    removesGrants: context.config.removesGrants === true,
   };
 });
 
