@@ -27,7 +27,12 @@ function connection() {
     image: () => image,
     defaultPartitions: 1,
   });
-  const caller = { encoding: 'kafka', principal: { name: 'alice' }, closed: false, onClose: () => {} };
+  const caller = {
+    encoding: 'kafka',
+    principal: { type: 'User', name: 'alice' },
+    closed: false,
+    onClose: () => {},
+  };
   const call = (api: AnyApi, request: unknown, clientId = 'app') => {
     const from = { caller, clientId, apiVersion: 9 } as unknown as RequestContext;
     return throttle.limited({ api, handler: () => RESPONSE }).handler(request, from);
@@ -70,7 +75,7 @@ test.each(['quotas', 'principal', 'client id'])('a change of the %s applies to t
   setQuota('client-id', 'slow', 'producer_byte_rate', 1000);
   expect(produce(2000)).toBe(RESPONSE);
   if (what === 'quotas') setQuota('user', 'alice', 'producer_byte_rate', 1000);
-  if (what === 'principal') caller.principal = { name: 'bob' };
+  if (what === 'principal') caller.principal = { type: 'User', name: 'bob' };
   expect(produce(2000, what === 'client id' ? 'slow' : 'app')).toMatchObject({ throttleTimeMs: 1000 });
 });
 
