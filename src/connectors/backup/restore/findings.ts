@@ -77,6 +77,13 @@ function examinePointInTime(
     );
   else if (earlier && partitions.some(({ missing }) => missing))
     warnings.push(`No backup has these deleted records: ${listOf(partitions.flatMap(spanText))}`);
+  const erased = partitions.flatMap(({ partition, isErasedSince }) =>
+    isErasedSince ? `${name}-${partition}` : [],
+  );
+  if (erased.length > 0)
+    losses.push(
+      `Jobs or dead letters that may have existed at the point in time were erased before a backup could copy them: ${listOf(erased)}. ${exact}`,
+    );
   if (partitions.some(({ isCompactedSince }) => isCompactedSince))
     losses.push(
       `Compaction may have removed values that ${name} had at the point in time. ${exact}. A min.compaction.lag.ms above the interval of backups keeps such values for later backups`,

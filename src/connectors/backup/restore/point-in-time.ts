@@ -14,6 +14,7 @@ import {
   splitBatches,
 } from '../../../protocol/record-batch.ts';
 import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import { isErased } from '../../../storage/log/compaction/batch-packer.ts';
 import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
 import type { PartitionBackup } from '../manifest.ts';
 import type { Selection, TransactionRanges } from './batch-rewriter.ts';
@@ -31,6 +32,7 @@ interface Transaction {
   records: number;
   oldRecords: number;
   earliestMs: number;
+  hasErased?: boolean;
 }
 
 interface ScanOptions {
@@ -56,6 +58,8 @@ interface Tally {
   lastSelectedOffset: number;
   /** True if records or markers that the earlier backup does not contain have been removed from the log. */
   isSparse: boolean;
+  /** True if erased records, which the earlier backup does not supply, may be from before the time. */
+  hasErased: boolean;
 }
 
 /** Receives all batches of one partition, in order. */
@@ -68,6 +72,7 @@ export class PointInTime {
     hiddenRecords: 0,
     lastSelectedOffset: -1,
     isSparse: false,
+    hasErased: false,
   };
   /** True while all batches so far are older than `expiresBeforeMs`. */
   isOld: boolean;
@@ -137,7 +142,8 @@ export class PointInTime {
 
   #addPlain(batch: Uint8Array, header: RecordBatchHeader): void {
     const { maxTimestamp, recordCount } = header;
-    if (recordCount === 0) return;
+    // The list of removed dead letters names the offsets of an erased batch, so new records must not reuse them.
+    if (recordCount === 0 && !(isErased(header) && this.#firstLateOffset === undefined)) return;
     if (this.#firstLateOffset !== undefined) {
       this.tally.earliestOmittedMs = Math.min(this.tally.earliestOmittedMs, maxTimestamp);
       if (maxTimestamp <= this.#untilMs && this.#firstLateMs > this.#untilMs + DISORDER_MS)
@@ -148,6 +154,8 @@ export class PointInTime {
       this.#firstLateOffset = this.#firstLateIn(new RecordCursor(batch, header));
     const endOffset = this.#firstLateOffset ?? lastOffsetOf(header) + 1;
     const records = this.#count(batch, header, endOffset);
+    if (isErased(header) && endOffset > this.#settled.stableOffset)
+      this.tally.hasErased ||= records < endOffset - Math.max(header.baseOffset, this.#nextOffset);
     const oldRecords = this.#oldOf(records, Math.min(maxTimestamp, this.#untilMs));
     this.#select({ records, oldRecords, lastOffset: endOffset - 1 }, endOffset);
   }
@@ -162,10 +170,11 @@ export class PointInTime {
       return;
     }
     const empty = { producerId, firstOffset, lastOffset, records: 0, oldRecords: 0, earliestMs: NEVER };
-    const transaction = this.#open.get(producerId) ?? empty;
+    const transaction: Transaction = this.#open.get(producerId) ?? empty;
     this.#open.set(producerId, transaction);
     transaction.lastOffset = lastOffset;
     transaction.records += records;
+    transaction.hasErased ||= !isAborted && isErased(header);
     transaction.oldRecords += oldRecords;
     if (records > 0) transaction.earliestMs = Math.min(transaction.earliestMs, maxTimestamp);
   }
@@ -211,6 +220,7 @@ export class PointInTime {
     const lastOffset = markerOffset ?? transaction.lastOffset;
     if (decidedMs <= this.#untilMs || this.#isSettled(transaction, markerOffset ?? NEVER)) {
       this.#select(transaction, lastOffset + 1);
+      if (transaction.hasErased) this.tally.hasErased = true;
       this.#lastOmitted.delete(producerId);
       return;
     }

@@ -45,6 +45,8 @@ export interface PartitionPlan {
   readonly endsInMissing: boolean;
   /** True if compaction may have replaced records from before the point in time by later ones. */
   readonly isCompactedSince: boolean;
+  /** True if the erasure deadline may have removed single records that existed at the point in time. */
+  readonly isErasedSince: boolean;
 }
 
 /** What the surveys of all partitions share. */
@@ -85,6 +87,7 @@ export const emptyPartition = (partition: number): PartitionPlan => ({
   missing: undefined,
   endsInMissing: false,
   isCompactedSince: false,
+  isErasedSince: false,
 });
 
 /** Reads as much of a partition's backup as its plan requires. @throws ObjectStoreError */
@@ -154,6 +157,7 @@ export async function surveyPartition(
     missing: isMissing ? { baseOffset: knownEnd, endOffset: backup.startOffset } : undefined,
     endsInMissing: isMissing && lastSelectedOffset < backup.startOffset,
     isCompactedSince: isCut && isSparse && backup.isCompacted,
+    isErasedSince: untilMs !== undefined && scan.tally.hasErased,
   };
 }
 
