@@ -51,6 +51,9 @@ export function erasureScheduleOf(deadlineMs: number): ErasureSchedule {
   };
 }
 
+/** Returns the time after which a node reports an obstacle that may be older than its own start. */
+export const graceMsOf = ({ checkMs }: ErasureSchedule): number => 16 * checkMs;
+
 /** Shortens the interval of a periodic job on which the deadline depends, if it is too long for that deadline. */
 export function intervalWithin(erasure: ErasureSchedule | undefined, intervalMs: number): number {
   return erasure ? Math.min(intervalMs, Math.floor(erasure.deadlineMs / CHECKS_PER_DEADLINE)) : intervalMs;

@@ -5,8 +5,12 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { fileSearch } from '../../chaos/workloads/erasure.ts';
+import { remoteLogIn } from '../../src/cluster/metadata/sections/remote-logs.ts';
 import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
 import { COMPRESSION, loadCompressor, setCodec } from '../../src/protocol/compression.ts';
+import { ObjectStoreError } from '../../src/storage/object-store/object-store.ts';
+import { RemoteLog } from '../../src/storage/tiering/remote-log.ts';
+import { Sweeper } from '../../src/storage/tiering/sweeper.ts';
 import '../../src/client/admin/operations.ts';
 import { erasureOf } from '../../src/server/erasure.ts';
 
@@ -264,4 +268,41 @@ test('unchanged segments are not written again, and an idle node writes nothing'
   open.mockClear();
   await t.pass(3 * DEADLINE_MS);
   expect(open.mock.calls).toEqual([]);
+});
+
+const TIERED = [
+  { 'remote.storage.enable': true, 'local.retention.ms': 1 },
+  { tieredStorage: { url: 's3://tier' }, limits: { tieredUploadIntervalMs: 100 } },
+] as const;
+
+test.each([2, 17])(
+  'a quorum recovery that loses the replacement of one of %i objects loses no record',
+  async (objects) => {
+    const t = await started(...TIERED, 1);
+    for (let i = 0; i < objects; i++) await t.send({ a: `<a${i}>`, b: `b${i}` }).then(() => t.pass(600));
+    await t.pass(1500);
+    const node = t.cluster.nodes[0]?.node;
+    if (!node) throw new Error('the node is down');
+    const topicId = node.store.image.topicIds.get('t') ?? '';
+    const [older, before] = [remoteLogIn(node.store.image, topicId, 0), await t.values()];
+    await t.deleteBefore(3);
+    await t.pass(SHARE_MS);
+    expect(t.filesWith('<a1>')).toEqual([]);
+    void node.controller.propose([{ type: 'RemoteLog', topicId, partition: 0, ...older }]);
+    await t.pass(100);
+    using _recovered = vi.spyOn(RemoteLog.prototype, 'mayLackUploads', 'get').mockReturnValue(true);
+    await t.restart('power');
+    await t.send({ c: 'new' });
+    await t.pass(DEADLINE_MS);
+    expect(await t.values()).toEqual([...before.slice(3), 'new']);
+  },
+);
+
+test('a new controller soon reports that it cannot delete tiered objects', async () => {
+  using _denied = vi
+    .spyOn(Sweeper.prototype, 'sweepAll')
+    .mockRejectedValue(new ObjectStoreError('denied', '', 'denied'));
+  const t = await started(TIERED[0], { ...TIERED[1], erasureDeadlineMs: 32_000 }, 1);
+  await t.pass(11_000);
+  expect(t.overdue()).toMatchObject([{ what: 'tiered storage' }]);
 });

@@ -6,6 +6,7 @@ import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { TieringContext } from './context.ts';
 import { startBySize, startByTime, summaryOf, trimmed, withoutDeleted } from './entry-tree.ts';
+import { adoptLostReplacement } from './lost-replacement.ts';
 import { type LedPartition, objectBytesOf, Upload, type UploadResources } from './upload.ts';
 
 const BACKOFF_MS_MIN = 500;
@@ -17,6 +18,7 @@ export class PartitionUploader {
   readonly #context: TieringContext;
   /** The records below `offset` have been waiting for their upload since `sinceMs`. */
   #waiting: { readonly offset: number; readonly sinceMs: number } | undefined;
+  #hasSoughtReplacement = false;
   #failures = 0;
   #retryAtMs = Number.NEGATIVE_INFINITY;
   /** An erasure has its own backoff, so that an unreadable object does not stop the uploads. */
@@ -25,6 +27,17 @@ export class PartitionUploader {
   constructor(context: TieringContext, led: LedPartition) {
     this.#context = context;
     this.led = led;
+  }
+
+  /** While this is true, a move of the fence could let the sweeper delete the only copy of live records. */
+  get mayLackReplacement(): boolean {
+    const { log, remote } = this.led;
+    return (
+      !this.#hasSoughtReplacement &&
+      log.config.erasure !== undefined &&
+      remote.mayLackUploads &&
+      remote.state.entries.length > 0
+    );
   }
 
   /** True if the last upload failed. */
@@ -42,6 +55,7 @@ export class PartitionUploader {
     const { log, remote } = this.led;
     const nowMs = this.#context.host.clock.monotonicMs();
     const { endOffset } = remote;
+    if (this.mayLackReplacement) return nowMs >= this.#retryAtMs;
     if (log.highWatermark <= endOffset || (log.config.tiering?.isCopyDisabled && !this.#hasGap)) {
       this.#waiting = undefined;
       this.#failures = 0;
@@ -57,11 +71,14 @@ export class PartitionUploader {
     const { log, remote, leaderEpoch } = this.led;
     const { clock, random } = this.#context.host;
     if (!remote.isLedIn(leaderEpoch) || !this.poll()) return false;
-    if (this.#mustErase) return this.#erase(resources);
+    if (this.#mustErase && !this.mayLackReplacement) return this.#erase(resources);
     const fromOffset = remote.endOffset;
     try {
       const upload = new Upload(this.#context, this.led);
-      if (this.#hasGap) await upload.closeGap();
+      if (this.mayLackReplacement) {
+        await adoptLostReplacement(this.#context, this.led);
+        this.#hasSoughtReplacement = true;
+      } else if (this.#hasGap) await upload.closeGap();
       else {
         const endOffset = await this.#dueOffset(fromOffset);
         if (endOffset <= fromOffset) return false;

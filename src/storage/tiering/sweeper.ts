@@ -10,7 +10,7 @@ import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { inOrder } from '../../cluster/metadata/in-order.ts';
 import { remoteLogIn } from '../../cluster/metadata/sections/remote-logs.ts';
 import { assert } from '../../platform/assert.ts';
-import type { OverdueErasure } from '../../platform/erasure.ts';
+import { graceMsOf, type OverdueErasure } from '../../platform/erasure.ts';
 import { isStoreError } from '../object-store/object-store.ts';
 import type { TieringContext } from './context.ts';
 import { isReferenced } from './entry-tree.ts';
@@ -41,30 +41,38 @@ export class Sweeper {
     const { host, signal } = this.#context;
     let last: { readonly image: MetadataImage; readonly fullMs: number } | undefined;
     let sweptMs = host.clock.monotonicMs();
-    host.erasure?.watch(() => this.#overdue(sweptMs));
+    // A new controller cannot know for how long the sweeps of its predecessors have failed.
+    let outcome: 'none' | 'blocked' | 'swept' = 'none';
+    host.erasure?.watch(() => this.#overdue(sweptMs, outcome === 'blocked'));
     while (!signal.aborted) {
       // Using an image of this age lets reads of newly deleted records finish.
       const image = host.image();
       await this.#context.wait(host.limits.retentionCheckMs);
       const nowMs = host.clock.monotonicMs();
-      if (!isController()) sweptMs = nowMs;
+      if (!isController()) [sweptMs, outcome] = [nowMs, 'none'];
+      else if (outcome === 'none' && this.#ownership?.suspension === 'copy') outcome = 'blocked';
       if (last && (!isController() || nowMs - last.fullMs >= host.limits.tieredSweepIntervalMs))
         last = undefined;
       if (!isController() || image.index === 0 || signal.aborted || this.#ownership?.suspension) continue;
       try {
         await (last ? this.#sweepChanges(last.image, image) : this.sweepAll(image));
         last = { image, fullMs: last?.fullMs ?? nowMs };
-        sweptMs = nowMs;
+        [sweptMs, outcome] = [nowMs, 'swept'];
       } catch (error) {
+        if (outcome === 'none') outcome = 'blocked';
         if (!(error instanceof Suspended)) this.#context.failed('sweep', {}, error);
       }
     }
   }
 
   /** An object becomes unused up to half a deadline after its records were deleted. */
-  #overdue(sweptMs: number): OverdueErasure[] {
+  #overdue(sweptMs: number, hasOnlyFailed: boolean): OverdueErasure[] {
     const { clock, erasure } = this.#context.host;
-    if (!erasure || clock.monotonicMs() - sweptMs <= erasure.deadlineMs / 2) return [];
+    if (
+      !erasure ||
+      clock.monotonicMs() - sweptMs <= (hasOnlyFailed ? graceMsOf(erasure) : erasure.deadlineMs / 2)
+    )
+      return [];
     const reason = this.#ownership?.suspension
       ? 'deletions are suspended, because a copy of the cluster may use the store; confirm its owner'
       : 'unused objects cannot be deleted; see the warnings about the store';

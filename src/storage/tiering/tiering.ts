@@ -103,7 +103,8 @@ export class Tiering {
     // The commit moves the fence, which would give up the uploads that a quorum recovery has lost.
     const { led } =
       [...this.#uploaders.values()].find(
-        ({ led }) => led.remote.state.entries.length > 0 && led.log.tiers.continuesRemote,
+        ({ led, mayLackReplacement }) =>
+          !mayLackReplacement && led.remote.state.entries.length > 0 && led.log.tiers.continuesRemote,
       ) ?? {};
     if (!led) return;
     try {
