@@ -11,6 +11,9 @@ export interface PartitionRead {
   readonly lastFetchedEpoch: number;
 }
 
+/** As the `logStartOffset` of a consumer's fetch, asks for wholly erased batches too. Kafka ignores the field. */
+export const WITH_ERASED = -3;
+
 export interface FetchOptions {
   readonly isolationLevel: number;
   readonly maxWaitMs: number;

@@ -12,7 +12,7 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
-import { listOffsetsRequest } from '../../protocol/read-requests.ts';
+import { listOffsetsRequest, WITH_ERASED } from '../../protocol/read-requests.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { ConnectorError } from '../runtime/errors.ts';
 import { FetchSession } from './fetch-session.ts';
@@ -181,6 +181,8 @@ export class RemoteCluster {
         partitionMaxBytes: partitionBytesMax,
         isolationLevel: Number(options.isCommitted ?? false),
       });
+      for (const { partitions } of request.topics)
+        for (const entry of partitions) entry.logStartOffset = WITH_ERASED;
       const sent = options.session ? request : { ...request, sessionEpoch: WITHOUT_SESSION };
       return session.results(succeeded(await this.send(nodeId, Fetch, sent, options.channel)));
     } catch (error) {

@@ -10,7 +10,10 @@ import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts
 import type { FetchRequest } from '../../protocol/messages/fetch.ts';
 import type { ListOffsetsResponse } from '../../protocol/messages/list-offsets.ts';
 import type { OffsetForLeaderEpochResponse } from '../../protocol/messages/offset-for-leader-epoch.ts';
-import { FIELD, readBatchHeader } from '../../protocol/record-batch.ts';
+import { WITH_ERASED } from '../../protocol/read-requests.ts';
+import { FIELD, readBatchHeader, stampBatch } from '../../protocol/record-batch.ts';
+import { encodeMarker } from '../../protocol/transaction-marker.ts';
+import { isErased } from '../log/compaction/batch-packer.ts';
 import { restOfBatch } from '../log/compaction/rest-of-batch.ts';
 import type { AbortedTransaction } from '../log/transactions.ts';
 import { endOfEpoch } from './divergence.ts';
@@ -92,9 +95,15 @@ export class PartitionReader {
     const endOffset = this.#endFor(reader);
     const response = (found: FetchedRecords): FetchedPartition | Promise<FetchedPartition> => {
       if (reader === 'follower') return this.#responseFor(reader, entry, beginningAt(fetchOffset, found));
-      return found.nextOffset < endOffset && hasNoRecords(found)
+      if (!hasNoRecords(found)) return this.#responseFor(reader, entry, found);
+      if (
+        entry.logStartOffset === WITH_ERASED &&
+        (found.nextOffset >= endOffset || found.records.some((batch) => isErased(readBatchHeader(batch))))
+      )
+        return this.#responseFor(reader, entry, found);
+      return found.nextOffset < endOffset
         ? this.read({ ...entry, fetchOffset: found.nextOffset }, reader, bytesMax)
-        : this.#responseFor(reader, entry, found);
+        : this.#responseFor(reader, entry, markerBefore(endOffset, this.#log.epochAt(endOffset - 1)));
     };
     if (fetchOffset >= endOffset || bytesMax <= 0)
       return response({ records: NO_RECORDS, nextOffset: fetchOffset });
@@ -342,4 +351,11 @@ function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
  */
 function hasNoRecords({ records }: FetchedRecords): boolean {
   return records.length > 0 && records.every((batch) => readInt32(batch, FIELD.recordCount) === 0);
+}
+
+/** Stands in for empty batches at the end of a log. A marker without a producer has no effect, but kafkajs passes it. */
+function markerBefore(nextOffset: number, leaderEpoch: number): FetchedRecords {
+  const marker = encodeMarker({ producerId: -1, producerEpoch: -1, isCommit: true, coordinatorEpoch: 0 }, 0);
+  stampBatch(marker, 0, nextOffset - 1, leaderEpoch);
+  return { records: [marker], nextOffset };
 }

@@ -1,0 +1,79 @@
+/** Kafka's clients reach the end of logs whose last records, whole batches and parts of batches are erased. */
+
+import { Kafka, logLevel } from 'kafkajs';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { startCluster } from '../../src/testing/index.ts';
+import { hasKcat, run } from './support.ts';
+
+const POLL = { timeout: 20_000, interval: 200 };
+const ROW = '{"table":"users","op":"c"}';
+/** A record with the key `gone` is erased. One list is one batch. */
+const BATCHES = [['a', 'gone'], ['gone'], ['gone', 'b', 'gone'], ['gone', 'gone']];
+const TOPICS = ['table', 'shop.dead-letters'];
+
+let cluster: Awaited<ReturnType<typeof startCluster>>;
+beforeAll(async () => {
+  cluster = await startCluster({
+    config: { erasureDeadlineMs: 4_000 },
+    topics: [
+      { name: 'table', partitions: 1, configs: { 'cleanup.policy': 'compact' } },
+      { name: 'shop.dead-letters', partitions: 1 },
+      'shop.source-state',
+    ],
+  });
+  const client = cluster.client();
+  const producer = client.producer();
+  for (const topic of TOPICS) {
+    const erased = topic === 'table' ? null : ROW;
+    for (const keys of BATCHES)
+      await producer.sendMany(keys.map((key) => ({ topic, key, value: key === 'gone' ? erased : key })));
+  }
+  for (const topic of TOPICS) {
+    const count = async () => {
+      const [consumer, at] = [client.consumer({ autoOffsetReset: 'earliest' }), { topic, partition: 0 }];
+      await consumer.assign([at]);
+      let records = 0;
+      do records += (await consumer.poll(100)).length;
+      while (((await consumer.position(at)) ?? 0) < BATCHES.flat().length);
+      await consumer.close();
+      return records;
+    };
+    await vi.waitFor(async () => expect(await count()).toBe(2), POLL);
+  }
+}, 60_000);
+afterAll(() => cluster?.stop());
+
+test.each(TOPICS)('kafkajs commits the end of %s', { timeout: 60_000 }, async (topic) => {
+  const kafka = new Kafka({ brokers: cluster.kafkaBootstrap.split(','), logLevel: logLevel.NOTHING });
+  const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 });
+  const admin = cluster.client().admin();
+  const keys: string[] = [];
+  await consumer.subscribe({ topic, fromBeginning: true });
+  await consumer.run({
+    autoCommitThreshold: 1,
+    eachMessage: async ({ message }) => void keys.push(`${message.key}`),
+  });
+  try {
+    await expect
+      .poll(() => admin.fetchOffsets(topic), POLL)
+      .toMatchObject([{ offset: BATCHES.flat().length }]);
+  } finally {
+    await consumer.disconnect();
+  }
+  expect(keys).toEqual(['a', 'b']);
+});
+
+test.skipIf(!hasKcat).each(TOPICS)('kcat reaches the end of %s (needs kcat)', async (topic) => {
+  const { stdout } = await run('kcat', [
+    '-b',
+    cluster.kafkaBootstrap,
+    '-C',
+    '-t',
+    topic,
+    '-e',
+    '-q',
+    '-f',
+    '%k',
+  ]);
+  expect(stdout).toBe('ab');
+});
