@@ -150,6 +150,12 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
   if ((header.attributes & ATTRIBUTE.control) !== 0) {
     throw new KafkaError('INVALID_RECORD', 'a client cannot write control batches');
   }
+  if ((header.attributes & ATTRIBUTE.erased) !== 0) {
+    throw new KafkaError(
+      'INVALID_RECORD',
+      'a client cannot set bit 14 of the batch attributes, which marks erased records',
+    );
+  }
   const compression = header.attributes & ATTRIBUTE.compressionMask;
   if (compression > COMPRESSION.zstd) {
     throw new KafkaError('UNSUPPORTED_COMPRESSION_TYPE', `unknown compression type ${compression}`);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { stampBatch } from '../../../src/protocol/record-batch.ts';
+import { ATTRIBUTE, FIELD, stampBatch, stampProducer } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
 import { batch, TestNode } from './support.ts';
 
@@ -18,6 +18,10 @@ describe('appends', () => {
     const producer = { producerId: 1, producerEpoch: 0, baseSequence: 0 };
     const two = Buffer.concat([batch(['a'], producer), batch(['b'], { ...producer, baseSequence: 1 })]);
     expect(() => log.appendAsLeader(two, 1, 0)).toThrow(code('INVALID_RECORD'));
+    const erased = batch(['a']);
+    erased[FIELD.attributes] = ATTRIBUTE.erased >> 8;
+    stampProducer(erased, 0, producer);
+    expect(() => log.appendAsLeader(erased, 1, 0)).toThrow(code('INVALID_RECORD'));
     expect(log.logEndOffset).toBe(0);
   });
 

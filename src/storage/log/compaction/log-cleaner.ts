@@ -356,7 +356,8 @@ export class LogCleaner {
             isOnAllReplicas: false,
             producers: [],
           });
-          count += (await this.#cleanGroup([segment], work, walk, host)).changes;
+          if (!(await this.#ifUnchanged([segment], work, walk)))
+            count += (await this.#cleanGroup([segment], work, walk, host)).changes;
         } finally {
           await work.end().catch(() => {});
         }
