@@ -10,7 +10,7 @@ import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts
 import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
 import { type TopicConfig, topicConfigOf } from '../../cluster/metadata/topic-config.ts';
 import { asError } from '../../platform/as-error.ts';
-import type { Erasure, OverdueErasure } from '../../platform/erasure.ts';
+import { type Erasure, graceMsOf, type OverdueErasure } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -23,7 +23,15 @@ import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import type { NodeService } from '../node-service.ts';
-import { finishedJobs, isSourceLetters, type Removal, rejectedRows, removedLetters } from './removals.ts';
+import {
+  finishedJobs,
+  hasUnknownList,
+  isKeptForOthers,
+  isSourceLetters,
+  type Removal,
+  rejectedRows,
+  removedLetters,
+} from './removals.ts';
 
 const CHECKS_PER_RUN = 2;
 
@@ -36,6 +44,10 @@ const REASONS = {
   cleaner:
     'removed jobs have not been erased yet; check for a running backup, an open transaction or a full disk',
   retention: 'queue.finished.retention.ms keeps removed jobs too; lower it to half of erasureDeadlineMs',
+  group: 'another group has not processed finished records; let it catch up, or delete it',
+  list: 'the list of removed dead letters is not recognized; set segment.bytes=16777216 on the topic that ends in .removed',
+  newer:
+    'dead letters that are newer than the last purge count as removed, as after an unclean leader election; export them, because the next purge or redrive erases them',
   diverged: 'no deletion reaches the records that a failover has saved; export them, and delete the topic',
 };
 
@@ -52,6 +64,9 @@ type DueRemoval = Removal & ErasureRequest;
 /** One erasure in one log. The next begins `batchMs` after it, which bounds how often a segment is rewritten. */
 interface Pass {
   readonly startedMs: number;
+  /** True for the first pass since the node started. Its obstacle may be much older. */
+  readonly isFirst: boolean;
+  hasOldRecords?: boolean;
   removal?: DueRemoval | undefined;
   /** Why the pass is incomplete. */
   obstacle: string | undefined;
@@ -89,7 +104,7 @@ export class CopyEraser implements NodeService {
   }
 
   async #run(): Promise<void> {
-    const { logs, image, clock, erasure, logger } = this.#options;
+    const { logs, image, logger } = this.#options;
     const overdue: OverdueErasure[] = [];
     for (const log of [...logs.all()]) {
       const topic = image().topics.get(log.topicId);
@@ -103,18 +118,32 @@ export class CopyEraser implements NodeService {
         pass.obstacle = REASONS.unreadable;
         logger.debug({ name: log.name, reason: error.message }, 'Postponed the erasure of single records');
       }
-      const isLate = clock.monotonicMs() - pass.startedMs > erasure.deadlineMs / 2;
-      const reason = (isLate && pass.obstacle) || pass.remainder;
+      const reason = pass.obstacle && (await this.#isLate(pass, log)) ? pass.obstacle : pass.remainder;
       if (reason) overdue.push({ what: `partition ${topic.name}-${log.partition}`, reason });
     }
     this.#overdue = overdue;
+  }
+
+  async #isLate(pass: Pass, log: PartitionLog): Promise<boolean> {
+    const { clock, erasure } = this.#options;
+    const ageMs = clock.monotonicMs() - pass.startedMs;
+    if (ageMs > erasure.deadlineMs / 2) return true;
+    const isLasting = pass.obstacle === REASONS.layout || pass.obstacle === REASONS.level;
+    if (!pass.isFirst || (!isLasting && ageMs <= graceMsOf(erasure))) return false;
+    try {
+      pass.hasOldRecords ||= (await this.#endOfLate(log)) > log.logStartOffset;
+      return pass.hasOldRecords;
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      return true;
+    }
   }
 
   #passOf(log: PartitionLog): Pass {
     const { clock, erasure } = this.#options;
     const [last, nowMs] = [this.#passes.get(log), clock.monotonicMs()];
     if (last && (last.obstacle || nowMs - last.startedMs < erasure.batchMs)) return last;
-    const pass = { startedMs: nowMs, obstacle: REASONS.cleaner };
+    const pass = { startedMs: nowMs, isFirst: !last, obstacle: REASONS.cleaner };
     this.#passes.set(log, pass);
     return pass;
   }
@@ -125,9 +154,12 @@ export class CopyEraser implements NodeService {
     unwanted.request = undefined;
     if (log.logStartOffset === log.logEndOffset) return undefined;
     if (!pass.removal?.isCurrent()) {
-      if (topic.name.endsWith('-repartition')) await this.#purgeProcessed(log, topic);
-      pass.remainder = await this.#remainderOf(log, topic);
+      const unpurged = topic.name.endsWith('-repartition')
+        ? await this.#purgeProcessed(log, topic)
+        : undefined;
+      pass.remainder = unpurged ?? (await this.#remainderOf(log, topic));
       pass.removal = await this.#dueRemoval(log, topic);
+      if (pass.removal?.hasNewer) pass.remainder ??= REASONS.newer;
     }
     const { removal } = pass;
     if (!removal) return undefined;
@@ -164,20 +196,29 @@ export class CopyEraser implements NodeService {
 
   async #removalOf(log: PartitionLog, topic: TopicImage): Promise<Removal | undefined> {
     const { image, leaders } = this.#options;
-    const { standbyCuts, mirrorTopics, shareStates } = image();
+    const { standbyCuts, mirrorTopics } = image();
     const cut = standbyCuts.get(mirrorTopics.get(topic.id)?.mirror ?? '');
     // Only in a cut does the state of a queue match the copies of its records.
     if (topic.isMirrored && !(cut?.isWhole && cut.topics.has(topic.id))) return undefined;
     const { queueGroup, holdsDeadLetters } = ownConfigOf(topic);
     if (holdsDeadLetters) return await removedLetters(image(), leaders, topic, log);
     if (queueGroup === undefined) return isSourceLetters(image(), topic) ? rejectedRows(log) : undefined;
-    if (this.#readers.of !== shareStates)
-      this.#readers = { of: shareStates, byTopic: groupsByTopic(image()) };
-    return finishedJobs(image, log, [...new Set(this.#readers.byTopic?.get(topic.id)).add(queueGroup)]);
+    return finishedJobs(image, log, this.#groupsOf(topic, queueGroup));
   }
 
-  /** A streams application purges its repartition topics itself, but not its last records before it stops. */
-  async #purgeProcessed(log: PartitionLog, { id, name, isMirrored, config }: TopicImage): Promise<void> {
+  #groupsOf({ id }: TopicImage, queueGroup: string): string[] {
+    const { image } = this.#options;
+    const { shareStates } = image();
+    if (this.#readers.of !== shareStates)
+      this.#readers = { of: shareStates, byTopic: groupsByTopic(image()) };
+    return [...new Set(this.#readers.byTopic?.get(id)).add(queueGroup)];
+  }
+
+  /** A streams application purges its repartition topics itself, but not its last records before it stops. Returns the remainder. */
+  async #purgeProcessed(
+    log: PartitionLog,
+    { id, name, isMirrored, config }: TopicImage,
+  ): Promise<string | undefined> {
     const { replicas, clock } = this.#options;
     const image = this.#options.image();
     if (
@@ -186,30 +227,48 @@ export class CopyEraser implements NodeService {
       isHeldForBackup(image, id) ||
       !replicas.partition(id, log.partition)?.led
     )
-      return;
+      return undefined;
     const declaresIt = (groupId: string) =>
       image.groups
         .get(groupId)
         ?.topology?.subtopologies.some((each) =>
           each.repartitionSourceTopics.some((own) => own.name === name),
         ) ?? false;
-    const commit = image.groups
-      .get(appOfTopic(name, declaresIt) ?? '')
-      ?.offsets.get(id)
-      ?.get(log.partition);
-    if (!commit || commit.offset > log.highWatermark) return;
-    const offset = Math.min(commit.offset, neededByStandbys(image, log, clock.wallMs()));
+    const commitOf = (groupId: string) =>
+      image.groups.get(groupId)?.offsets.get(id)?.get(log.partition)?.offset;
+    const processed = commitOf(appOfTopic(name, declaresIt) ?? '');
+    if (processed === undefined || processed > log.highWatermark) return undefined;
+    // Any reader may declare the topic and commit in it, so no single group decides.
+    let needed = processed;
+    for (const [groupId, { offsets }] of image.groups)
+      if (offsets.has(id) || declaresIt(groupId)) needed = Math.min(needed, commitOf(groupId) ?? 0);
+    const offset = Math.min(needed, neededByStandbys(image, log, clock.wallMs()));
     if (offset > log.logStartOffset) await log.advanceLogStartOffset(offset);
+    const keptFrom = Math.max(needed, log.logStartOffset);
+    return keptFrom < processed && keptFrom < (await this.#endOfLate(log)) ? REASONS.group : undefined;
   }
 
   /** These records stay, because an operator has asked for them, or may have no other copy of them. */
   async #remainderOf(log: PartitionLog, topic: TopicImage): Promise<string | undefined> {
     const { image, erasure } = this.#options;
     if (finishedRetentionOf(image(), topic) > erasure.deadlineMs / 2) return REASONS.retention;
+    const { queueGroup, holdsDeadLetters } = ownConfigOf(topic);
+    if (holdsDeadLetters && hasUnknownList(image(), topic)) return REASONS.list;
+    if (queueGroup !== undefined) {
+      const groups = this.#groupsOf(topic, queueGroup);
+      if (groups.length > 1 && isKeptForOthers(image(), log, queueGroup, groups, await this.#endOfLate(log)))
+        return REASONS.group;
+    }
     if (!topic.name.startsWith(DIVERGED_PREFIX)) return undefined;
     return (await this.#endOfOlder(log, erasure.deadlineMs)) > log.logStartOffset
       ? REASONS.diverged
       : undefined;
+  }
+
+  /** Returns the end of the records that are old enough to have waited for their erasure for half of the deadline. */
+  #endOfLate(log: PartitionLog): Promise<number> {
+    const { upperLayerMs, deadlineMs } = this.#options.erasure;
+    return this.#endOfOlder(log, upperLayerMs + deadlineMs / 2);
   }
 
   async #endOfOlder(log: PartitionLog, ageMs: number): Promise<number> {

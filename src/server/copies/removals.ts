@@ -28,6 +28,8 @@ import type { ErasureRequest } from '../../storage/log/compaction/unwanted-recor
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 
 const READ_COMMITTED = 1;
+/** Different nodes date a dead letter and its removal. An unclean leader election takes longer than this. */
+const CLOCK_SKEW_MS = 1_000;
 const TIMESTAMP = { latest: -1, earliest: -2 };
 const FETCH = { isolationLevel: READ_COMMITTED, maxWaitMs: 0, maxBytes: 2 ** 20, partitionMaxBytes: 2 ** 20 };
 /** The start of a source's dead letter for a row. */
@@ -36,6 +38,8 @@ const ROW_LETTER = { pattern: /^\{"table":"(?:[^"\\]|\\.)*","op":"[cdru]"/, byte
 export interface Removal extends Omit<ErasureRequest, 'isCurrent'> {
   /** False while the promotion of a standby could still undo the removal. */
   isFinal(image: MetadataImage): boolean;
+  /** True if the list of removed dead letters names records that are newer than the list. They stay. */
+  readonly hasNewer?: boolean;
 }
 
 /** Returns the jobs that all of the groups have finished, although an earlier one is unfinished. */
@@ -75,18 +79,41 @@ export function finishedJobs(
   };
 }
 
+/** True if the queue has finished jobs below `endOffset` that one of the groups has not. */
+export function isKeptForOthers(
+  image: MetadataImage,
+  log: PartitionLog,
+  queue: string,
+  groups: readonly string[],
+  endOffset: number,
+): boolean {
+  const stateOf = (group: string) => sharePartitionOf(image, group, log.topicId, log.partition);
+  const own = stateOf(queue);
+  if (!own) return false;
+  const finished = [{ firstOffset: 0, lastOffset: own.startOffset - 1 }, ...own.ranges];
+  return finished.some(({ firstOffset, lastOffset }) => {
+    const [from, to] = [Math.max(firstOffset, log.logStartOffset), Math.min(lastOffset + 1, endOffset)];
+    return (
+      from < to &&
+      isFinished(own, from) &&
+      groups.map(stateOf).some((other) => !other || lagOf(other, from, to) > 0)
+    );
+  });
+}
+
 /** Returns the purged and redriven dead letters. @throws KafkaError */
 export async function removedLetters(
   image: MetadataImage,
   leaders: LeaderClient,
   topic: TopicImage,
-  { partition, logEndOffset }: PartitionLog,
+  log: PartitionLog,
 ): Promise<Removal | undefined> {
+  const { partition, logEndOffset } = log;
   const list = image.topicByName(`${topic.name}.removed`);
-  if (!list || list.isMirrored !== topic.isMirrored || `dlq.${queueOf(image, list)}` !== topic.name)
-    return undefined;
-  const batch = await lastCommittedBatch(leaders, list);
-  if (!batch) return undefined;
+  if (!list || list.isMirrored !== topic.isMirrored || hasUnknownList(image, topic)) return undefined;
+  const last = await lastCommittedBatch(leaders, list);
+  if (!last) return undefined;
+  const { batch, committedMs } = last;
   const listOffset = lastOffsetOf(readBatchHeader(batch));
   const { topicId, partitions } = await removalsIn(batch);
   const removed = partitions[partition] ?? RemovedOffsets.NONE;
@@ -95,11 +122,16 @@ export async function removedLetters(
     Math.max(0, floor - offset) + removed.countFrom(Math.max(floor, offset));
   const { origins } = lineageOf(image, topic.id);
   const isCopy = topic.isMirrored && topicId === image.mirrorTopics.get(topic.id)?.sourceTopicId;
+  // The list may be that of a deleted topic of this name.
+  const listedEnd =
+    topicId === topic.id || isCopy ? logEndOffset : (continuedEnd(origins, topicId, partition) ?? 0);
+  // After a truncation, new dead letters can reuse offsets that the list names.
+  const newer = await log.offsetForTimestamp(committedMs + CLOCK_SKEW_MS);
+  const endOffset = Math.min(listedEnd, newer?.offset ?? listedEnd);
   return {
     fromOffset: 0,
-    // The list may be that of a deleted topic of this name.
-    endOffset:
-      topicId === topic.id || isCopy ? logEndOffset : (continuedEnd(origins, topicId, partition) ?? 0),
+    endOffset,
+    hasNewer: countFrom(endOffset) > countFrom(listedEnd),
     records: {
       has: ({ offset }) => removed.has(offset),
       weigh: (from, to) => countFrom(from) - countFrom(to),
@@ -111,6 +143,12 @@ export async function removedLetters(
           !topics.has(topic.id) || (topics.get(list.id)?.get(0)?.stableOffset ?? 0) > listOffset,
       ),
   };
+}
+
+/** True if the topic that clients use as the list of removed dead letters lacks the configs that mark it as one. */
+export function hasUnknownList(image: MetadataImage, { name }: TopicImage): boolean {
+  const list = image.topicByName(`${name}.removed`);
+  return list !== undefined && `dlq.${queueOf(image, list)}` !== name;
 }
 
 /** True for the dead-letter topic of a source, if it has the default name. */
@@ -143,15 +181,21 @@ async function removalsIn(batch: Uint8Array): Promise<ReturnType<typeof parseRem
   }
 }
 
+interface CommittedBatch {
+  readonly batch: Uint8Array;
+  /** The later of the batch's timestamp and that of its marker, because the client's clock may be behind. */
+  committedMs: number;
+}
+
 /** Searches backwards. The batch normally precedes the final marker. */
 async function lastCommittedBatch(
   leaders: LeaderClient,
   { id: topicId, name }: TopicImage,
-): Promise<Uint8Array | undefined> {
+): Promise<CommittedBatch | undefined> {
   const offsetOf = async (timestamp: number) =>
     checked(await leaders.listOffset(topicId, 0, timestamp, READ_COMMITTED)).offset;
   const [start, end] = [await offsetOf(TIMESTAMP.earliest), await offsetOf(TIMESTAMP.latest)];
-  let last: Uint8Array | undefined;
+  let last: CommittedBatch | undefined;
   for (let from = end, step = 2; !last && from > start; step *= 4) {
     from = Math.max(start, end - step);
     for (let offset = from; offset < end; ) {
@@ -165,7 +209,13 @@ async function lastCommittedBatch(
       for (const batch of (records ?? []).flatMap(splitBatches)) {
         const header = readBatchHeader(batch);
         if (!aborted.has(header) && header.recordCount > 0 && (header.attributes & ATTRIBUTE.control) === 0)
-          last = new Uint8Array(batch);
+          last = { batch: new Uint8Array(batch), committedMs: header.maxTimestamp };
+        else if (
+          last &&
+          header.attributes & ATTRIBUTE.control &&
+          header.baseOffset === lastOffsetOf(readBatchHeader(last.batch)) + 1
+        )
+          last.committedMs = Math.max(last.committedMs, header.maxTimestamp);
         offset = lastOffsetOf(header) + 1;
       }
       if (offset <= read.offset) throw new KafkaError('OFFSET_NOT_AVAILABLE');

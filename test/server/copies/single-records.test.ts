@@ -1,7 +1,8 @@
 /** Jobs and dead letters in the middle of their log are erased by the deadline, and their neighbours stay. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import { SegmentSwap } from '../../../src/storage/log/compaction/segment-swap.ts';
 import { start } from '../../connectors/backup/backed-up-cluster.ts';
 import { inCluster } from '../../connectors/backup/restore/support.ts';
 import { linkOf, type Scene, type Side } from '../../connectors/mirror/links.ts';
@@ -190,3 +191,99 @@ test(
     expect(overdueIn(scene.world)).toContain('partition __diverged.');
   }, BOTH),
 );
+
+test('a restore to a point in time reports the jobs and dead letters that were erased since', async () => {
+  const { store, untilMs } = await inCluster({ config: ERASING }, async (scene) => {
+    await fail(scene, ['a']);
+    await scene.backup();
+    await fail(scene, [MARKER]);
+    const untilMs = Math.floor(scene.cluster.nodes[0]?.node?.platform.clock.wallMs() ?? 0);
+    await scene.machine.sleep(2_000);
+    await purge(scene, MARKER);
+    await scene.machine.sleep(DEADLINE_MS);
+    await scene.backup();
+    return { store: scene.store, untilMs };
+  });
+  await inCluster({ store }, async ({ plan }) => {
+    for (const name of ['jobs-0', 'dlq.jobs-0'])
+      await expect(plan({ untilMs })).rejects.toThrow(`erased before a backup could copy them: ${name}`);
+    await plan({});
+  });
+});
+
+test(
+  'a wholly erased segment does not differ from its copy',
+  between(
+    async (scene) => {
+      const link = linkOf(scene, scene.source, scene.target);
+      await link.run();
+      const worker = queueOf(scene.source).work(({ value }) => value === 'stuck' && new Promise(() => {}), {
+        concurrency: 10,
+      });
+      for (const value of ['stuck', MARKER, MARKER, 'stuck']) {
+        await queueOf(scene.source).add(value);
+        if (value === MARKER) await scene.sleep(0.6 * DEADLINE_MS);
+      }
+      await scene.sleep(2_000);
+      expect([filesWithMarker(scene.source.cluster), await link.differences()]).toEqual([[], []]);
+      await worker.close({ timeoutMs: 1 });
+    },
+    { source: ERASING },
+  ),
+);
+
+test('a dead letter that is newer than the list of removed ones stays, and is reported', () =>
+  inCluster({ config: ERASING }, async (scene) => {
+    await fail(scene, ['a', 'x']);
+    await purge(scene, 'x');
+    // After a truncation, the list has offsets beyond the end of the log.
+    const topicId = scene.cluster.nodes[0]?.node?.store.image.topicIds.get('dlq.jobs');
+    const value = JSON.stringify({ version: 1, topicId, partitions: [[0, 1, 100]] });
+    await queueOf(scene).add(MARKER);
+    await scene.producer.send({ topic: 'dlq.jobs.removed', value });
+    await scene.machine.sleep(2_000);
+    await fail(scene, ['b']);
+    await scene.machine.sleep(DEADLINE_MS);
+    expect(await scene.read('dlq.jobs')).toHaveLength(3);
+    expect(overdueIn(scene.world)).toContain('unclean');
+  }));
+
+test('a list of removed dead letters that the node does not recognize is reported', () =>
+  inCluster({ config: ERASING }, async (scene) => {
+    await fail(scene, ['a', MARKER]);
+    await purge(scene, MARKER);
+    await scene.admin.alterConfigs(
+      { topic: 'dlq.jobs.removed' },
+      { 'segment.bytes': 2 ** 25, 'queue.name': null },
+    );
+    await scene.machine.sleep(DEADLINE_MS);
+    expect(overdueIn(scene.world)).toContain('segment.bytes');
+  }));
+
+test.each([
+  ['hides no overdue job', { catalogueVersion: 23 }, 1],
+  ['copies no erased segment again', {}, 0],
+])('a restart %s', (_, config, overdue) =>
+  inCluster({ config: { ...ERASING, ...config } }, async (scene) => {
+    const { cluster, machine } = scene;
+    await fail(scene, [MARKER]);
+    await machine.sleep(DEADLINE_MS);
+    using open = vi.spyOn(SegmentSwap.prototype, 'written', 'get');
+    for (const member of cluster.nodes) cluster.kill(member, 'power');
+    cluster.startAll();
+    await machine.sleep(DEADLINE_MS / 4);
+    expect(cluster.nodes[0]?.node?.erasure?.overdue()).toHaveLength(overdue);
+    expect(open).not.toHaveBeenCalled();
+  }),
+);
+
+test('a finished job that another share group has not finished is reported', () =>
+  inCluster({ config: ERASING }, async (scene) => {
+    await queueOf(scene).add('stuck');
+    const other = scene.client.shareConsumer({ group: 'other', topics: ['jobs'] });
+    await other.poll(3_000);
+    await other.close();
+    await fail(scene, [MARKER]);
+    await scene.machine.sleep(1.25 * DEADLINE_MS);
+    expect(overdueIn(scene.world)).toContain('another group');
+  }));
