@@ -1,4 +1,5 @@
 import {
+  ATTRIBUTE,
   RECORD_BATCH_HEADER_BYTES,
   RecordBatchError,
   type RecordBatchHeader,
@@ -9,6 +10,14 @@ import type { DurableJournal } from './durable-journal.ts';
 import { InvariantViolation } from './violation.ts';
 
 const OFFSET_DIGITS = 20;
+/** Replaces the CRC in the fingerprint of a batch with erased records, because each replica erases by itself. */
+const ERASED = 'erased';
+
+type DurableFile = ReturnType<SimDisk['peekDurable']>;
+
+const epochIn = (fingerprint: string) => fingerprint.split(' epoch ')[1];
+const isSame = (a: string, b: string) =>
+  a === b || ((a.startsWith(ERASED) || b.startsWith(ERASED)) && epochIn(a) === epochIn(b));
 
 /** The reference copy of a partition: every batch that any replica has had below its high watermark. */
 export class CommittedLog {
@@ -43,7 +52,7 @@ export class CommittedLog {
       this.#end = endOffset;
       return;
     }
-    if (known?.endOffset === endOffset && known.fingerprint === fingerprint) return;
+    if (known?.endOffset === endOffset && isSame(known.fingerprint, fingerprint)) return;
     const theirs = known
       ? `${baseOffset}..${known.endOffset} ${known.fingerprint}`
       : 'no batch that begins there';
@@ -65,6 +74,10 @@ export class DurableReader {
   readonly #directory: string;
   readonly #who: string;
   readonly #committed: CommittedLog;
+  /** Set under an erasure deadline. */
+  readonly #onBatch: ((batch: Uint8Array) => void) | undefined;
+  /** The files that have been read under an erasure deadline, by base offset. */
+  readonly #files = new Map<number, DurableFile>();
   #offset = 0;
   #segment = -1;
   #position = 0;
@@ -75,7 +88,9 @@ export class DurableReader {
     directory: string,
     who: string,
     committed: CommittedLog,
+    onBatch?: (batch: Uint8Array) => void,
   ) {
+    this.#onBatch = onBatch;
     this.#disk = disk;
     this.#journal = journal;
     this.#directory = directory;
@@ -91,39 +106,64 @@ export class DurableReader {
       this.#segment = -1;
       return;
     }
+    this.#returnToRewritten(logStartOffset);
     if (logStartOffset > this.#offset) this.#goTo(logStartOffset);
     else if (this.#offset < endOffset && this.#isTrimmed(logStartOffset)) this.#goTo(this.#offset);
     while (this.#offset < endOffset) this.#next(endOffset, logStartOffset);
   }
 
+  /** An erasure replaces a segment by a file of the same name, in which the batches have other positions. */
+  #returnToRewritten(logStartOffset: number): void {
+    for (const [segment, known] of this.#files) {
+      const file = this.#file(segment);
+      if (file === known) continue;
+      this.#files.delete(segment);
+      if (file && segment <= this.#offset) this.#goTo(Math.max(segment, logStartOffset));
+    }
+  }
+
+  /** During a swap, a segment is durable under the name from which recovery completes it. */
+  #file(segment: number): DurableFile {
+    const file = this.#disk.peekDurable(this.#path(segment));
+    if (file || !this.#onBatch) return file;
+    const swap = this.#disk
+      .peekDurableNames(this.#directory)
+      .find((name) => name.startsWith(`${segment}-`) && name.endsWith('.swap'));
+    return swap === undefined ? undefined : this.#disk.peekDurable(`${this.#directory}/${swap}`);
+  }
+
   /** True if retention has replaced the current segment with its tail, which has another name. */
   #isTrimmed(logStartOffset: number): boolean {
     const segment = this.#segment;
-    return segment >= 0 && segment < logStartOffset && !this.#disk.peekDurable(this.#path(segment));
+    return segment >= 0 && segment < logStartOffset && !this.#file(segment);
   }
 
   #next(endOffset: number, logStartOffset: number): void {
     if (this.#segment < 0) this.#goTo(this.#offset);
-    const file = this.#disk.peekDurable(this.#path(this.#segment));
+    const file = this.#file(this.#segment);
+    if (this.#onBatch) this.#files.set(this.#segment, file);
     const journaled = file && this.#journal.bytesAt(this.#committed.name, this.#segment, this.#position);
     const head =
       journaled?.subarray(0, RECORD_BATCH_HEADER_BYTES) ??
       file?.read(this.#position, RECORD_BATCH_HEADER_BYTES);
     if (head?.length !== RECORD_BATCH_HEADER_BYTES) {
       // The end of a segment: the next one is named by the offset that follows.
-      if (this.#segment === this.#offset || !this.#disk.peekDurable(this.#path(this.#offset)))
-        this.#missing(endOffset);
+      if (this.#segment === this.#offset || !this.#file(this.#offset)) this.#missing(endOffset);
       this.#segment = this.#offset;
       this.#position = 0;
       return;
     }
-    const { baseOffset, lastOffsetDelta, sizeBytes, crc, partitionLeaderEpoch } =
+    const { baseOffset, lastOffsetDelta, sizeBytes, crc, partitionLeaderEpoch, attributes } =
       headerIn(head) ?? this.#missing(endOffset);
     const batchEnd = baseOffset + lastOffsetDelta + 1;
     if (baseOffset > this.#offset || batchEnd <= baseOffset) this.#missing(endOffset);
     const isFirst = this.#position === 0 && baseOffset <= logStartOffset;
+    const content = this.#onBatch && attributes & ATTRIBUTE.erased ? ERASED : `crc ${crc}`;
     if (!isFirst || !this.#committed.isRestOfBatch(baseOffset, batchEnd, partitionLeaderEpoch))
-      this.#committed.add(this.#who, baseOffset, batchEnd, `crc ${crc} epoch ${partitionLeaderEpoch}`);
+      this.#committed.add(this.#who, baseOffset, batchEnd, `${content} epoch ${partitionLeaderEpoch}`);
+    this.#onBatch?.(
+      journaled?.subarray(0, sizeBytes) ?? file?.read(this.#position, sizeBytes) ?? this.#missing(endOffset),
+    );
     this.#position += sizeBytes;
     this.#offset = Math.max(this.#offset, batchEnd);
   }
@@ -132,8 +172,9 @@ export class DurableReader {
   #goTo(offset: number): void {
     const segments = this.#disk
       .peekDurableNames(this.#directory)
-      .filter((name) => name.endsWith('.log'))
-      .map((name) => Number.parseInt(name, 10));
+      .filter((name) => name.endsWith('.log') || (this.#onBatch && name.endsWith('.swap')))
+      .map((name) => Number.parseInt(name, 10))
+      .sort((a, b) => a - b);
     const segment = segments.filter((base) => base <= offset).at(-1);
     if (segment === undefined) this.#missing(offset);
     this.#segment = segment;

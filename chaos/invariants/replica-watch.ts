@@ -9,6 +9,7 @@ import type { Acknowledged } from './acknowledgements.ts';
 import { CommittedLog, DurableReader } from './committed-log.ts';
 import { DeposedLeaders } from './deposed-leaders.ts';
 import { DurableJournal } from './durable-journal.ts';
+import { ErasedRecords } from './erased-records.ts';
 import type { Invariant } from './invariant.ts';
 import type { RecoveryPoints } from './recovery-points.ts';
 import type { UnsyncedCopies } from './unsynced-copies.ts';
@@ -44,7 +45,7 @@ const NO_REPLICAS: ReadonlyMap<string, Replica> = new Map();
  * - Log start offset <= high watermark <= log end offset.
  * - The high watermark never decreases, and never exceeds the lowest synced offset in the maximal ISR.
  * - Every ISR and ELR member has all committed or acknowledged records on disk.
- * - Committed batches are identical on all disks.
+ * - Committed batches are identical on all disks, except for the records that may be erased.
  * - A restart recovers all synced records.
  *
  * A committed rewind makes the earlier records from its offset on void. The invariants then apply to the others.
@@ -57,6 +58,7 @@ export class ReplicaWatch implements Invariant {
   /** Each disk's count of injected corruptions at the node's last start. */
   readonly #rotCounts = new Map<number, number>();
   readonly #deposed = new DeposedLeaders();
+  readonly #erased = new ErasedRecords(() => this.#image());
   readonly #leaders = new Map<string, string>();
   readonly #committed = new Map<string, CommittedLog>();
   /** The highest high watermark, or acknowledged end, of each partition. */
@@ -198,10 +200,7 @@ export class ReplicaWatch implements Invariant {
       if (image) this.#safe(image, validEnd, 'below the high watermark');
       if (partition.led) this.#checkMaximalIsr(replica, partition.led, highWatermark);
       // Replicas compact independently, so the `compacted` workload compares such logs instead.
-      // They also erase single jobs independently, and the checker of queues notices a lost one.
-      const { isCompacted, erasure, queueGroup, holdsDeadLetters } = log.config;
-      const isRewritten = isCompacted || (erasure && (queueGroup !== undefined || holdsDeadLetters));
-      const isComparable = !isRewritten && !member.machine.disk.isRotten;
+      const isComparable = !log.config.isCompacted && !member.machine.disk.isRotten;
       if (isComparable && !this.#copies.mayLack(log.name, member.id))
         replica.durable?.readTo(Math.min(validEnd, durableOffsetOf(log)), logStartOffset);
     } else if (!log.failed && (logStartOffset > highWatermark || logEndOffset < highWatermark)) {
@@ -224,7 +223,8 @@ export class ReplicaWatch implements Invariant {
     const { disk } = member.machine;
     const journal = this.#journals.get(node) ?? new DurableJournal(disk, `${node.config.dataDir}/log`);
     this.#journals.set(node, journal);
-    replica.durable = new DurableReader(disk, journal, directory, who, this.#committedLog(log.name));
+    const onBatch = log.config.erasure && ((batch: Uint8Array) => this.#erased.add(who, log, batch));
+    replica.durable = new DurableReader(disk, journal, directory, who, this.#committedLog(log.name), onBatch);
   }
 
   #synced(replica: Replica, partition: Partition, syncedOffset: number): void {
