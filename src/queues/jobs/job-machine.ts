@@ -167,6 +167,11 @@ export class JobMachine {
     this.#withdrawn.push({ queue, topic, token, turn, partition, offset });
   }
 
+  /** Repeats the withdrawal of a cancelled job's ticket, which a failover may have prevented. */
+  withdrawAgain({ queue, topic, token, turn, partition, offset }: TicketPlace): void {
+    this.#withdrawn.push({ queue, topic, token, turn, partition, offset, isOld: offset >= 0 });
+  }
+
   /** Has the share partition turn the ticket of a failed job into the dead letter, as its worker should have. */
   rejectTicket(job: TrackedJob): void {
     const { queue, topic, token, turn, partition, offset, attempts, error = '' } = job;

@@ -28,6 +28,8 @@ export class JobTable {
   readonly #machine: JobMachine;
   readonly #rules: JobRules;
   readonly #clients: ClientCommands;
+  /** True if the last search of `renewStaleTickets` found an old ticket that must stay. */
+  hasOverdueTickets = false;
   readonly #tickets: TicketCommands;
   /** The responses to recent requests that the store does not recognize, for their retries and late copies. */
   readonly #responses: RecentMap<JobResult>;
@@ -172,13 +174,14 @@ export class JobTable {
     this.#machine.step(() => this.#machine.save(job));
   }
 
-  /** Replaces a ticket that has content from before an update, unless later jobs of its key would overtake the new one. */
-  renewTicket(job: TrackedJob): void {
+  /** Replaces a ticket that has content from before an update, unless later jobs of its key would overtake the new one. Only then does it return false. */
+  renewTicket(job: TrackedJob): boolean {
     const machine = this.#machine;
-    if (!job.isUpdated || !machine.hasTicket(job) || job.unsent || job.isLeaseOpen) return;
+    if (!job.isUpdated || !machine.hasTicket(job) || job.unsent || job.isLeaseOpen) return true;
     const isAside = job.offset < 0 && (job.dueAt ?? 0) > this.#rules.nowMs();
     const isQueued = job.offset >= 0 && this.#rules.configOf(job.queue).orderBy !== 'key';
     if (isAside || isQueued) machine.step(() => machine.reissue(job));
+    return isQueued || job.offset < 0;
   }
 
   /**
@@ -196,9 +199,7 @@ export class JobTable {
         if (store.isNeeded({ token: entry.value })) return undefined;
         store.beginGroup();
         const job = store.jobOf(entry);
-        // A failover may have kept the ticket in the delay topic, where it could stay for months.
-        if (erases && job.state === 'cancelled' && job.offset < 0 && job.turn > 0)
-          this.#machine.withdraw(job);
+        if (erases && job.state === 'cancelled' && job.turn > 0) this.#machine.withdrawAgain(job);
         store.remove(job);
         count++;
         return undefined;

@@ -230,7 +230,7 @@ export class QueueOwner {
     const hasChangesLeft =
       this.catchUp.isCurrent && this.#watch?.tick(this.#host.image(), this.#targets, inbox.movingTokens());
     if (erasure && this.catchUp.isCurrent && !hasChangesLeft && !this.#jobs.hasCascade) {
-      this.#staleTickets ??= renewStaleTickets(tracked, rules.nowMs, erasure.batchMs);
+      this.#staleTickets ??= renewStaleTickets(tracked, rules.nowMs, erasure);
       this.#staleTickets.next();
     }
     void writer.flush(writer.hasUnconfirmed);

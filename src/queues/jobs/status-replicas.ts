@@ -15,6 +15,8 @@ const FOLLOW_MS = 250;
 const BULK = { bytes: 2 ** 20, ticks: 40 };
 /** The stores whose erasure may read pages in one tick. */
 const ERASING_MAX = 4;
+const UNRENEWED =
+  "the record of an updated job has its old value, and cannot move because of orderBy: 'key'; run or cancel the job";
 const UNERASED =
   'its file still has removed jobs; check the log for failed checkpoints, or raise erasureDeadlineMs';
 
@@ -39,9 +41,10 @@ export class StatusReplicas {
   constructor(host: JobHost & ReplicaOptions) {
     this.#host = host;
     host.erasure?.watch(() =>
-      this.#open.flatMap(({ isErasureOverdue, jobs }) =>
-        isErasureOverdue ? { what: `job store ${jobs.queue}`, reason: UNERASED } : [],
-      ),
+      this.#open.flatMap(({ isErasureOverdue, hasOverdueTickets, jobs }) => [
+        ...(isErasureOverdue ? [{ what: `job store ${jobs.queue}`, reason: UNERASED }] : []),
+        ...(hasOverdueTickets ? [{ what: `queue ${jobs.queue}`, reason: UNRENEWED }] : []),
+      ]),
     );
   }
 

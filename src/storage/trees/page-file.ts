@@ -32,6 +32,8 @@ export class StoreClosedError extends KafkaError {
 export interface PageFileHost {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly cache: PageCache;
+  /** Must be true for `TreeStore.erase`. Pages are then defragmented before they are written. */
+  readonly isErasing?: boolean;
   /** Called once if a page cannot be read. The store is closed by then. */
   onCorrupt(reason: string): void;
 }
@@ -148,7 +150,7 @@ export class PageFile {
     const runs = runsOf(this.#frozen, WRITE_PAGES_MAX);
     while (runs.length > 0 && !this.isClosed) {
       const writes = runs.splice(0, WRITES_MAX).map((run) => {
-        for (const page of run) page.seal();
+        for (const page of run) page.seal(this.#host.isErasing === true);
         return file.write(
           (run[0] as Page).number * PAGE_BYTES,
           run.map(({ bytes }) => bytes),

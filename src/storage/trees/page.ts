@@ -65,10 +65,10 @@ export class Page {
     return PAGE_BYTES - this.#cellsStart > this.usedBytes - SLOT_BYTES * this.count;
   }
 
-  /** Writes the header, and clears every byte that belongs to no cell. */
-  seal(): void {
+  /** Writes the header. With `isErasing`, it clears every byte that belongs to no cell. */
+  seal(isErasing: boolean): void {
     const { view, bytes } = this;
-    if (this.hasHoles) this.#defragment();
+    if (isErasing && this.hasHoles) this.#defragment();
     view.setUint32(AT.number, this.number);
     view.setUint32(AT.generation, this.generation);
     view.setUint16(AT.isLeaf, Number(this.isLeaf));

@@ -198,7 +198,7 @@ export class Tree {
       const leaf = this.#seekIndex(index);
       const last = leaf.count - 1;
       const lastKey = readKey(leaf.view, leaf.cellAt(last) + CELL_HEADER_BYTES, leaf.valueAt(last));
-      // An earlier release has written its pages with their holes.
+      // Without a deadline, pages were written with their holes.
       if (path.some((page, level) => level <= depth && page.hasHoles)) this.#editPath(0);
       this.#renewBounds();
       yield;

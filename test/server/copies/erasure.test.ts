@@ -1,7 +1,8 @@
 /** What a user removes through a queue, a streams application or a standby's source is in no file after the deadline. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { json, string, UnrecoverableError } from '../../../src/client/index.ts';
+import { Relay } from '../../../src/queues/jobs/relay.ts';
 import { count, streams } from '../../../src/streams/index.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
 import { inCluster } from '../../connectors/backup/restore/support.ts';
@@ -101,9 +102,13 @@ test('an updated job keeps its place among the jobs of its key', async () => {
   for (const jobId of ['a', 'b']) await t.run(t.queue.add(jobId, { jobId, key: 'k' }));
   await t.run(t.queue.updateJob('a', { value: 'new' }));
   await t.wait(DEADLINE_MS);
+  const overdue = () => t.cluster.nodes[0]?.node?.erasure?.overdue();
+  expect(overdue()).toMatchObject([{ reason: expect.stringContaining('orderBy') }]);
   const { completed } = t.work();
   await t.wait(3_000);
   expect(completed).toEqual(['new#1', 'b#1']);
+  await t.wait(DEADLINE_MS / 2);
+  expect(overdue()).toEqual([]);
 });
 
 test('a deleted row leaves its topic and the topics of a view whose application has stopped', () =>
@@ -160,3 +165,62 @@ test(
     { source: ERASING, target: ERASING, targetNodes: 3 },
   ),
 );
+
+test('a repartition topic keeps what any of its groups has not processed', () =>
+  inCluster({ config: ERASING }, async ({ admin, producer, client, machine, cluster, read }) => {
+    await admin.createTopic({ name: 'users', partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+    await producer.send({ topic: 'users', key: 'a', value: 'a' });
+    const app = streams(client, { applicationId: 'app', views: true });
+    app
+      .table('users', { key: string, value: string })
+      .groupBy((name) => `name ${name}`)
+      .aggregate('names', { users: count() });
+    await Promise.race([app.run(), machine.sleep(5_000)]);
+    await app.close();
+    const node = cluster.nodes[0]?.node;
+    const topic =
+      [...(node?.store.image.topicIds.keys() ?? [])].find((name) => name.endsWith('-repartition')) ?? '';
+    const { offset } = await producer.send({ topic, partition: 0, key: 'b', value: 'b' });
+    await admin.alterOffsets('other', [{ topic, partition: 0, offset }]);
+    await admin.alterOffsets('app', [{ topic, partition: 0, offset: offset + 1 }]);
+    await machine.sleep(1.25 * DEADLINE_MS);
+    expect(await read(topic)).toMatchObject([{ offset }]);
+    expect(node?.erasure?.overdue()).toMatchObject([{ reason: expect.stringContaining('another group') }]);
+  }));
+
+test('the record of a cancelled job is erased although its owner failed to withdraw it', async () => {
+  const t = await simulatedQueue(1, { partitions: 1 }, ERASING);
+  await t.run(t.queue.add('kept'));
+  await t.run(t.queue.add(MARKER, { jobId: 'a' }));
+  await t.run(t.queue.add(MARKER, { jobId: 'b', ...LATER }));
+  await t.wait(500);
+  {
+    using _failover = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue();
+    await t.run(t.queue.cancel('a'));
+    await t.run(t.queue.cancel('b'));
+  }
+  await t.wait(DEADLINE_MS);
+  expect(filesWithMarker(t.cluster)).toEqual([]);
+  const { completed } = t.work();
+  await t.wait(3_000);
+  expect(completed).toEqual(['kept#1']);
+});
+
+test('a job at the former offset of a cancelled one stays', async () => {
+  const t = await simulatedQueue(1, { partitions: 1 }, ERASING);
+  await t.run(t.queue.add(MARKER, { jobId: 'a' }));
+  await t.run(t.queue.add('kept'));
+  await t.wait(500);
+  await t.run(t.queue.cancel('a'));
+  const { withdraw } = Relay.prototype;
+  using reused = vi.spyOn(Relay.prototype, 'withdraw').mockImplementation(function (this: Relay, places) {
+    return withdraw.call(
+      this,
+      places.flatMap((place) => [0, 1].map((offset) => ({ ...place, offset }))),
+    );
+  });
+  await t.wait(DEADLINE_MS / 2);
+  const { completed } = t.work();
+  await t.wait(3_000);
+  expect([reused.mock.calls.length, completed]).toEqual([1, ['kept#1']]);
+});

@@ -2,6 +2,10 @@
 
 import { expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import { TransactionRanges } from '../../../src/connectors/backup/restore/batch-rewriter.ts';
+import { PointInTime } from '../../../src/connectors/backup/restore/point-in-time.ts';
+import { ATTRIBUTE, FIELD } from '../../../src/protocol/record-batch.ts';
+import { BatchPacker } from '../../../src/storage/log/compaction/batch-packer.ts';
 import { SegmentSwap } from '../../../src/storage/log/compaction/segment-swap.ts';
 import { start } from '../../connectors/backup/backed-up-cluster.ts';
 import { inCluster } from '../../connectors/backup/restore/support.ts';
@@ -287,3 +291,12 @@ test('a finished job that another share group has not finished is reported', () 
     await scene.machine.sleep(1.25 * DEADLINE_MS);
     expect(overdueIn(scene.world)).toContain('another group');
   }));
+
+test('a point in time includes the offsets of a final erased batch', () => {
+  const scan = new PointInTime({ untilMs: 1, startOffset: 0 });
+  new BatchPacker(0, 100, (batch) => {
+    batch[FIELD.attributes] = ATTRIBUTE.erased >> 8;
+    scan.add(batch, new TransactionRanges([]));
+  }).coverTo(3);
+  expect(scan.end(new Map()).endOffset).toBe(3);
+});

@@ -14,9 +14,9 @@ const SEEDS = Array.from({ length: Number(process.env.FUZZ_SEEDS ?? 4) }, (_, at
 const now = async () => {};
 const accept = () => undefined;
 
-async function filled(count: number, value = 'x'.repeat(500)) {
+async function filled(count: number, value = 'x'.repeat(500), isErasing = false) {
   const disk = new MemoryDisk();
-  const store = newTrees({ disk });
+  const store = newTrees({ disk, isErasing });
   const tree = store.tree('t');
   for (let at = 0; at < count; at++) tree.set([at], value);
   await store.checkpoint(1, now);
@@ -166,7 +166,7 @@ test.each([
 
 test.each(SEEDS)('seed %i: an erasure leaves no deleted key or replaced value in the file', async (seed) => {
   const random = new Prng(`${seed}`);
-  const { disk, store, file } = await filled(0);
+  const { disk, store, file } = await filled(0, '', true);
   const tree = store.tree('people');
   const keyOf = (n: number, name: string) => [n, name, ...Array(seed % 3).fill('€'.repeat((n * 37) % 257))];
   const textOf = (word: string) => word.repeat(random.pick([1, 20, 600]));
@@ -202,4 +202,12 @@ test.each(SEEDS)('seed %i: an erasure leaves no deleted key or replaced value in
   expect(
     sorted.filter(([n, text], at) => copy.get(keyOf(n, 'kept')) !== text || copy.rank([n]) !== at),
   ).toEqual([]);
+});
+
+test('without erasure, a checkpoint does not defragment pages', async () => {
+  const { store, tree, file } = await filled(0);
+  for (const [at, value] of ['a', 'HOLE', 'b'].entries()) tree.set([at], value);
+  tree.delete([1]);
+  await store.checkpoint(2, now);
+  expect(Buffer.from(await file.read(0, await file.size())).includes('HOLE')).toBe(true);
 });

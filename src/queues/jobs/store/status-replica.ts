@@ -82,6 +82,7 @@ export class StatusReplica {
       onCorrupt,
       directory: log.directory,
       name: 'jobs',
+      isErasing: host.erasure !== undefined,
       version: STORE_VERSION,
     });
     this.jobs = new JobStore(host, topic, this.trees);
@@ -201,6 +202,11 @@ export class StatusReplica {
 
   get isErasureOverdue(): boolean {
     return this.#eraser?.isOverdue === true;
+  }
+
+  /** Only the owner searches for such tickets. */
+  get hasOverdueTickets(): boolean {
+    return this.#partition.led !== undefined && this.jobs.tracked.hasOverdueTickets;
   }
 
   /** Runs a step of the erasure, if one is due. Returns true if it has read pages. */
