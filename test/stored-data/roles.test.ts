@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { alterRole } from '../../src/cluster/controller/acls.ts';
+import { sealStandby } from '../../src/cluster/controller/standbys/cuts.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { rolesIn } from '../../src/cluster/metadata/roles.ts';
@@ -42,4 +43,47 @@ test('a stored marker is a role, and the next grant makes it a record', () => {
 test('a stored message keeps the mark of an adder', () => {
   const stored = '{"type":"add","jobs":[{"name":"a","value":"1","addedAt":0,"onlyAdds":true}]}';
   expect(flowMessage.parse(JSON.parse(stored))).toEqual(JSON.parse(stored));
+});
+
+test("a feeder's deferred items take effect with the seal, and one without data is a removal", () => {
+  const mirror = 'default';
+  const acl = (principal: string) =>
+    ({
+      type: 'AccessControlEntry',
+      resourceType: 2,
+      resourceName: 't',
+      patternType: 3,
+      principal,
+      host: '*',
+      operation: 3,
+      permissionType: 2,
+    }) as const;
+  const item = (key: string, data: Uint8Array) =>
+    ({ type: 'StandbyItem', mirror, key, isOwn: false, data }) as const;
+  const before = MetadataImage.EMPTY.apply(
+    [
+      { type: 'CatalogueLevel', level: 24 },
+      {
+        type: 'StandbyCut',
+        mirror,
+        createdMs: 0,
+        deleteDelayMs: 0,
+        isSealed: false,
+        isWhole: true,
+        metadataIndex: 0,
+        timeMs: 0,
+        syncedMs: 0,
+        epoch: 0,
+        sequence: 0,
+        keptPrincipals: [],
+      },
+      acl('User:a'),
+      item('acl a', encodeRecords([acl('User:a')], 24)),
+      item('deferred acl a', new Uint8Array(0)),
+      item('deferred acl b', encodeRecords([acl('User:b')], 24)),
+    ],
+    1,
+  );
+  const { image } = sealStandby(before, { mirror, isSealed: true }, 0, {} as never).draft;
+  expect([...image.acls.values()]).toMatchObject([{ principal: 'User:b' }]);
 });

@@ -168,6 +168,8 @@ export const StoreStandbyCut = api({
       /** The copies of topics that the source has deleted. */
       deletedTopicIds: array(uuid()),
     }).nullable(),
+    /** True if the caller does not administer the target. The node that receives the request sets it. */
+    isFromFeeder: bool().sinceProtocol(FEATURE_LEVEL.roles).optional(),
   }),
   /** Describes the items and the configs of topics that the target does not follow, under their key or topic id. */
   response: struct({ notes: array(struct({ key: itemKey(), text: string() })) }),

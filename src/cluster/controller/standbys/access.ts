@@ -6,7 +6,7 @@
 import { OPERATION, PERMISSION, RESOURCE } from '../../../protocol/access.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { isEqual } from '../../../protocol/scram.ts';
-import { type AclImage, aclProblem, EVERYBODY } from '../../metadata/acls.ts';
+import { type AclImage, aclProblem, isWildcard } from '../../metadata/acls.ts';
 import { ACL_PREFIX } from '../../metadata/followed-items.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
@@ -105,10 +105,11 @@ export function followAcl(
   if (isOnCluster || resourceType === RESOURCE.topic) {
     if (isAllow && isRemoved && isOwn && isKept(principal))
       throw lockout(`the removal of an ACL on ${resourceName}`, principal);
+    // Only a token says who is in a group, so any group may include an operator.
+    const coversOthers = isWildcard(principal) || principal.startsWith('Group@');
     const stopsOperators =
-      principal === EVERYBODY
-        ? isOnCluster && [...ADMINISTERING, OPERATION.describe].includes(operation)
-        : isKept(principal);
+      (coversOthers && isOnCluster && [...ADMINISTERING, OPERATION.describe].includes(operation)) ||
+      (!isWildcard(principal) && isKept(principal));
     if (!isAllow && !isRemoved && stopsOperators) throw lockout(`a deny ACL on ${resourceName}`, principal);
   }
   draft.pushAll(isRemoved ? removalsOf(draft.image, acl) : [additionOf(draft.image, acl)]);

@@ -27,6 +27,7 @@ import { type Decision, Draft } from '../draft.ts';
 import { attempt } from '../responses.ts';
 import { setConfigs } from '../topic-configs.ts';
 import { dismissFeeders } from './access.ts';
+import { sourceKeyOf } from './deferred-access.ts';
 import { copiesOf, ItemWriter } from './items.ts';
 import { freeName, hideCopy, sealedError } from './topics.ts';
 
@@ -122,7 +123,7 @@ function followHandedOver(draft: Draft, mirror: string, patterns: Parameters<typ
 /** Handles StoreStandbyCut. */
 export function storeCut(
   image: MetadataImage,
-  { mirror, epoch, sequence, keptPrincipals, items, cut }: StoreCutRequest,
+  { mirror, epoch, sequence, keptPrincipals, isFromFeeder, items, cut }: StoreCutRequest,
   wallMs: number,
   config: ControllerConfig,
 ): Decision<ResponseOf<typeof StoreStandbyCut>> {
@@ -142,7 +143,10 @@ export function storeCut(
   update(draft, mirror, { epoch, sequence, keptPrincipals });
   const writer = new ItemWriter(draft, mirror, wallMs, config);
   const entered = cut ? storeTopics(draft, held, cut, wallMs, config, writer.notes) : [];
-  for (const item of items) writer.write(item);
+  for (const item of items) {
+    if (isFromFeeder) writer.feed(item);
+    else writer.write(item);
+  }
   if (entered.length > 0) {
     // A copy that was made again lacks the progress that has not changed, and an adopted one has its own.
     const prefixes = new Set(entered.map(progressPrefix));
@@ -220,6 +224,7 @@ function alignWithCut(draft: Draft, mirror: string, wallMs: number, config: Cont
       );
   }
   const writer = new ItemWriter(draft, mirror, wallMs, config);
+  writer.applyDeferred();
   writer.repeat(() => true);
   writer.clearOthers(copiesOf(draft.image, mirror).keys(), (groupId) => items.has(groupKey(groupId)));
   // Without its progress, a group would repeat or skip work.
@@ -294,7 +299,11 @@ function heldCutIn(image: MetadataImage, cut: StandbyCutImage, withItemKeys: boo
       partitions: partitionsIn(partitions) as CutPosition[],
     };
   });
-  return { ...cut, topics, itemKeys: withItemKeys ? [...cut.items.keys()] : [] };
+  return {
+    ...cut,
+    topics,
+    itemKeys: withItemKeys ? [...new Set(Array.from(cut.items.keys(), sourceKeyOf))] : [],
+  };
 }
 
 /** Returns the standbys for DescribeMirrors. */

@@ -6,6 +6,7 @@ import type { CutItem } from '../../../protocol/messages/standby.ts';
 import { isEqual } from '../../../protocol/scram.ts';
 import { progressPrefix } from '../../metadata/followed-items.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
+import { inOrder } from '../../metadata/in-order.ts';
 import { decodeRecords, type MetadataRecord, type RecordOf } from '../../metadata/records.ts';
 import { entryAt } from '../../metadata/roles.ts';
 import { aclKey } from '../../metadata/sections/acls.ts';
@@ -18,7 +19,8 @@ import type { Draft } from '../draft.ts';
 import { replaceGroup } from '../group-configs.ts';
 import { attempt } from '../responses.ts';
 import { copySessionEnd } from '../session-ends.ts';
-import { followAcl, followQuotas, followUser, keptPrincipalsOf } from './access.ts';
+import { feedersOf, followAcl, followQuotas, followUser, keptPrincipalsOf } from './access.ts';
+import { checkKey, DEFERRED_PREFIX, givesAccess, isOfGroup, sourceKeyOf } from './deferred-access.ts';
 import {
   clearProgress,
   ensureGroup,
@@ -60,6 +62,7 @@ export class ItemWriter {
 
   /** Stores an item and applies it. An item that cannot be applied is stored too, so a promotion can try again. */
   write({ key, data }: CutItem): void {
+    this.#defer(key, null);
     const stored = this.#cut.items.get(key);
     const known = data ?? stored?.data;
     if (!known) return;
@@ -74,6 +77,35 @@ export class ItemWriter {
     // A removal that was not followed stays pending, so that the next mirror process reports it as well.
     const isStored = data ? stored && isEqual(stored.data, data) : errorMessage !== null;
     if (!isStored) this.#draft.push({ type: 'StandbyItem', mirror: this.#mirror, key, isOwn, data });
+  }
+
+  /** Like `write`, but defers what could give access (`deferred-access.ts`). @throws KafkaError */
+  feed(item: CutItem): void {
+    const { key, data } = item;
+    const applied = this.#cut.items.get(key)?.data;
+    const known = data ?? applied;
+    const [first] = known ? decodeRecords(known) : [];
+    if (known) checkKey(key, first);
+    // An item without records only ends sessions.
+    if (!first || isOfGroup(first) || (!data && givesAccess(first))) this.write(item);
+    else if (!data) this.#defer(key, new Uint8Array(0));
+    else this.#defer(key, applied && isEqual(applied, data) ? null : data);
+  }
+
+  /** Applies the deferred items, except the passwords of those who run the standby, and the ACLs of its feeder. */
+  applyDeferred(): void {
+    const { items, keptPrincipals } = this.#cut;
+    const feeders = [keptPrincipals[0], ...feedersOf(this.#draft.image)];
+    for (const [deferred, { data }] of inOrder(items.filter((_, key) => key.startsWith(DEFERRED_PREFIX)))) {
+      const key = sourceKeyOf(deferred);
+      const [first] = data.length > 0 ? decodeRecords(data) : [];
+      const isProtected =
+        first?.type === 'ScramCredential'
+          ? this.#isKept(`User:${first.user}`)
+          : first?.type === 'AccessControlEntry' && feeders.includes(first.principal);
+      if (isProtected) this.#defer(key, null);
+      else this.write({ key, data: first ? data : null });
+    }
   }
 
   /** Applies the stored items again whose key is chosen. */
@@ -91,6 +123,14 @@ export class ItemWriter {
         if (isChosen(groupId) && !this.#cut.items.has(progressPrefix(id) + groupId))
           clearProgress(this.#draft, topic, groupId);
     }
+  }
+
+  /** Null discards what was deferred. */
+  #defer(sourceKey: string, data: Uint8Array | null): void {
+    const key = DEFERRED_PREFIX + sourceKey;
+    const stored = this.#cut.items.get(key)?.data;
+    if (data ? !stored || !isEqual(stored, data) : stored)
+      this.#draft.push({ type: 'StandbyItem', mirror: this.#mirror, key, isOwn: false, data });
   }
 
   get #cut(): StandbyCutImage {

@@ -1,7 +1,9 @@
 /** The APIs of standbys. The controller of the source or of the target handles all of them. */
 
 import { feedersOf, isAdministrator } from '../../../cluster/controller/standbys/access.ts';
+import { shellWord } from '../../../platform/text/shell-word.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   DescribeHeldCut,
   DescribeStandbys,
@@ -16,6 +18,7 @@ import {
 } from '../../../protocol/messages/standby.ts';
 import { principalText } from '../../../security/principal.ts';
 import { forwardedToController } from '../forward.ts';
+import { auditingAccessItems } from '../logging/followed-access.ts';
 import { isPeer } from '../request-context.ts';
 import type { ServedApi } from '../serves.ts';
 
@@ -33,22 +36,26 @@ const storing = forwardedToController(StoreStandbyCut);
 /** Only the node that receives the request knows the caller, whom the source's users and ACLs must not lock out. */
 export const storeStandbyCut: ServedApi = {
   ...storing,
-  handler(context, request, from) {
-    if (isPeer(from)) return storing.handler(context, request, from);
+  async handler(context, request, from) {
+    if (isPeer(from)) return await storing.handler(context, request, from);
     const { isEnabled, superUsers } = context.access;
     const caller = principalText(from.caller.principal);
-    // The permission of any other caller could end with the first ACL that arrives.
-    if (
+    const cut = request as StoreCutRequest;
+    const image = context.image();
+    const isFromFeeder =
       isEnabled &&
       !superUsers.includes(caller) &&
-      !feedersOf(context.image()).includes(caller) &&
-      !context.image().acls.find((acl) => acl.principal === caller && isAdministrator(acl))
-    )
+      !image.acls.find((acl) => acl.principal === caller && isAdministrator(acl));
+    // The permission of any other caller could end with the first ACL that arrives.
+    if (isFromFeeder && !feedersOf(image).includes(caller)) {
+      const role =
+        image.featureLevel >= FEATURE_LEVEL.roles ? `standby-target ${shellWord(cut.mirror)}` : "standby '*'";
       throw new KafkaError(
         'CLUSTER_AUTHORIZATION_FAILED',
-        `${caller} requires ACLs of its own on the target; run "odradek acls grant ${caller} standby '*'"`,
+        `${caller} requires ACLs of its own on the target; run "odradek acls grant ${caller} ${role}"`,
       );
-    const keptPrincipals = [caller, ...superUsers];
-    return storing.handler(context, { ...(request as StoreCutRequest), keptPrincipals }, from);
+    }
+    const checked = { ...cut, keptPrincipals: [caller, ...superUsers], isFromFeeder };
+    return await auditingAccessItems(context, checked, from, () => storing.handler(context, checked, from));
   },
 };

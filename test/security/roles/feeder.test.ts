@@ -1,0 +1,173 @@
+/** What the cuts of a mirror can do to the users and ACLs of a standby. */
+
+import { expect, test } from 'vitest';
+import { grantRole } from '../../../src/client/admin/role-changes.ts';
+import { encodeRecords, type MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { aclKey } from '../../../src/cluster/metadata/sections/acls.ts';
+import { credentialKey } from '../../../src/cluster/metadata/sections/scram-credentials.ts';
+import { CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
+import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
+import { DescribeUserScramCredentials } from '../../../src/protocol/messages/describe-user-scram-credentials.ts';
+import { MirrorHeartbeat } from '../../../src/protocol/messages/mirror.ts';
+import {
+  type CutItem,
+  DescribeHeldCut,
+  SealStandby,
+  StoreStandbyCut,
+} from '../../../src/protocol/messages/standby.ts';
+import { PATIENCE } from '../../patience.ts';
+import { recordingLogger } from '../../transport/support/recording-logger.ts';
+import { PASSWORD, withRoles } from './support.ts';
+
+const mirror = 'default';
+const feeder = { role: 'standby-target', name: mirror } as const;
+const operator = { role: 'standby', name: '*' } as const;
+
+const itemOf = (key: string, record: MetadataRecord): CutItem => ({
+  key,
+  data: encodeRecords([record], FEATURE_LEVEL.standbys),
+});
+const removal = ({ key }: CutItem): CutItem => ({ key, data: null });
+
+function onCluster(principal: string, permission: 'allow' | 'deny' = 'allow'): CutItem {
+  const acl = {
+    principal,
+    host: '*',
+    permissionType: PERMISSION[permission],
+    operation: OPERATION.all,
+    resourceType: RESOURCE.cluster,
+    resourceName: CLUSTER_NAME,
+    patternType: PATTERN.literal,
+  };
+  return itemOf(`acl ${aclKey(acl)}`, { type: 'AccessControlEntry', ...acl });
+}
+
+function passwordOf(user: string, mechanism = 1): CutItem {
+  const key = new Uint8Array(32 * mechanism);
+  const credential = { user, mechanism, salt: key, iterations: 4096, storedKey: key, serverKey: key };
+  return itemOf(`user ${credentialKey(credential)}`, { type: 'ScramCredential', ...credential });
+}
+
+async function standby(nodes: 1 | 3 = 1) {
+  const { logger, lines } = recordingLogger();
+  const site = await withRoles({ feeder, ops: operator }, { nodes, logger });
+  const root = site.root.internalCluster();
+  const heartbeat = {
+    mirror,
+    epoch: -1,
+    holder: 'test',
+    release: false,
+    source: 'primary',
+    sourceClusterId: 'primary',
+    topicPatterns: { include: [], exclude: [] },
+    groupPatterns: { include: [], exclude: [] },
+    replicationFactor: -1,
+    notes: [],
+    topics: [],
+    standby: { deleteDelayMs: 0 },
+  };
+  const epoch = (await root.sendAny(MirrorHeartbeat, heartbeat, 0)).mirrors[0]?.epoch ?? -1;
+  const requestOf = (items: CutItem[]) => ({
+    mirror,
+    epoch,
+    sequence: 0,
+    keptPrincipals: [],
+    items,
+    cut: null,
+  });
+  return {
+    ...site,
+    lines,
+    requestOf,
+    feed: (items: CutItem[], user = 'feeder') =>
+      site.as(user).internalCluster().sendAny(StoreStandbyCut, requestOf(items), 0),
+    seal: () => root.sendAny(SealStandby, { mirror, isSealed: true }, 0),
+    keys: async () => (await root.sendAny(DescribeHeldCut, { mirror, withItemKeys: true }, 0)).cut?.itemKeys,
+    users: async () =>
+      (await root.sendAny(DescribeUserScramCredentials, { users: null }, 0)).results
+        .map(({ user }) => user)
+        .sort(),
+    entries: async () =>
+      (await site.admin.listAcls({ operation: 'all' })).map(({ principal }) => principal).sort(),
+  };
+}
+
+test("a feeder's users and ACLs wait for the promotion, and never change itself or an administrator", async () => {
+  const site = await standby();
+  const passwords = ['ANONYMOUS', 'ops', 'late', 'eve'].flatMap((user) => [
+    passwordOf(user),
+    passwordOf(user, 2),
+  ]);
+  await site.feed([...passwords, ...['feeder', 'eve', 'gone'].map((user) => onCluster(`User:${user}`))]);
+  expect(await site.entries()).toEqual([]);
+  expect(await site.users()).toEqual(['feeder', 'ops']);
+  expect(await site.keys()).toContain(onCluster('User:gone').key);
+  await site.feed([removal(onCluster('User:gone')), removal(passwordOf('ops'))]);
+  await site.admin.setPassword('late', PASSWORD);
+  await site.grant('late', operator);
+  await site.admin.deleteAcls({ principal: 'User:feeder' });
+
+  await site.seal();
+  expect(await site.entries()).toEqual(['User:eve']);
+  expect(await site.users()).toEqual(['eve', 'feeder', 'late', 'ops']);
+  for (const user of ['ops', 'late']) await site.as(user).admin().listAcls();
+  expect(site.lines.map(({ fields }) => fields)).toContainEqual(
+    expect.objectContaining({
+      audit: 'changed',
+      principal: 'User:feeder',
+      detail: expect.objectContaining({ user: 'eve' }),
+    }),
+  );
+});
+
+test('a node tells the controller that a cut is from a feeder', async () => {
+  const site = await standby(3);
+  const link = site.as('feeder').internalCluster();
+  for (const { id: nodeId } of (await site.admin.describeCluster()).brokers)
+    await expect
+      .poll(() => link.send(nodeId, StoreStandbyCut, site.requestOf([onCluster(`User:${nodeId}`)])), PATIENCE)
+      .toBeDefined();
+  expect(await site.entries()).toEqual([]);
+});
+
+test('a feeder cannot store an item under the key of another', async () => {
+  const { feed } = await standby();
+  const group = itemOf('configs a', {
+    type: 'GroupConfig',
+    groupId: 'a',
+    name: 'share.paused',
+    value: 'true',
+  });
+  for (const item of [
+    { ...passwordOf('ops'), key: group.key },
+    { ...passwordOf('ops'), key: passwordOf('eve').key },
+    { ...group, key: onCluster('User:ops').key },
+    { ...group, key: `deferred ${group.key}` },
+  ])
+    await expect(feed([item])).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
+});
+
+test('a feeder ends followed access at once, but lifts a denial only with the promotion', async () => {
+  const site = await standby();
+  const items = [passwordOf('ada'), onCluster('User:ada'), onCluster('User:eve', 'deny')];
+  await site.feed(items, 'ops');
+  expect(await site.entries()).toEqual(['User:ada', 'User:eve']);
+  await site.feed(items.map(removal));
+  expect([await site.entries(), await site.users()]).toEqual([['User:eve'], ['feeder', 'ops']]);
+  await site.seal();
+  expect([await site.entries(), await site.keys()]).toEqual([[], []]);
+});
+
+test('a standby follows no denial that could cover its operators through an issuer or a group', async () => {
+  const site = await standby();
+  const denials = ['User:*', 'User@staff:*', 'Group@staff:ops'].map((each) => onCluster(each, 'deny'));
+  expect((await site.feed(denials, 'ops')).notes).toHaveLength(3);
+  expect(await site.entries()).toEqual([]);
+});
+
+test('a feeder that shares its role is advised to get the same role for itself', async () => {
+  const site = await standby();
+  await site.admin.setPassword('ada', PASSWORD);
+  await grantRole(site.root.internalCluster(), 'User:*', feeder);
+  await expect(site.feed([], 'ada')).rejects.toThrow('grant User:ada standby-target default');
+});
