@@ -62,6 +62,6 @@ export const auditLimitTable = (): string =>
       `\`${message}\``,
       String(lines),
       String(linesPerWindow),
-      String(subjectsPerSourceMax ?? 'any number'),
+      String(subjectsPerSourceMax),
     ]),
   );

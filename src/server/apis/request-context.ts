@@ -101,6 +101,10 @@ const TOOL_IDS: ReadonlySet<string | null> = new Set([
   'schema-registry',
 ]);
 
+/** Also recognizes the admin client of Kafka's tools by its default id. */
+export const isToolId = (clientId: string | null): boolean =>
+  TOOL_IDS.has(clientId) || clientId?.startsWith('adminclient-') === true;
+
 /** True for the clients that follow a planned switch. HTTP requests, which have no connection id, cannot. */
 export const isApplication = (from: RequestContext): boolean =>
   from.caller.connectionId > 0 &&

@@ -57,11 +57,12 @@ test('a backup requires alter on the cluster and read on its topics, and is audi
   await allow('read', 'topic', 'secret');
   lines.length = 0;
   const { id, timeMs } = await createBackup(options);
-  expect(
-    lines
-      .map(({ fields }) => fields)
-      .filter((fields) => 'action' in fields && fields.action === 'copy' && 'outcome' in fields),
-  ).toMatchObject([{ api: 'BeginBackup' }, { api: 'EndBackup' }]);
+  const audited = (kind: string) =>
+    lines.map(({ fields }) => fields).filter((fields) => 'audit' in fields && fields.audit === kind);
+  expect(audited('changed')).toMatchObject([{ api: 'BeginBackup' }, { api: 'EndBackup' }]);
+  expect(audited('denied')).toEqual([]);
+  // One line for each topic, for the metadata, and for a renewal.
+  expect(audited('accessed').length).toBeLessThanOrEqual(4);
   expect(await root.admin().describeBackups()).toMatchObject({ last: { backupId: id, timeMs } });
   const metrics = await fetch(`${cluster.bootstrap.replace('ws', 'http')}/metrics`);
   expect(await metrics.text()).toMatch(/^odradek_backup_age_seconds \d/m);

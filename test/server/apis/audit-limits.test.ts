@@ -51,10 +51,36 @@ test('a flood is counted, and hides no other principal, call or resource', async
   expect(take()).toMatchObject([{ call: 'remove' }, { suppressed: 4 }]);
 });
 
-test('distinct changes all get a line, and too many delay only their principal', async () => {
+test('changes to any number of queues are counted for their principal and call, and delay nothing', () => {
+  const { audit, take } = setUp();
+  const [eve, count] = [user('eve'), CHANGE_LINES.burst + CHANGE_LINES.perSecond];
+  for (let n = 0; n < count; n++) audit.changedData('Produce', eve, change('cancel', `${n}.delayed`));
+  expect(take().length).toBe(1_100);
+  expect(audit.backlogOf(eve)).toBeUndefined();
+  audit.changedData('RunJobCalls', eve, change('drain'));
+  audit.close();
+  expect(take()).toMatchObject([
+    { call: 'drain' },
+    { principal: 'User:eve', call: 'cancel', suppressed: count - 1_100 },
+  ]);
+}, 30_000);
+
+test.each([
+  ['OffsetCommit', { ...TARGET, outcome: 'done', describe: () => ({}) } as const],
+  ['RunJobCalls', change('update')],
+])("an application's routine %s gets one line, and hides none of a tool", (api, routine) => {
+  const { audit, take } = setUp();
+  for (let n = 0; n < 200; n++) audit.changedData(api, user('ada'), routine);
+  expect(take().length).toBe(1);
+  for (const clientId of ['odradek-cli', 'adminclient-1'])
+    audit.changedData(api, { ...user('ada'), clientId }, routine);
+  expect(take().length).toBe(2);
+});
+
+test('administrative changes all get a line, and too many delay only their principal', async () => {
   const { audit, time, take } = setUp();
   const [eve, count] = [user('eve'), CHANGE_LINES.burst + CHANGE_LINES.perSecond];
-  for (let n = 0; n < count; n++) audit.changedData('OffsetCommit', eve, change('reset', `group-${n}`));
+  for (let n = 0; n < count; n++) audit.changed('CreateAcls', eve, { ...TARGET, outcome: 'done' });
   expect(take().length).toBe(count);
   expect(audit.backlogOf(user('ada'))).toBeUndefined();
   const backlog = audit.backlogOf(eve);

@@ -114,6 +114,8 @@ function change(store: ClaimStore, job: ClaimableJob, command: JobCommand): JobR
       );
     cancel(store, job);
   } else if (type === JOB_COMMAND.update) {
+    // The audit log takes an update with a lease for a worker's own, and nothing here could verify that.
+    if (command.lease !== '') return invalid('a job that BullMQ has added has no lease');
     const value = textOf(jobs[0]?.value ?? null);
     if (parseJson(value) === undefined)
       return invalid('the value of a job that BullMQ has added must be JSON');

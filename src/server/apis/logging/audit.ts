@@ -11,7 +11,7 @@ import { ANONYMOUS, NODE, principalText } from '../../../security/principal.ts';
 import { PrincipalLogLimiter } from '../../../security/principal-log-limiter.ts';
 import type { SessionEvent } from '../auth/authenticator.ts';
 import { BROKER_METRICS } from '../metrics.ts';
-import { isPeer, type RequestContext } from '../request-context.ts';
+import { isPeer, isToolId, type RequestContext } from '../request-context.ts';
 import { loggable } from './loggable.ts';
 import { type RepeatLimits, Repeats } from './repeats.ts';
 
@@ -55,7 +55,13 @@ const SESSION_LIMITS = { lines: 20, linesPerWindow: 1, subjectsMax: 2_000, subje
 
 /** The values of the field `audit`. Each has its own limits, so no kind of event can crowd out another. */
 export const AUDIT_EVENTS: Readonly<Record<Kind, RepeatLimits & { readonly message: string }>> = {
-  changed: { message: 'Administrative change', lines: 100, linesPerWindow: 1, subjectsMax: 10_000 },
+  changed: {
+    message: 'Administrative change',
+    lines: 100,
+    linesPerWindow: 1,
+    subjectsMax: 10_000,
+    subjectsPerSourceMax: 1_000,
+  },
   accessed: {
     message: 'Sensitive access',
     lines: 1,
@@ -89,6 +95,9 @@ export const CHANGE_LINES = { burst: 50_000, perSecond: 500 } as const;
 const LINE_MS = 1000 / CHANGE_LINES.perSecond;
 /** The maximum number of denied resources listed in one log line. Further ones are only counted. */
 const DENIALS_LISTED_MAX = 10;
+
+/** Applications send these all the time: commits with manual assignment, `updateData`, and debounced jobs. */
+const ROUTINE_CALLS: readonly string[] = ['OffsetCommit', 'update', 'replace'];
 
 const REGISTRY_CLIENT_ID = 'schema-registry';
 
@@ -152,10 +161,21 @@ export class Audit {
     this.#writeChange(api, from, { action, ...change });
   }
 
+  /** Logs or counts a change. It adds no debt: producers cannot wait for that, and workers must not. */
   changedData(api: string, from: Sender, { describe, ...change }: DataChange): void {
     const { call, resourceType, resource, count } = change;
-    if (this.#admit('changed', sourceOf(from), { api, call, resourceType, resource }, count))
-      this.#writeChange(api, from, { action: 'manage', ...change, detail: describe() });
+    const isRoutine = ROUTINE_CALLS.includes(call ?? api) && !isToolId(from.clientId);
+    const kind = isRoutine && { isRoutine };
+    const source = { ...sourceOf(from), api, call, ...kind };
+    if (this.#admit('changed', source, { resourceType, resource }, count, isRoutine ? 1 : undefined))
+      this.#write('changed', {
+        api,
+        ...callerOf(from),
+        action: 'manage',
+        ...change,
+        ...kind,
+        detail: describe(),
+      });
   }
 
   /** Logs a sensitive read, or a step of a backup, a mirror or a restore. */
@@ -222,11 +242,11 @@ export class Audit {
     return lines.admit(user, AUDIT_EVENTS[audit].message, { audit });
   }
 
-  #admit(audit: Kind, source: object, subject: object, count?: number): boolean {
+  #admit(audit: Kind, source: object, subject: object, count?: number, linesMax?: number): boolean {
     const nowMs = this.#advance();
     const repeats = this.#repeats.get(audit) ?? new Repeats(AUDIT_EVENTS[audit]);
     this.#repeats.set(audit, repeats);
-    if (repeats.admit(loggable(source), loggable(subject), count)) return true;
+    if (repeats.admit(loggable(source), loggable(subject), count, linesMax)) return true;
     this.#timer ??= this.#options.timers.set(this.#windowEndMs - nowMs, () => this.#endWindow());
     return false;
   }

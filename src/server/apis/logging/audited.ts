@@ -16,6 +16,8 @@ type Handler = ServedApi['handler'];
 
 export interface Auditor {
   readonly event: 'changed' | 'accessed';
+  /** True if each change gets a line, so that a caller with too many has to wait. */
+  readonly logsEach?: boolean;
   /** Selects the requests that are audited. It runs on hot paths. */
   readonly concerns?: ((request: never) => boolean) | undefined;
   /** If the handler has thrown, `response` has only an `errorCode`. */
@@ -47,6 +49,7 @@ export function auditorOf(api: AnyApi): Auditor | undefined {
   const rule = administrativeRuleOf(api);
   return {
     event: 'changed',
+    logsEach: rule !== undefined,
     concerns: manages,
     report(context, request, response, from) {
       const { audit } = context;
@@ -66,9 +69,9 @@ export function auditorOf(api: AnyApi): Auditor | undefined {
 export function audited(api: AnyApi, handler: Handler): Handler {
   const auditor = auditorOf(api);
   if (!auditor) return handler;
-  const { event, concerns, report } = auditor;
+  const { logsEach, concerns, report } = auditor;
   const reporting: Handler = async (context, request, from) => {
-    const backlog = event === 'changed' && context.audit.backlogOf(from);
+    const backlog = logsEach && context.audit.backlogOf(from);
     if (backlog) await backlog;
     let response: unknown;
     try {

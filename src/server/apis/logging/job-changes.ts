@@ -4,8 +4,9 @@ import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../../../protocol/actions.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import type { Decompressor } from '../../../protocol/decompression.ts';
-import { SCHEDULE_PREFIX } from '../../../protocol/delay-headers.ts';
+import { DELAY_HEADER, SCHEDULE_PREFIX } from '../../../protocol/delay-headers.ts';
 import { SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
+import type { NewJob } from '../../../protocol/job-calls.ts';
 import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/job-tracking.ts';
 import {
   type CallBatch,
@@ -28,6 +29,10 @@ import { outcomeOf } from './administrative-changes.ts';
 import type { DataChange } from './audit.ts';
 
 const CALLS_DESCRIBED_MAX = 10;
+/** The call of an addition that may take the place of another job. */
+const REPLACE = 'replace';
+/** Spares nearly every addition a second parse. An escape sequence could spell the option too. */
+const MENTIONS_REPLACING = /replaces(?!":false)|\\u00[67]/;
 const KEY_BYTES_MAX = 300;
 /** Any other argument that is not a number or a flag may hold the data of a job. */
 const LOGGED_ARGUMENTS: ReadonlySet<string> = new Set(['id', 'jobId', 'list', 'state', 'cron', 'settings']);
@@ -51,9 +56,10 @@ export class JobChanges {
     this.#calls.set(call, known);
   }
 
-  addCommand({ type, id, text, delayMs }: JobCommand, removed?: number): void {
+  addCommand(command: JobCommand, removed?: number): void {
+    const { type, id, text, delayMs } = command;
     const detail = type === JOB_COMMAND.clean ? { id, state: text, olderThanMs: delayMs, removed } : { id };
-    this.add(JOB_COMMAND_NAMES.get(type) ?? 'unknown', () => detail);
+    this.add(mayReplace(command) ? REPLACE : (JOB_COMMAND_NAMES.get(type) ?? 'unknown'), () => detail);
   }
 
   /** Returns nothing if the request was rejected. */
@@ -80,9 +86,27 @@ interface JobApi {
 type Request<Api> = Complete<RequestOf<Api>>;
 type Response<Api> = Partial<ResponseOf<Api>> & { readonly errorCode?: number };
 
-const isManagingCall = (call: EncodedCall): boolean => jobCallActionOf(call) === 'manage';
+/** Returns the deduplication ids whose jobs are to be replaced. `text` is the JSON of a claimable job, or of an `add`. */
+function replacedIds(text: string): string[] {
+  if (!MENTIONS_REPLACING.test(text)) return [];
+  const parsed = Object(parseJson(text));
+  const jobs: (Partial<NewJob> | null)[] = Array.isArray(parsed.jobs) ? parsed.jobs : [parsed];
+  return jobs.flatMap((job) => (job?.deduplication?.replaces ? [job.deduplication.id] : []));
+}
+
+function mayReplace({ type, replace, rerun, jobs }: JobCommand): boolean {
+  if (type === JOB_COMMAND.add) return replace || rerun;
+  return (
+    type === JOB_COMMAND.addClaimable &&
+    jobs.some(({ value }) => value && replacedIds(lenient.decode(value)).length > 0)
+  );
+}
+
+const isManagingCall = (call: EncodedCall): boolean =>
+  call.name === 'add' ? replacedIds(call.args).length > 0 : jobCallActionOf(call) === 'manage';
 const hasManagingCall = ({ calls }: CallBatch): boolean => calls.some(isManagingCall);
-const isManagingCommand = (command: JobCommand): boolean => jobCommandActionOf(command) === 'manage';
+const isManagingCommand = (command: JobCommand): boolean =>
+  jobCommandActionOf(command) === 'manage' || mayReplace(command);
 
 /** The APIs whose requests hold calls with actions of their own. */
 export const JOB_APIS: Readonly<Record<string, JobApi>> = {
@@ -95,7 +119,9 @@ export const JOB_APIS: Readonly<Record<string, JobApi>> = {
           const results = response.batches?.[index]?.results;
           // A call without a result has not run, and the client sends it again.
           if (!isManagingCall(call) || (results && results[at]?.startsWith(FAILURE_MARK) !== false)) continue;
-          changes.add(call.name, () => argumentsOf(call));
+          if (call.name === 'add')
+            for (const id of replacedIds(call.args)) changes.add(REPLACE, () => ({ id }));
+          else changes.add(call.name, () => argumentsOf(call));
         }
       return changes.after(response.errorCode);
     },
@@ -106,7 +132,9 @@ export const JOB_APIS: Readonly<Record<string, JobApi>> = {
       const changes = new JobChanges(topic);
       for (const [at, command] of commands.entries()) {
         const { errorCode, verdict, number } = response.results?.[at] ?? {};
-        if (errorCode || verdict === JOB_VERDICT.ignored || verdict === JOB_VERDICT.busy) continue;
+        // An addition with `rerun` counts as ignored when its value has replaced that of a waiting job.
+        if (errorCode || (verdict === JOB_VERDICT.ignored && !command.rerun) || verdict === JOB_VERDICT.busy)
+          continue;
         if (isManagingCommand(command)) changes.addCommand(command, number);
       }
       return changes.after(response.errorCode);
@@ -167,6 +195,15 @@ function addDelayed(changes: JobChanges, cursor: RecordCursor): void {
     keyOf(cursor).startsWith(SCHEDULE_PREFIX);
   if (isSchedule) addKeyed(changes, cursor.hasValue ? 'setSchedule' : 'removeSchedule', cursor);
   else if (!cursor.hasValue) addKeyed(changes, 'cancel', cursor);
+  else if (cursor.hasKey && hasHeader(cursor, DELAY_HEADER.replace)) addKeyed(changes, REPLACE, cursor);
+}
+
+function hasHeader(cursor: RecordCursor, name: string): boolean {
+  let isFound = false;
+  cursor.readHeaders((start, end) => {
+    isFound ||= end - start === name.length && readUtf8(cursor.bytes, start, end) === name;
+  });
+  return isFound;
 }
 
 /** A record that is not a command overwrites what the owner of the queue has stored. */

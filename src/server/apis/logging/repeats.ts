@@ -7,11 +7,8 @@ export interface RepeatLimits {
   readonly linesPerWindow: number;
   /** The subjects that are remembered. */
   readonly subjectsMax: number;
-  /**
-   * The subjects of one source. Further events are counted without their subject. If it is omitted, no event may lose
-   * its subject, so those beyond `subjectsMax` all get a line.
-   */
-  readonly subjectsPerSourceMax?: number;
+  /** The subjects of one source. Further events are counted without their subject. */
+  readonly subjectsPerSourceMax: number;
 }
 
 interface Tally {
@@ -35,10 +32,11 @@ export class Repeats {
    * Returns whether an event gets a line, and otherwise counts it.
    * @param source The fields that identify who caused it
    * @param subject The fields that distinguish it from the other events of that source
+   * @param linesMax Lowers the allowance of this subject
    */
-  admit(source: object, subject: object, count = 1): boolean {
+  admit(source: object, subject: object, count = 1, linesMax = this.#limits.lines): boolean {
     const tally = this.#tallyOf(source, subject);
-    if (!tally) return true;
+    tally.linesLeft = Math.min(tally.linesLeft, linesMax);
     tally.isActive = true;
     if (tally.linesLeft === 0) {
       tally.suppressed += count;
@@ -64,19 +62,15 @@ export class Repeats {
     return summaries;
   }
 
-  #tallyOf(source: object, subject: object): Tally | undefined {
+  #tallyOf(source: object, subject: object): Tally {
     const { subjectsMax, subjectsPerSourceMax } = this.#limits;
     const sourceKey = JSON.stringify(source);
     const key = sourceKey + JSON.stringify(subject);
     const known = this.#tallies.get(key);
     if (known) return known;
     const { size } = this.#tallies;
-    if (
-      size < subjectsMax &&
-      (this.#subjectCounts.get(sourceKey) ?? 0) < (subjectsPerSourceMax ?? subjectsMax)
-    )
+    if (size < subjectsMax && (this.#subjectCounts.get(sourceKey) ?? 0) < subjectsPerSourceMax)
       return this.#add(key, sourceKey, { ...source, ...subject });
-    if (subjectsPerSourceMax === undefined) return undefined;
     // The sources have room of their own, so that a few of them cannot make all others anonymous.
     const ofSource = this.#tallies.get(sourceKey);
     if (ofSource || size < 2 * subjectsMax) return ofSource ?? this.#add(sourceKey, sourceKey, source);
