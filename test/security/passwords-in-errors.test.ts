@@ -1,29 +1,16 @@
 /** Makes many mistakes beside a password, and searches each error for it, with its causes and properties. */
-import { inspect } from 'node:util';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { connectionProblem } from '../../src/cli/connection.ts';
 import { run } from '../../src/cli/run.ts';
 import { addressesOf } from '../../src/client/options.ts';
 import { checkEncoding, connectionsFor } from '../../src/connectors/postgres/ssl-modes.ts';
-import { parseConfig } from '../../src/connectors/runtime/config-file.ts';
 import { kinds } from '../../src/connectors/sinks/kinds.ts';
 import { checkedSettings } from '../../src/connectors/sinks/settings.ts';
-import { settingsOf } from '../../src/connectors/sources/settings.ts';
-import { withoutPasswords } from '../../src/platform/text/passwords.ts';
+import { mayHoldPassword, withoutPasswords } from '../../src/platform/text/passwords.ts';
 import { RegistryHttp } from '../../src/schemas/serdes/registry-http.ts';
 import { resolveConfig } from '../../src/server/config-sources.ts';
 import { parse } from '../cli/support/parse.ts';
-
-/** Either half of a password counts as a leak. */
-const LEAK = /qzx|wvj|8675309/i;
-const PASSWORDS = [
-  'qzxwvj',
-  '8675309',
-  ...[...'/?#@:,%&*!|>"\'\\[]{} =$`'].flatMap((sign) => [`qzx${sign}wvj`, `${sign}qzxwvj`]),
-  '!qzx!wvj',
-  '12/qzxwvj',
-  'qzx: wvj',
-];
+import { expectNoLeak, inUrls, PASSWORDS, testConfigFiles } from './password-mistakes.ts';
 
 const urlsOf = (scheme: string): string[] =>
   PASSWORDS.flatMap((password) => [
@@ -32,67 +19,6 @@ const urlsOf = (scheme: string): string[] =>
     ),
     `${scheme}://ada:${password}@127.0.0.1:99999`,
   ]);
-
-/** Each turns the line with the password into a mistake. */
-const SLIPS: readonly ((indent: string, key: string, value: string) => string)[] = [
-  (indent, key, value) => `${indent}${key}: ${value}`,
-  (indent, key, value) => `${indent}${key}:${value}`,
-  (indent, key, value) => `${indent}${key}=${value}`,
-  (indent, key, value) => `${indent}  ${key}: ${value}`,
-  (indent, key, value) => `${indent}  ${key}:${value}`,
-  (indent, key, value) => `${indent}  ${key} ${value}`,
-  (indent, key, value) => `\t${indent}${key}: ${value}`,
-  (indent, key, value) => `${indent}${key}: "${value}`,
-  (indent, key, value) => `${indent}${key}: "${value}"`,
-  (indent, key, value) => `${indent}${key}: '${value}'`,
-  (indent, key, value) => `${indent}${key}: [${value}]`,
-  (indent, key, value) => `${indent}${key}: {{${value}}}`,
-  (indent, key, value) => `${indent}- ${key}: ${value}`,
-  (indent, key, value) => `${indent}${key}s: ${value}`,
-  (indent, key, value) => `${indent}${key}: a\n${indent}${key}: ${value}`,
-];
-
-/** Returns config files in which the last key of a map has a slip, in block style and in flow style. */
-const filesOf = (
-  head: string,
-  indent: string,
-  first: string,
-  key: string,
-  values: readonly string[],
-): string[] =>
-  values.flatMap((value, index) =>
-    // Every value is tried unquoted, and with a third of the other slips.
-    SLIPS.filter((_, at) => at === 0 || (at + index) % 3 === 0).flatMap((slip) => [
-      `${head}${indent}${first}\n${slip(indent, key, value)}\n`,
-      `${head}${indent}{ ${first}, ${slip('', key, value)} }\n`,
-    ]),
-  );
-
-/** `attempt` throws its error, or returns what it has printed. */
-async function expectNoLeak<Input>(
-  inputs: readonly Input[],
-  attempt: (input: Input) => unknown,
-): Promise<void> {
-  const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warnings.mockRestore());
-  const leaks: string[] = [];
-  let errors = 0;
-  for (const input of inputs) {
-    let shown: unknown;
-    try {
-      shown = await attempt(input);
-    } catch (error) {
-      shown = inspect(error, { depth: 10, showHidden: true });
-    }
-    if (typeof shown !== 'string') continue;
-    errors++;
-    if (LEAK.test(shown))
-      leaks.push(`${JSON.stringify(input)} => ${shown.split('\n').find((line) => LEAK.test(line))}`);
-  }
-  expect(leaks.slice(0, 8), `${leaks.length} of ${errors} errors`).toEqual([]);
-  expect(LEAK.test(JSON.stringify(warnings.mock.calls))).toBe(false);
-  expect(errors).toBeGreaterThan(inputs.length / 4);
-}
 
 async function printed(command: () => Promise<unknown>, args: readonly string[] = []): Promise<string> {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
@@ -107,15 +33,8 @@ async function printed(command: () => Promise<unknown>, args: readonly string[] 
   }
 }
 
-const inUrls = (scheme: string) => PASSWORDS.map((password) => `${scheme}://ada:${password}@127.0.0.1/db`);
-
-test("a node's config file", async () => {
-  const files = [
-    ...filesOf('security:\n', '  ', 'acls: true', 'clusterSecret', PASSWORDS),
-    ...filesOf('tieredStorage:\n', '  ', 'url: s3://b', 'endpoint', inUrls('http').slice(0, 16)),
-  ];
-  await expectNoLeak(files, (text) => resolveConfig({ file: { name: 'node.yaml', text } }));
-}, 60_000);
+// The long suite tries all slips.
+testConfigFiles(3);
 
 test("a node's --set and environment", async () => {
   const keys = [
@@ -138,20 +57,6 @@ test("a node's --set and environment", async () => {
   ];
   await expectNoLeak(settings, (setting) => resolveConfig({ set: [setting] }));
   await expectNoLeak(PASSWORDS, (password) => resolveConfig({ env: { ODRADEK_CLUSTER_SECRET: password } }));
-}, 60_000);
-
-test('the config file of a source or a sink, or a Kafka properties file in its place', async () => {
-  const properties = PASSWORDS.map(
-    (password) => `a.b=c\nsasl.jaas.config=Module required password="${password}";\n`,
-  );
-  await expectNoLeak(
-    [...filesOf('', '', 'name: a', 'url', inUrls('postgres').slice(0, 16)), ...properties],
-    (text) => settingsOf(parseConfig(text, {})),
-  );
-  const { keys } = await kinds.opensearch();
-  await expectNoLeak(filesOf('', '', 'mode: insert', 'password', PASSWORDS), (text) =>
-    checkedSettings(keys, parseConfig(text, {})),
-  );
 }, 60_000);
 
 test('the URL of a store', async () => {
@@ -204,8 +109,20 @@ test('a command line', async () => {
 test.each([
   'no node responds at ws://127.0.0.1:7001; User:ada@example.com lacks a permission',
   'use ws://host:port, or voters such as 1@[::1]:7001',
+  'voters: 1@ws://a:7001,2@b:7001',
+  'GET http://r:8081/subjects/a@b failed',
   'url: expected postgres://user:password@host:5432/name',
   'security.clusterSecret: must have 16 characters; use --set security.clusterSecret=...',
 ])('a message without a password is unchanged: %s', (message) => {
   expect(withoutPasswords(message)).toBe(message);
+});
+
+test.each(['12 ab', '12/ab', '12,ab', '12,3'])('the password %s does not pass for a port', (password) => {
+  expect(withoutPasswords(`postgres://u:${password}@h:5432`)).toBe('postgres://u:(hidden)@h:5432');
+});
+
+test('the search for a password is linear', () => {
+  const before = process.cpuUsage();
+  expect(mayHoldPassword(':/'.repeat(50_000))).toBe(false);
+  expect(process.cpuUsage(before).user).toBeLessThan(500_000);
 });
