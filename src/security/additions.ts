@@ -3,18 +3,20 @@
  * `excessOf` function returns what else a write would do, as the end of the sentence "... may not", or undefined.
  */
 
-import type { TopicImage } from '../cluster/metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../cluster/metadata/image.ts';
 import { JOB_COMMAND_NAMES, jobCommandActionOf } from '../protocol/actions.ts';
 import { DEAD_LETTER_HEADER_PREFIX } from '../protocol/dead-letter-headers.ts';
 import { DELAY_HEADER } from '../protocol/delay-headers.ts';
 import type { KeepRule, NewJob } from '../protocol/job-calls.ts';
 import { JOB_NAME_HEADER, jobKeyOf } from '../protocol/job-tracking.ts';
+import type { CreateTopicsRequest } from '../protocol/messages/create-topics.ts';
 import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import { JOB_TARGETS, parseQueueTopic, queueTopicConfigs } from '../protocol/queue-names.ts';
 import { readUtf8 } from '../protocol/utf8.ts';
 import type { Fields } from './admission.ts';
 import type { Configured } from './config-references.ts';
 
+type NewTopic = CreateTopicsRequest['topics'][number];
 type Headers = readonly { readonly key: string }[];
 
 /** Kafka's AlterConfigOp.OpType for adding items to a list. */
@@ -32,11 +34,18 @@ const JOB_HEADERS: readonly string[] = [JOB_NAME_HEADER, 'odradek.job.serde'];
 const DELAYED_HEADERS: readonly string[] = [...JOB_HEADERS, ms, until, target, key, nullValue, dedupMs];
 /** The id of a child starts with its root's token, so a freely chosen token could spell the id of another job. */
 const GENERATED_TOKEN = /^[\w-]{22}-\d+$/;
+/** A client may not know yet that its queue has got more replicas than this. */
+const REPLICAS_REQUIRED_MAX = 3;
+/** The least that the rule of an adder's job keeps. It applies to all finished jobs of the queue. */
+const KEPT_MIN = { count: 1_000, ageMs: 86_400_000 };
+/** BullMQ's workers read a job's options from this header, and ours from `options`. */
+const BULLMQ_OPTIONS = 'bullmq.options';
 const REPLACING = 'replace or reschedule a job';
 
 /** True if a request creates a queue's topics with the configs that every client gives them, or links the queues of a flow. */
-export function preparesQueue(api: string, request: Fields): boolean {
-  if (api === 'CreateTopics') return (request.topics as (Configured & { name: string })[]).every(isStandard);
+export function preparesQueue(api: string, request: Fields, image: MetadataImage): boolean {
+  if (api === 'CreateTopics')
+    return (request.topics as NewTopic[]).every((topic) => isStandard(topic) && followsLayout(topic, image));
   return (
     api === 'IncrementalAlterConfigs' &&
     (request.resources as Configured[]).every(({ configs }) =>
@@ -45,12 +54,30 @@ export function preparesQueue(api: string, request: Fields): boolean {
   );
 }
 
-function isStandard({ name, configs }: Configured & { readonly name: string }): boolean {
+function isStandard({ name, configs }: NewTopic): boolean {
   const { queue, part } = parseQueueTopic(name);
   const standard = Object.entries(queueTopicConfigs(queue, part));
   return (
     configs.length === standard.length &&
     standard.every(([name, value]) => configs.some((each) => each.name === name && each.value === `${value}`))
+  );
+}
+
+/** The jobs of others will use the topic. Clients assign the queue's own replicas while a node is down. */
+function followsLayout(
+  { name, numPartitions, replicationFactor, assignments }: NewTopic,
+  image: MetadataImage,
+): boolean {
+  if (image.topicByName(name)) return true;
+  const { queue, part } = parseQueueTopic(name);
+  const main = image.topicByName(queue)?.partitions;
+  if (!main) return assignments.length === 0;
+  const partitions = assignments.length || numPartitions;
+  if (partitions < 1 || partitions > (part === 'high' || part === 'low' ? main.length : 1)) return false;
+  if (assignments.length === 0)
+    return replicationFactor >= Math.min(main[0]?.replicas.length ?? 1, REPLICAS_REQUIRED_MAX);
+  return assignments.every(({ partitionIndex, brokerIds }) =>
+    main[partitionIndex]?.replicas.every((id) => brokerIds.includes(id)),
   );
 }
 
@@ -115,22 +142,46 @@ export function excessOfJobs(own: string, jobs: readonly NewJob[]): string | und
   return [...lacking.values()].some(Boolean) ? 'add a flow of more than 10,000 jobs or 2 MiB' : undefined;
 }
 
-function excessOfOptions({ deduplication: rule, options, headers = [] }: NewJob): string | undefined {
+function excessOfOptions({ deduplication: rule, headers = [] }: NewJob): string | undefined {
   if (rule?.replaces || rule?.extends || rule?.reschedules || rule?.keepsLast) return REPLACING;
-  // BullMQ's workers read a job's options from this header, and ours from `options`.
-  const own = objectIn(headers.find(([name]) => name === 'bullmq.options')?.[1] ?? '{}');
-  if (!own) return 'add a job whose options are not a JSON object';
-  const removesOthers = (keep: KeepRule | undefined) =>
-    keep && (keep.count !== 0 || keep.ageMs !== undefined);
-  if (
-    [options?.keepCompleted, options?.keepFailed].some(removesOthers) ||
-    [own.removeOnComplete, own.removeOnFail].some((each) => each && each !== true)
-  )
-    return 'give removeOnComplete or removeOnFail a count or an age, which removes other jobs (set it on the Worker)';
+  if (headers.some(([name, text]) => name === BULLMQ_OPTIONS && !objectIn(text)))
+    return 'add a job whose options are not a JSON object';
   return excessOfHeaders(
     headers.map(([key]) => ({ key })),
     JOB_HEADERS,
   );
+}
+
+/** Raises the counts and ages with which a job that has passed `excessOfJobs` removes other finished jobs. */
+export function withKeptMin(job: NewJob): NewJob {
+  const [keepCompleted, keepFailed] = [job.options?.keepCompleted, job.options?.keepFailed].map(raised);
+  const headers = job.headers?.map(([name, text]): [string, string] => {
+    if (name !== BULLMQ_OPTIONS) return [name, text];
+    const own = objectIn(text);
+    const removeOnComplete = bullMqOption(own?.removeOnComplete, keepCompleted);
+    const removeOnFail = bullMqOption(own?.removeOnFail, keepFailed);
+    return [name, JSON.stringify({ ...own, removeOnComplete, removeOnFail })];
+  });
+  return { ...job, headers, options: job.options && { ...job.options, keepCompleted, keepFailed } };
+}
+
+function raised(rule: KeepRule | undefined): KeepRule | undefined {
+  // A count of 0 removes only the job itself.
+  if (!rule || rule.count === 0) return rule;
+  const { count, ageMs, limit } = rule;
+  return {
+    count: count && Math.max(count, KEPT_MIN.count),
+    ageMs: ageMs === undefined ? undefined : Math.max(ageMs, KEPT_MIN.ageMs),
+    limit,
+  };
+}
+
+/** Writes a rule in the form that was given. The given numbers are unchecked, so none of them is used. */
+function bullMqOption(given: unknown, { count, ageMs, limit }: KeepRule = {}): unknown {
+  if (!given || given === true) return given;
+  return typeof given === 'number' && count !== undefined
+    ? count
+    : { count, age: ageMs && ageMs / 1_000, limit };
 }
 
 function objectIn(text: string): Fields | undefined {

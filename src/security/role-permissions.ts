@@ -34,7 +34,7 @@ export function roleFor(
   image: MetadataImage,
 ): string | undefined {
   const { action, role } = apiActionOf(api);
-  if (action === 'add' || preparesQueue(api.name, request)) return ADDER;
+  if (action === 'add' || preparesQueue(api.name, request, image)) return ADDER;
   return role === 'standby-target'
     ? feederOf(request.mirror ?? image.mirrorTopics.get(String(request.topicId))?.mirror)
     : role;

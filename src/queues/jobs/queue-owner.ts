@@ -28,6 +28,9 @@ import type { StatusReplica } from './store/status-replica.ts';
 import { TurnGate } from './turn-gate.ts';
 import { BUSY } from './verdicts.ts';
 
+/** Returns the denial of a command that depends on the stored jobs. It runs just before the command. */
+export type AuthorizeCommand = (command: JobCommand, jobs: JobStore) => KafkaError | undefined;
+
 /** The number of finished jobs that one slice of the periodic work deletes. */
 const EXPIRED_MAX = 1_000;
 /** The pause between two such slices while work is left. */
@@ -101,11 +104,14 @@ export class QueueOwner {
    * Runs commands in order, and resolves once their outcome is durable.
    * @throws KafkaError if the outcome is unknown
    */
-  async update(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
-    let updated = await this.#updateSome(commands);
+  async update(commands: readonly JobCommand[], authorize?: AuthorizeCommand): Promise<UpdatedJobs> {
+    let updated = await this.#updateSome(commands, authorize);
     while (updated.results.length < commands.length) {
       await nextTurn(this.#host.timers);
-      const { results, hasPlaced } = await this.#updateSome(commands.slice(updated.results.length));
+      const { results, hasPlaced } = await this.#updateSome(
+        commands.slice(updated.results.length),
+        authorize,
+      );
       updated = {
         offset: updated.offset,
         results: [...updated.results, ...results],
@@ -116,7 +122,10 @@ export class QueueOwner {
   }
 
   /** Runs as many of the commands as one turn allows. */
-  async #updateSome(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
+  async #updateSome(
+    commands: readonly JobCommand[],
+    authorize: AuthorizeCommand | undefined,
+  ): Promise<UpdatedJobs> {
     const { writer, catchUp } = this;
     const placements = this.#placements;
     const { inbox, tracked } = this.#jobs;
@@ -131,7 +140,7 @@ export class QueueOwner {
       ({ type, token }) => (type === JOB_COMMAND.start && tracked.store.byToken(token)) || [],
     );
     const unplaced = placements.unstored(starting);
-    const results = this.#run(commands);
+    const results = this.#run(commands, authorize);
     const updated = { results, offset, hasPlaced: unplaced.length > 0 };
     if (results.length === 0 && commands.length > 0) {
       this.replica.maintain();
@@ -188,7 +197,7 @@ export class QueueOwner {
     jobs.tracked.takeOver();
   }
 
-  #run(commands: readonly JobCommand[]): JobResult[] {
+  #run(commands: readonly JobCommand[], authorize: AuthorizeCommand | undefined): JobResult[] {
     const jobs = this.#jobs;
     const { topic } = jobs;
     const image = this.#host.image();
@@ -201,6 +210,7 @@ export class QueueOwner {
       const { type, token } = command;
       const problem =
         checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??
+        authorize?.(command, jobs) ??
         (isAdding(command) ? full : undefined) ??
         (isAdding(command) || type === JOB_COMMAND.update ? checkTargets(command, topic, image) : undefined);
       if (!problem && !jobs.tracked.prepare(command)) break;

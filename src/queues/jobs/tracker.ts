@@ -25,7 +25,7 @@ import type { ClaimService } from './claims/claim-service.ts';
 import type { JobHost, JobPorts } from './host.ts';
 import type { JobTable } from './job-table.ts';
 import { divideMemory } from './memory-budget.ts';
-import { QueueOwner, type UpdatedJobs } from './queue-owner.ts';
+import { type AuthorizeCommand, QueueOwner, type UpdatedJobs } from './queue-owner.ts';
 import { type ReplicaOptions, StatusReplicas } from './status-replicas.ts';
 
 const TICK_MS = 1_000;
@@ -108,12 +108,16 @@ export class JobTracker {
   }
 
   /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */
-  async update(topic: TopicImage, commands: readonly JobCommand[]): Promise<UpdatedJobs> {
+  async update(
+    topic: TopicImage,
+    commands: readonly JobCommand[],
+    authorize?: AuthorizeCommand,
+  ): Promise<UpdatedJobs> {
     const owner = await this.#ownerOf(
       topic.id,
       commands.reduce((sum, { jobs }) => sum + (jobs.length || 1), 0),
     );
-    return await this.isolated(topic.id, () => owner.update(commands));
+    return await this.isolated(topic.id, () => owner.update(commands, authorize));
   }
 
   /** Runs code that uses the jobs of a status topic. Their store is opened again if an assertion fails. */

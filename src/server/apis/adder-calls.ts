@@ -24,7 +24,7 @@ import {
 import { parseQueueTopic, queueTopicConfigs, queueTopicNames } from '../../protocol/queue-names.ts';
 import { failureText } from '../../queues/jobs/claims/claim-table.ts';
 import { parseJson } from '../../queues/jobs/job-format.ts';
-import { excessOfJobs } from '../../security/additions.ts';
+import { excessOfJobs, withKeptMin } from '../../security/additions.ts';
 import type { JobAccess } from './auth/job-access.ts';
 import { autoCreateTopics, deniedForCreation } from './auto-creation.ts';
 import type { BrokerContext } from './context.ts';
@@ -111,7 +111,10 @@ function check(access: JobAccess, own: string, call: EncodedCall): CheckedCall {
       isDeep ? `add a flow that changes its queue more than ${HOPS_MAX} times` : excessOfJobs(own, jobs),
     );
     if (denial) throw denial;
-    const args = JSON.stringify({ jobs: jobs.map((job) => ({ ...job, onlyAdds: true })), isDryRun });
+    const args = JSON.stringify({
+      jobs: jobs.map((job) => ({ ...withKeptMin(job), onlyAdds: true })),
+      isDryRun,
+    });
     return { call: { ...call, args }, jobs: isDryRun ? [] : jobs };
   } catch (error) {
     return { ...skipped, failure: failureText(error) };

@@ -6,11 +6,13 @@ import { createBullBoard } from '@bull-board/api';
 import { BullMQAdapter } from '@bull-board/api/bullMQAdapter';
 import { ExpressAdapter } from '@bull-board/express';
 import express from 'express';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { revokeRole } from '../../../src/client/admin/role-changes.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { QueryJobs } from '../../../src/protocol/messages/job-calls.ts';
 import { JOB_COMMAND, UpdateJobs } from '../../../src/protocol/messages/update-jobs.ts';
 import { queueTopicConfigs } from '../../../src/protocol/queue-names.ts';
+import { JobTracker } from '../../../src/queues/jobs/tracker.ts';
 import { HOUR_MS } from '../../integrations/bullmq/support.ts';
 import { PATIENCE } from '../../patience.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
@@ -176,7 +178,6 @@ test("an adder cannot reach the jobs of others through BullMQ's options", async 
     () => mail.add('mine', 2, { delay: 1, deduplication: { id: 'd', replace: true } }),
     () => mail.add('mine', 2, { deduplication: { id: 'd', ttl: 1, extend: true } }),
     () => mail.add('mine', 2, { parent: { id: 'x', queue: 'bull:mail' } }),
-    () => mail.add('mine', 2, { removeOnFail: 1 }),
     () => flows.add(job('mail', 'p', job('payouts', 'c'))),
   ]);
   await mail.add('mine', 2, { jobId: 'x' });
@@ -259,5 +260,76 @@ test.each([{}, { edition: 2027 }])(
       !('edition' in config),
     );
     await orders.addFlow({ value: 1, children: [{ value: 2 }] });
+    await root.admin().createAcls([
+      {
+        permission: 'deny',
+        principal: 'User:shop',
+        operation: 'write',
+        resource: 'topic',
+        name: 'payouts',
+      },
+    ]);
+    await expectDenied(attempts);
   },
 );
+
+test("an adder's removeOnComplete and removeOnFail have a floor, which spares the recent jobs of others", async () => {
+  const { bull } = await withRoles({ web });
+  const own = bull().queue('mail');
+  await own.add('theirs', 0);
+  const mail = bull('web').queue('mail', {
+    defaultJobOptions: { removeOnComplete: 1, removeOnFail: { age: 1, count: 2 } },
+  });
+  const generous = { removeOnComplete: { age: 604_800, limit: 5 }, removeOnFail: 5_000 };
+  await mail.add('mine', 1, { jobId: 'gone', removeOnComplete: { count: 0, age: 1 } });
+  await mail.add('mine', 2, { jobId: 'low' });
+  await mail.add('mine', 3, { jobId: 'high', ...generous });
+  expect((await own.getJob('low'))?.opts).toMatchObject({
+    removeOnComplete: 1_000,
+    removeOnFail: { age: 86_400, count: 1_000 },
+  });
+  expect((await own.getJob('high'))?.opts).toMatchObject(generous);
+  bull().worker('mail', async () => {});
+  await expect.poll(() => own.getJobState('high'), PATIENCE).toBe('completed');
+  expect((await own.getCompleted()).map(({ data }) => data).sort()).toEqual([0, 2, 3]);
+});
+
+test('an adder gives the missing topics of a queue the layout of that queue', async () => {
+  const { as, root } = await withRoles({ web }, { nodes: 3 });
+  await root.queue('mail', { partitions: 2, replicationFactor: 3 }).add(0);
+  const client = as('web');
+  await client.queue('mail').add(1);
+  const create = (layout: object) =>
+    client.admin().createTopic({ name: 'mail.high', configs: queueTopicConfigs('mail', 'high'), ...layout });
+  await expectDenied([
+    () => create({ partitions: 2, replicationFactor: 1 }),
+    () => create({ partitions: 3, replicationFactor: 3 }),
+    () => create({}),
+  ]);
+  await as('web').queue('mail').add(2, { priority: 'high', jobId: 'a' });
+});
+
+test("an adder's id is checked when its job is added, without a read before", async () => {
+  const { as } = await withRoles({ web });
+  const read = vi.spyOn(JobTracker.prototype, 'read');
+  onTestFinished(() => read.mockRestore());
+  await as('web').queue('mail').add(1, { jobId: 'a' });
+  expect(read.mock.calls.length).toBe(0);
+});
+
+test('a reader may wait for work, and takes no wake-up from a worker', async () => {
+  const { as, root, bull } = await withRoles({ ada: { role: 'viewer', name: 'mail' } });
+  const mail = bull().queue('mail');
+  await (await mail.add('first', 0)).remove();
+  const calls = [{ name: 'work', args: '{"client":"a","knowsPlainJobs":true}', nowMs: Date.now() }];
+  const waits: Promise<unknown>[] = [];
+  for (const client of [as('ada'), root]) {
+    const query = (waitMs: number) =>
+      client.internalCluster().sendAny(QueryJobs, { topic: 'mail.status', calls, waitMs }, 0);
+    expect(await query(0)).toMatchObject({ results: ['null'] });
+    waits.push(query(60_000));
+    await query(0);
+  }
+  await mail.add('second', 1);
+  await Promise.all(waits);
+});

@@ -38,6 +38,8 @@ export interface ClaimHost {
 interface Waiter {
   readonly query: ParsedQuery;
   readonly deadline: Deadline;
+  /** False for a caller that may only read. It must not use up the wake-up for a job. */
+  readonly mayClaim: boolean;
   resolve(): void;
 }
 
@@ -119,6 +121,7 @@ export class ClaimService {
     calls: readonly EncodedCall[],
     waitMs: number,
     onWait: (end: () => void) => void,
+    mayClaim = true,
   ): Promise<string[]> {
     const { maps } = this.table.store;
     const results: string[] = [];
@@ -135,7 +138,8 @@ export class ClaimService {
       maps.cost += results.at(-1)?.length ?? 0;
     }
     if (query && waitMs > 0 && results.length === 1 && results[0] === 'null') {
-      if (!this.#owesUpkeep(query)) await this.#wait(query, Math.min(waitMs, IDLE_WAIT_MS_MAX), onWait);
+      if (!this.#owesUpkeep(query))
+        await this.#wait(query, Math.min(waitMs, IDLE_WAIT_MS_MAX), onWait, mayClaim);
       results[0] = JSON.stringify(this.#read(query) ?? this.#upkeepResult(query));
     }
     if (query?.name !== 'work' || calls.length > 1) await this.#log.commit([]);
@@ -153,7 +157,7 @@ export class ClaimService {
       const { name, args } = waiter.query;
       const work = name === 'work' && this.table.query(name, args);
       const isReady = work
-        ? work.dueAt !== 0 || work.hasPlainJobs || jobs-- > 0
+        ? work.dueAt !== 0 || work.hasPlainJobs || !waiter.mayClaim || jobs-- > 0
         : name === 'events' && events.lastId > (args.after ?? 0);
       if (isReady || this.#owesUpkeep(waiter.query)) this.#end(waiter);
     }
@@ -210,10 +214,15 @@ export class ClaimService {
     return [...this.#clients].filter(([, { atMs }]) => atMs + CLIENT_MS > this.#clock.monotonicMs());
   }
 
-  async #wait(query: ParsedQuery, waitMs: number, onWait: (end: () => void) => void): Promise<void> {
+  async #wait(
+    query: ParsedQuery,
+    waitMs: number,
+    onWait: (end: () => void) => void,
+    mayClaim: boolean,
+  ): Promise<void> {
     await new Promise<void>((resolve) => {
       const end = () => this.#end(waiter);
-      const waiter: Waiter = { query, resolve, deadline: this.#deadlines.set(waitMs, end) };
+      const waiter: Waiter = { query, mayClaim, resolve, deadline: this.#deadlines.set(waitMs, end) };
       this.#waiters.add(waiter);
       if (isClaimWait(query)) this.#claimWaits++;
       onWait(end);

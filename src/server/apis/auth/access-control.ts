@@ -308,6 +308,11 @@ export class AccessControl {
     return roles.may(ADDER, senderOf(from), 'write', 'topic', topic);
   }
 
+  /** True if a deny entry for a topic applies to the caller. */
+  isForbidden(from: RequestContext, operation: Operation, topic: string): boolean {
+    return this.#current().isForbidden(senderOf(from), operation, 'topic', topic);
+  }
+
   /** Identifies the caller's current permissions, for a request that may wait. Undefined if no ACL can revoke them. */
   stampOf(from: RequestContext): object | undefined {
     return this.#options.acls ? this.authorizerFor(from) : undefined;

@@ -10,6 +10,7 @@ import { RecordBatchError, verifyBatch } from '../../../protocol/record-batch.ts
 import { DEFAULT_DECODE_LIMITS, RecordDecoder } from '../../../protocol/record-decoder.ts';
 import { readUtf8 } from '../../../protocol/utf8.ts';
 import { isAdding, mayReopen } from '../../../queues/jobs/command-checks.ts';
+import type { JobStore } from '../../../queues/jobs/store/job-store.ts';
 import { excessOfCommand, excessOfRecord, type WrittenRecord } from '../../../security/additions.ts';
 import { principalText } from '../../../security/principal.ts';
 import type { BrokerContext } from '../context.ts';
@@ -81,31 +82,21 @@ export class JobAccess {
     return this.ofWrite(topic, `, which a job for it in ${this.#topic} requires`);
   }
 
-  async ofCommands(
-    { id, config }: TopicImage,
-    commands: readonly JobCommand[],
-  ): Promise<(KafkaError | undefined)[]> {
-    // Reading the stored jobs takes time, so it is only for the commands that it could stop.
-    const needsJobs = this.onlyAdds
-      ? commands.some((command) => chosenIds(command).length > 0)
-      : commands.some(rewritesJob) && config.jobs?.targets.some((target) => !this.mayWrite(target));
-    if (!needsJobs) return commands.map((command) => this.#ofCommand(command, []));
-    return await this.#context.jobs.read(id, ({ store }, claims) => {
-      const isFinished = (jobId: string) =>
-        store.byId(jobId)?.isFinished ||
-        ['completed', 'failed'].includes(claims.table.store.get(jobId)?.state ?? '');
-      return commands.map((command) => {
-        const job = store.byToken(command.token);
-        const denial = this.#ofCommand(command, job && rewritesJob(command) ? [job.topic] : []);
-        // An addition whose token is known is a retry.
-        if (denial || !this.onlyAdds || job || !chosenIds(command).some(isFinished)) return denial;
-        return this.ofExcess('reuse the id of a finished job while its status is kept');
-      });
-    });
+  /** Completes `ofCommand`. The owner of the queue calls it, so that no job can change before the command runs. */
+  ofStoredJobs(command: JobCommand, { tracked, claimable }: JobStore): KafkaError | undefined {
+    const { store } = tracked;
+    if (!this.onlyAdds) {
+      const job = rewritesJob(command) ? store.byToken(command.token) : undefined;
+      return job && this.ofTarget(job.topic);
+    }
+    const isFinished = (id: string) => store.byId(id)?.isFinished || claimable.store.get(id)?.isFinished;
+    // An addition whose token is known is a retry.
+    if (!chosenIds(command).some(isFinished) || store.byToken(command.token)) return undefined;
+    return this.ofExcess('reuse the id of a finished job while its status is kept');
   }
 
   /** `stored` has the topics in which the command's job may be, if `rewritesJob`. */
-  #ofCommand(command: JobCommand, stored: readonly string[]): KafkaError | undefined {
+  ofCommand(command: JobCommand, stored: readonly string[] = []): KafkaError | undefined {
     const excess = this.onlyAdds && this.ofExcess(excessOfCommand(command));
     if (excess) return excess;
     const { type, topic, jobs } = command;
@@ -145,16 +136,17 @@ export class JobAccess {
     const { key, value } = record;
     if (value === null) return undefined;
     const command = key && readUtf8(key).startsWith(COMMAND_KEY_PREFIX) && commandIn(value);
-    if (command) return this.#ofCommand(command, rewritesJob(command) ? (config.jobs?.targets ?? []) : []);
+    if (command) return this.ofCommand(command, rewritesJob(command) ? (config.jobs?.targets ?? []) : []);
     // The next leader would take any other record for its own, such as a job or a message for another queue.
-    if (this.#tolerates(name)) return undefined;
+    if (this.#tolerates(name, config.jobs?.targets)) return undefined;
     return this.#denial(name, `${this.#principal} may write only job commands to the status topic ${name}`);
   }
 
-  /** Earlier releases have documented that the permission on the status topic is enough. */
-  #tolerates(topic: string): boolean {
+  /** Earlier releases have documented that the permission on the status topic is enough. A deny entry still applies. */
+  #tolerates(topic: string, reached: readonly string[] = [topic]): boolean {
     const { isStrict, logger } = this.#context.flows;
     if (isStrict || this.onlyAdds) return false;
+    if (reached.some((each) => this.#context.access.isForbidden(this.#from, 'write', each))) return false;
     logger.warn(
       { principal: this.#principal, topic, api: this.#api },
       'A principal uses a status topic to reach a queue without the permission to write it. Grant its role with --queue; nodes with edition 2027 reject this',

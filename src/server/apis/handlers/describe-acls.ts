@@ -1,5 +1,5 @@
 import { type AclImage, filterProblem, matchesFilter } from '../../../cluster/metadata/acls.ts';
-import { entriesIn, roleIn } from '../../../cluster/metadata/roles.ts';
+import { entriesIn } from '../../../cluster/metadata/roles.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../../protocol/messages/describe-acls.ts';
@@ -17,8 +17,9 @@ export const describeAcls = requiringAcls(
       filter.withRoles ||
       (caller.encoding === 'websocket' && (caller.catalogueVersion ?? 0) < FEATURE_LEVEL.roles);
     const { superUsers, allowEveryoneIfNoAclFound } = context.access;
-    const found = entriesIn(context.image()).filter(
-      (acl) => matchesFilter(acl, filter) && (showsKeys || !acl.keyPattern) && (showsRoles || !roleIn(acl)),
+    const image = context.image();
+    const found = (showsRoles ? entriesIn(image) : [...image.acls.values()]).filter(
+      (acl) => matchesFilter(acl, filter) && (showsKeys || !acl.keyPattern),
     );
     return {
       throttleTimeMs: 0,

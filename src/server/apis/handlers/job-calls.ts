@@ -41,14 +41,11 @@ export const runJobCalls = serves(RunJobCalls, async (context, request, from) =>
 export const queryJobs = serves(QueryJobs, async (context, request, from) => {
   const { topic, calls, waitMs } = request;
   const stamp = context.access.stampOf(from);
-  // The owner wakes one waiting worker for each job, so a caller that cannot claim the job would delay it.
-  const isWorking = stamp && calls.some(({ name }) => name === 'work');
-  const unable = isWorking && new JobAccess(context, from, QueryJobs.name, topic, false).ofWrite(topic);
-  if (unable) throw unable;
+  const mayClaim = !stamp || context.access.may(from, 'write', 'topic', topic);
   const waits = closeCallbacks(from.caller);
   try {
     const response = await withClaims(context, topic, async (claims) => ({
-      results: await claims.query(calls, waitMs, (end) => waits.set(request, end)),
+      results: await claims.query(calls, waitMs, (end) => waits.set(request, end), mayClaim),
     }));
     const [denial] = revocationOf(QueryJobs, context, request, from, stamp)?.rejected ?? [];
     if (denial) throw denial.error;

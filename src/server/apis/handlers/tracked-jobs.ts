@@ -28,13 +28,12 @@ export const updateJobs = serves(UpdateJobs, async (context, request, from) => {
   const topic = statusTopicOf(image(), name);
   if (!context.access.stampOf(from)) return await jobs.update(topic, commands);
   const onlyAdds = denialOf(UpdateJobs, context, request, from) !== undefined;
-  const denials = await new JobAccess(context, from, UpdateJobs.name, name, onlyAdds).ofCommands(
-    topic,
-    commands,
-  );
+  const access = new JobAccess(context, from, UpdateJobs.name, name, onlyAdds);
+  const denials = commands.map((command) => access.ofCommand(command));
   const response = await jobs.update(
     topic,
     commands.filter((_, at) => !denials[at]),
+    (command, stored) => access.ofStoredJobs(command, stored),
   );
   let next = 0;
   const results = denials.map((denial) => {
