@@ -100,6 +100,30 @@ test('roles shows where the real access differs, and a second grant repairs it',
   expect(await acls('revoke', 'User:ada', 'viewer', '*')).toMatchObject({ status: 0 });
 }, 60_000);
 
+test.each(['--replace', '--edition=2027'])(
+  'a second grant removes access only with %s',
+  async (flag) => {
+    const { admin, acls } = await setUp({ shop: { role: 'source', name: 'shop', write: ['a'] } });
+    const grant = (...flags: string[]) =>
+      acls('grant', 'User:shop', 'source', 'shop', '--write', 'b', ...flags);
+    const written = async () =>
+      (await admin.listAcls({ operation: 'write' }))
+        .map(({ name }) => name)
+        .filter((name) => name.length === 1);
+    const { stderr } = await grant();
+    expect(await written()).toEqual(['a', 'b']);
+    expect(stderr).toMatch(/an earlier grant.*--replace/);
+    await grant(flag);
+    expect(await written()).toEqual(['b']);
+  },
+  60_000,
+);
+
+test('grant warns of a principal that cannot match', async () => {
+  const { acls } = await setUp();
+  expect((await acls('grant', 'User@typo:*', 'end-users', 'inbox')).stderr).toMatch(/warning: .*typo/);
+});
+
 test('grant warns if a prefix opens the topics of others', async () => {
   const { admin, acls } = await setUp();
   await admin.createTopics([{ name: 'visits-raw' }, { name: 'visits-count-changelog' }]);

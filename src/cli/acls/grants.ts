@@ -19,7 +19,7 @@ import { shellWord } from '../../platform/text/shell-word.ts';
 import { WILDCARD } from '../../protocol/access.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example, oneText } from '../options.ts';
+import { type CommonOptions, commandEdition, example, oneText } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { accessReport, type HeldRole } from './access-report.ts';
@@ -28,6 +28,7 @@ import { countOf, entryTable, warnOfOverlaps } from './entries.ts';
 interface RoleOptions extends CommonOptions, Grant {
   readonly principal: string;
   readonly dryRun: boolean;
+  readonly replace?: boolean | undefined;
 }
 
 const DESCRIPTIONS: Readonly<Record<Exclude<keyof Grant, 'role' | 'name'>, string>> = {
@@ -49,9 +50,14 @@ export const grantCommands = (acls: Argv<CommonOptions>): Argv<CommonOptions> =>
   acls
     .command(
       'grant <principal> <role> <name>',
-      'Allow everything that a role needs, such as the worker of a queue; granting it again replaces its options',
+      'Allow everything that a role needs, such as the worker of a queue',
       (command: Argv<CommonOptions>) =>
         withRoleOptions(target(command))
+          .option('replace', {
+            type: 'boolean',
+            describe:
+              'Remove what only an earlier grant of this role and name allows (default with an edition)',
+          })
           .example(
             example('$0 acls grant User:mailer worker emails', 'Let a service run the jobs of a queue'),
           )
@@ -139,9 +145,14 @@ async function grant(given: RoleOptions): Promise<void> {
   const entries = entriesOf(principal, options);
   if (!dryRun)
     await withConnection(bootstrap, async ({ admin, client }) => {
-      const removed = await grantRole(client.internalCluster(), principal, options);
-      if (removed.length > 0)
-        note(`this replaces an earlier grant, and removes ${countOf(removed)}:\n${entryTable(removed)}`);
+      const replaces = given.replace ?? commandEdition() !== undefined;
+      const earlier = await grantRole(client.internalCluster(), principal, options, { replaces });
+      if (earlier.length > 0)
+        note(
+          replaces
+            ? `this replaces an earlier grant, and removes ${countOf(earlier)}:\n${entryTable(earlier)}`
+            : `warning: an earlier grant stays, with ${countOf(earlier)} beyond this one; to remove it, add --replace`,
+        );
       if (entries.some(({ keys }) => keys)) warnOfOverlaps(entries, await admin.listAcls());
       await warnOfUnmatched({ client }, entries);
       if (role === 'streams' || role === 'source') await warnOfPrefixes(admin, entries, role);
@@ -171,7 +182,7 @@ async function warnOfPrefixes(admin: Admin, entries: readonly AclEntry[], role: 
   const names = others.slice(0, 5).join(', ') + (others.length > 5 ? ` and ${others.length - 5} more` : '');
   const option = role === 'streams' ? '--internal' : '--write';
   note(
-    `warning: the prefix ${prefix} also grants ${names}; to avoid that, grant the role again with ${option}`,
+    `warning: the prefix ${prefix} also grants ${names}; to avoid that, grant the role again with ${option} and --replace`,
   );
 }
 

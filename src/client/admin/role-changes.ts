@@ -42,14 +42,27 @@ export async function planRevocation(
   return revocationOf((await listAccess(cluster, { principal })).entries, role, name);
 }
 
-/** Replaces any earlier grant of this role and name. Returns the entries that only such a grant needed. */
-export async function grantRole(cluster: Cluster, principal: string, grant: Grant): Promise<AclEntry[]> {
+/**
+ * Returns the entries that only an earlier grant of this role and name needs. They are removed with that grant, unless
+ * `replaces` is false: then both grants are stored.
+ */
+export async function grantRole(
+  cluster: Cluster,
+  principal: string,
+  grant: Grant,
+  { replaces = true } = {},
+): Promise<AclEntry[]> {
   const earlier = await planRevocation(cluster, principal, grant);
   const added = entriesOf(principal, grant);
   const wanted = new Set([recordOf(principal, grant), ...added].map(identityOf));
   const isOutdated = (entry: AclEntry) => !wanted.has(identityOf(entry));
   const removed = earlier.removed.filter(isOutdated);
-  await alter(cluster, principal, grant, { removed, records: earlier.records.filter(isOutdated) }, added);
+  if (removed.length > 0 && !replaces)
+    await new AdminCalls(cluster, {}).retry((attempt) =>
+      createAcls(cluster, [recordOf(principal, grant), ...added], attempt),
+    );
+  else
+    await alter(cluster, principal, grant, { removed, records: earlier.records.filter(isOutdated) }, added);
   return removed;
 }
 
