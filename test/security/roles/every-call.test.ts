@@ -218,16 +218,10 @@ test('job calls and job commands', async () => {
           .then(({ batches }) => !batches[0]?.results[0]?.startsWith(`![${DENIAL},`), unlessDenied),
     );
   for (const name of Object.keys(JOB_QUERIES))
-    await check(
-      [
-        [JOB_WRITERS, 'work'],
-        [`${JOB_WRITERS} ${VIEWERS}`, name],
-      ],
-      name,
-      (user) =>
-        linkOf(user)
-          .sendAny(QueryJobs, { ...STATUS, calls: callsOf(name), waitMs: 0 }, 0)
-          .then(() => true, unlessDenied),
+    await check([[`${JOB_WRITERS} ${VIEWERS}`, name]], name, (user) =>
+      linkOf(user)
+        .sendAny(QueryJobs, { ...STATUS, calls: callsOf(name), waitMs: 0 }, 0)
+        .then(() => true, unlessDenied),
     );
   for (const [name, type] of Object.entries(JOB_COMMAND))
     await check(

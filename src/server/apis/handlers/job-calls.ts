@@ -41,7 +41,7 @@ export const runJobCalls = serves(RunJobCalls, async (context, request, from) =>
 export const queryJobs = serves(QueryJobs, async (context, request, from) => {
   const { topic, calls, waitMs } = request;
   const stamp = context.access.stampOf(from);
-  const mayClaim = !stamp || context.access.may(from, 'write', 'topic', topic);
+  const mayClaim = !stamp || new JobAccess(context, from, QueryJobs.name, topic, false).mayWrite(topic);
   const waits = closeCallbacks(from.caller);
   try {
     const response = await withClaims(context, topic, async (claims) => ({
