@@ -48,11 +48,13 @@ export class Cell {
   async startCluster({
     nodes = 1,
     config,
-  }: Pick<ClusterOptions, 'nodes' | 'config'> = {}): Promise<TestCluster> {
+    ...storage
+  }: Pick<ClusterOptions, 'nodes' | 'config' | 'storage'> = {}): Promise<TestCluster> {
     const security = { ...this.feature.config?.security, ...config?.security };
     const cluster = await startCluster({
       edition: 2027,
       nodes,
+      ...storage,
       config: { ...this.feature.config, ...config, security },
       ...(process.env.LOG && { logger: 'pretty' }),
     });
@@ -71,6 +73,11 @@ export class Cell {
     this.#access = { ...this.#access, bootstrap };
     for (const site of [this.#operator, this.#readers, this.#writer?.site])
       if (site) site.bootstrap = bootstrap;
+  }
+
+  /** Processes that start from now on are super users. Running ones keep their credentials. */
+  dropCredentials(): void {
+    this.#access = { ...this.#access, hasUsers: false };
   }
 
   /** Sets the feature up in a cluster, starts it, and checks it with its first items. */
@@ -111,9 +118,9 @@ export class Cell {
     this.#writer = undefined;
   }
 
-  /** Writes a batch of new items. */
-  async write(): Promise<void> {
-    for (let count = 0; count < BATCH; count++) await this.#write(this.ledger.next());
+  /** Writes a batch of new items. Without readers, a writer waits for no replies. */
+  async write(hasReaders?: boolean): Promise<void> {
+    for (let count = 0; count < BATCH; count++) await this.#write(this.ledger.next(), hasReaders);
   }
 
   /** Writes new items for as long as an action takes. */
@@ -158,7 +165,7 @@ export class Cell {
     this.#operator = undefined;
   }
 
-  async #write(n: number): Promise<void> {
+  async #write(n: number, hasReaders?: boolean): Promise<void> {
     if (!this.#writer) {
       const site = new Site(this.#access, this.ledger);
       this.#writer = { site, write: async () => {} };
@@ -166,7 +173,7 @@ export class Cell {
     }
     const { write } = this.#writer;
     await trace.getTracer('matrix').startActiveSpan('write', { root: true }, async (span) => {
-      await write(n, this.#readers !== undefined).catch((error) => {
+      await write(n, hasReaders ?? this.#readers !== undefined).catch((error) => {
         throw new Error(`a write failed: ${textOf(error)}`, { cause: error });
       });
       this.ledger.acknowledged(n);

@@ -29,6 +29,13 @@ export interface Feature {
 /** Resolves once item `n` is acknowledged. */
 export type Write = (n: number, hasReaders: boolean) => Promise<unknown>;
 
+export interface Person {
+  /** Occurs in the person's data, and nowhere else. */
+  readonly marker: string;
+  /** Deletes that data as docs/operations/personal-data.md describes. */
+  erase(): Promise<unknown>;
+}
+
 export interface Application {
   /** Creates what the guide tells an operator to create. */
   setUp?(site: Site): Promise<unknown>;
@@ -36,6 +43,8 @@ export interface Application {
   startReaders?(site: Site): unknown;
   /** Returns the violations of the guarantee. It is repeated from `sinceMs` on, until there are none. */
   check(site: Site, sinceMs: number): string[] | Promise<string[]>;
+  /** Stores data of one person, unless the items already have some. */
+  addPerson(site: Site): Person | Promise<Person>;
   /** Deletes everything that the feature has stored. */
   remove(site: Site): Promise<unknown>;
   /** The manual's steps after a restore, while the application is stopped. */

@@ -2,6 +2,7 @@
 import { json } from '../../src/client/node.ts';
 import type { Feature } from './feature.ts';
 import { listed } from './ledger.ts';
+import { personInTable } from './people.ts';
 
 const PRODUCTS = [0, 1, 2, 3, 4, 5, 6];
 const value = json<number>();
@@ -56,6 +57,8 @@ export const lookupsWith = (configs: Readonly<Record<string, string>>): Feature 
       };
       return listed('keys with another value', (await Promise.all(PRODUCTS.map(isWrong))).flat());
     },
+
+    addPerson: (site) => personInTable(site, 'stock'),
 
     remove: ({ admin }) => admin.deleteTopics(['stock']),
   }),

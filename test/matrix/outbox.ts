@@ -9,6 +9,7 @@ import { tableSql } from '../connectors/sources/table-outbox-support.ts';
 import { startDatabase } from './database.ts';
 import type { Feature } from './feature.ts';
 import { listed } from './ledger.ts';
+import { MARKER } from './people.ts';
 
 const commits = (n: number) => n % 6 !== 4;
 
@@ -109,6 +110,19 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
         if (table) return;
         hasLostMessages = true;
         await resyncSource(site.client('cdc'), config);
+      },
+
+      async addPerson(site) {
+        const db = await pool.connect();
+        await db.query('BEGIN');
+        await outbox(db, { edition: 2027, ...destination })
+          .bullmq('invoices')
+          .add('bill', MARKER, { jobId: 'personal' });
+        await db.query('COMMIT').finally(() => db.release());
+        const queue = new Queue('invoices', { connection: {} }, odradekBackend(site.client()));
+        site.onClose(() => queue.close());
+        await expect.poll(() => queue.getJob('personal')).toBeDefined();
+        return { marker: MARKER, erase: () => queue.remove('personal') };
       },
 
       async remove({ admin }) {

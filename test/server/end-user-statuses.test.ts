@@ -17,18 +17,16 @@ async function setUp(options: ClusterOptions, api: string) {
   onTestFinished(() => cluster.stop());
   const service = cluster.client(owner);
   await service.admin().setPassword('ada', 'a password');
-  await service
-    .admin()
-    .createAcls([
-      {
-        permission: 'allow',
-        principal: 'User:*',
-        operation: 'read',
-        resource: 'topic',
-        name: TOPIC,
-        keys: '{sub}/*',
-      },
-    ]);
+  await service.admin().createAcls([
+    {
+      permission: 'allow',
+      principal: 'User:*',
+      operation: 'read',
+      resource: 'topic',
+      name: TOPIC,
+      keys: '{sub}/*',
+    },
+  ]);
   const own = service.queue<string>('reports');
   const [connection, backend] = [{ connection: {} }, odradekBackend(service)];
   const bull = new Queue('reports', connection, backend);

@@ -4,9 +4,11 @@ import { failoverWithBacklog, fullNode } from './backlogs.ts';
 import { pointInTime, restore } from './backups.ts';
 import { degraded } from './degraded.ts';
 import { dev } from './dev.ts';
+import { erasure } from './erasure.ts';
 import { forwardedPort } from './forwarded.ts';
 import { growth } from './growth.ts';
 import { forcedPromotion, plannedPromotion } from './promotions.ts';
+import { removal } from './removal.ts';
 import { retention } from './retention.ts';
 import { rollingRestart, rollingUpgrade } from './rolling.ts';
 import { changedCompression, movedReplicas, newPartitions, recreation } from './topics.ts';
@@ -15,6 +17,7 @@ import { tracing } from './tracing.ts';
 /** The columns of the matrix. */
 export const EVENTS: Readonly<Record<string, Event>> = {
   acls,
+  removal,
   tracing,
   dev,
   forwarded: forwardedPort,
@@ -28,6 +31,7 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   growth,
   compression: changedCompression,
   retention,
+  erasure,
   recreate: recreation,
   restore,
   until: pointInTime,

@@ -3,6 +3,7 @@ import { context, propagation, trace } from '@opentelemetry/api';
 import { FlowProducer, type Job, Queue, QueueEvents, type Telemetry, Worker } from 'bullmq';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
 import { type Ledger, listed } from '../ledger.ts';
+import { MARKER, NOT_DUE } from '../people.ts';
 import { testRow } from '../row.ts';
 import { type Site, textOf } from '../site.ts';
 
@@ -131,6 +132,16 @@ testRow('bullmq', {
           ),
           ...(lastTickMs < sinceMs ? ['the job scheduler has stopped'] : []),
         ];
+      },
+
+      async addPerson(site) {
+        const { options, backend, own } = processOf(site, ledger);
+        const job = await own(new Queue('mails', options, backend)).add('send', MARKER, {
+          delay: NOT_DUE.delayMs,
+        });
+        await job.log(MARKER);
+        await job.updateProgress({ to: MARKER });
+        return { marker: MARKER, erase: () => job.remove() };
       },
 
       remove: ({ admin }) => Promise.all(QUEUES.map((name) => admin.deleteQueue(name))),

@@ -1,5 +1,6 @@
 /** A transaction writes exactly one invoice for each order, although some transactions abort. */
 import { json } from '../../../src/client/node.ts';
+import { personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 
 class PricingError extends Error {}
@@ -64,6 +65,11 @@ testRow('copy', {
         'invoices',
         invoices.map(({ value }) => value as number),
       );
+    },
+
+    addPerson(site) {
+      ledger.mayLoseItemsAfter(0);
+      return personInLogs(site, ['orders', 'invoices'], 'customer-3');
     },
 
     async remove({ admin }) {

@@ -1,4 +1,6 @@
 /** A delayed job runs once when it is due, and stays listed until then. A cancelled one or a duplicate never runs. */
+
+import { personInDelayedJob } from '../people.ts';
 import { testRow } from '../row.ts';
 
 interface Reminder {
@@ -70,6 +72,8 @@ testRow('delayed', {
         ),
       ];
     },
+
+    addPerson: (site) => personInDelayedJob(site, 'emails'),
 
     remove: ({ admin }) => admin.deleteQueue('emails'),
   }),

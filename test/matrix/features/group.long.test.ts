@@ -1,6 +1,7 @@
 /** Two members of a consumer group process every order in sequence, and none again after its commit. */
 import { json } from '../../../src/client/node.ts';
 import { listed } from '../ledger.ts';
+import { personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 
 testRow('group', {
@@ -59,6 +60,8 @@ testRow('group', {
         ),
       ];
     },
+
+    addPerson: (site) => personInLogs(site, ['orders'], 'customer-3'),
 
     async remove({ admin }) {
       await admin.deleteGroups(['statistics']);

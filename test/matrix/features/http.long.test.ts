@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { context, propagation } from '@opentelemetry/api';
 import { PATIENCE } from '../../patience.ts';
+import { personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';
 
@@ -95,6 +96,8 @@ testRow('http', {
         wasRestored = true;
         startOver();
       },
+
+      addPerson: (site) => personInLogs(site, ['orders'], 'customer-3'),
 
       async remove({ admin }) {
         startOver();

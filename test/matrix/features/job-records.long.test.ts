@@ -1,6 +1,7 @@
 /** Jobs with their own priority and attempts save a cursor, add a child and complete, and their records keep the value. */
 import { randomUUID } from 'node:crypto';
 import { listed } from '../ledger.ts';
+import { MARKER, NOT_DUE } from '../people.ts';
 import { testRow } from '../row.ts';
 
 interface Import {
@@ -71,6 +72,12 @@ testRow('job-records', {
           wrong.map(({ id }) => id),
         ),
       ];
+    },
+
+    async addPerson(site) {
+      const imports = site.client().queue('imports');
+      await imports.add(MARKER, { jobId: 'personal', priority: 1, ...NOT_DUE });
+      return { marker: MARKER, erase: () => imports.updateJob('personal', { value: 'anonymous' }) };
     },
 
     remove: ({ admin }) => admin.deleteQueue('imports'),

@@ -1,4 +1,6 @@
 /** A job's transaction writes one invoice and adds one email, however often its handler runs. */
+
+import { personInPlainJob } from '../people.ts';
 import { testRow } from '../row.ts';
 
 testRow('job-transaction', {
@@ -45,6 +47,8 @@ testRow('job-transaction', {
         ...ledger.atLeastOnce('emails', ledger.finishedItems),
       ];
     },
+
+    addPerson: (site) => personInPlainJob(site, 'orders', ledger),
 
     async remove({ admin }) {
       for (const queue of ['orders', 'emails']) await admin.deleteQueue(queue);

@@ -1,6 +1,8 @@
 /** Every job runs, and no finished job runs again. Some need a retry or a redrive, one stays dead, and one never ends. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'vitest';
 import { string, UnrecoverableError } from '../../../src/client/node.ts';
+import { MARKER } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const ENDLESS = 0;
@@ -79,6 +81,15 @@ testRow('jobs', {
             (n) => n === UNDELIVERABLE,
           ),
         ];
+      },
+
+      // The job follows one that never ends, and its dead letter follows one that stays.
+      async addPerson(site) {
+        const emails = site.client().queue<number>('emails');
+        await emails.add(UNDELIVERABLE, { key: MARKER });
+        const own = async () => (await emails.deadLetters.list()).letters.filter(({ key }) => key === MARKER);
+        await expect.poll(own).toHaveLength(1);
+        return { marker: MARKER, erase: async () => emails.deadLetters.purge(await own()) };
       },
 
       remove: ({ admin }) => admin.deleteQueue('emails'),

@@ -2,6 +2,7 @@
 import { json } from '../../../src/client/node.ts';
 import { streams } from '../../../src/streams/index.ts';
 import { sameRows } from '../ledger.ts';
+import { personInTable } from '../people.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';
 
@@ -118,6 +119,8 @@ testRow('joins', {
       await site.admin.deleteTopics(Object.keys(OUTPUTS));
       await create(site, OUTPUTS);
     },
+
+    addPerson: (site) => personInTable(site, 'customers'),
 
     async remove({ admin }) {
       await admin.resetStreamsGroup('visits');

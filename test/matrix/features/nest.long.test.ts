@@ -15,6 +15,7 @@ import {
   ServerOdradek,
   type ServerOdradekOptions,
 } from '../../../src/integrations/nest/index.ts';
+import { personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';
 
@@ -139,6 +140,8 @@ testRow('nest', {
           ),
         ];
       },
+
+      addPerson: (site) => personInLogs(site, ['order.placed', 'order.paid'], 'customer-3'),
 
       async remove({ admin }) {
         for (const queue of ['double.requests', 'shipping.inbox']) await admin.deleteQueue(queue);

@@ -2,6 +2,7 @@
 import { json, type SubscriptionPosition, type Table } from '../../../src/client/live/node.ts';
 import { END_USER_CONFIG, grantOwnKeys, openPage } from '../end-users.ts';
 import { sameRows } from '../ledger.ts';
+import { MARKER, personInTable } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const TOPICS = ['orders', 'notifications'];
@@ -18,6 +19,7 @@ testRow('page', {
   config: END_USER_CONFIG,
   grants: [],
   exceptions: {
+    removal: 'Its users belong to a token issuer, so the cluster has none to remove.',
     acls: 'Every cell of this row runs under the key ACL of the guide.',
     tracing: '`odradek/live` creates no spans.',
   },
@@ -89,6 +91,8 @@ testRow('page', {
       },
 
       afterRestore: startOver,
+
+      addPerson: (site) => personInTable(site, 'orders', `ada/${MARKER}`),
 
       async remove({ admin }) {
         startOver();

@@ -1,4 +1,6 @@
 /** Views go from PostgreSQL through streams to a page and to sinks. PostgreSQL's own result of each query is the judge. */
+
+import { expect } from 'vitest';
 import { json, type Table } from '../../../src/client/live/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import {
@@ -11,6 +13,7 @@ import { count, min, type StreamsBuilder, streams, sum } from '../../../src/stre
 import { startDatabase } from '../database.ts';
 import { END_USER_CONFIG, grantOwnKeys, openPage } from '../end-users.ts';
 import { sameRows } from '../ledger.ts';
+import { MARKER } from '../people.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';
 
@@ -203,6 +206,12 @@ testRow('pipeline', {
       async afterNewPartitions(site) {
         await removeViews(site);
         await createViews(site);
+      },
+
+      async addPerson() {
+        await pool.query(`INSERT INTO orders VALUES (-100, '${MARKER}', 900)`);
+        await expect.poll(() => rows('SELECT id FROM large WHERE id = -100')).toHaveLength(1);
+        return { marker: MARKER, erase: () => pool.query('DELETE FROM orders WHERE id = -100') };
       },
 
       async remove(site) {

@@ -1,5 +1,6 @@
 /** Every caller gets the result or the failure of its own request. */
 import { UnrecoverableError } from '../../../src/client/node.ts';
+import { personInPlainJob } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const fails = (n: number) => n % 6 === 4;
@@ -37,6 +38,8 @@ testRow('requests', {
     },
 
     check: () => ledger.atLeastOnce('finished requests', ledger.finishedItems),
+
+    addPerson: (site) => personInPlainJob(site, 'thumbnails', ledger),
 
     remove: ({ admin }) => admin.deleteQueue('thumbnails'),
   }),

@@ -1,5 +1,6 @@
 /** Every schedule keeps ticking, with exactly one job per tick. A removed schedule stays removed. */
 import { listed } from '../ledger.ts';
+import { MARKER } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const EVERY_MS = 1_000;
@@ -61,6 +62,12 @@ testRow('schedules', {
           ...ledger.atLeastOnce('ticking schedules', ticking, isKept),
           ...listed('schedules that skipped a tick', ledger.required.filter(hasGap)),
         ];
+      },
+
+      async addPerson(site) {
+        const emails = site.client().queue('emails');
+        await emails.schedule(MARKER, MARKER, { cron: '@yearly' });
+        return { marker: MARKER, erase: () => emails.unschedule(MARKER) };
       },
 
       remove: ({ admin }) => admin.deleteQueue('emails'),

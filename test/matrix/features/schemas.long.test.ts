@@ -1,5 +1,6 @@
 /** Every start of the writer registers a new version. The broker validates the bills, and each reads as it was written. */
 import { avro } from '../../../src/schemas/serdes/index.ts';
+import { personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';
 
@@ -72,6 +73,8 @@ testRow('schemas', {
           ...(wrong.length > 0 ? ['a stored bill has another schema'] : []),
         ];
       },
+
+      addPerson: (site) => personInLogs(site, ['bills'], 'customer-3'),
 
       async remove({ admin, urls }) {
         await admin.deleteGroups(['statistics']);

@@ -1,7 +1,10 @@
 /** A sink writes each record to PostgreSQL or to its dead letters, exactly once. */
+
+import { expect } from 'vitest';
 import { string } from '../../../src/client/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import { startDatabase } from '../database.ts';
+import { MARKER, personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const isMalformed = (n: number) => n % 6 === 4;
@@ -66,6 +69,15 @@ testRow('sink', {
             isMalformed,
           ),
         ];
+      },
+
+      async addPerson(site) {
+        await site.client().producer().send({ topic: 'orders', key: MARKER, value: MARKER });
+        await expect
+          .poll(() => site.client().get('orders-rejected', MARKER, { value: string }))
+          .toBeDefined();
+        ledger.mayLoseItemsAfter(0);
+        return personInLogs(site, ['orders', 'orders-rejected'], MARKER);
       },
 
       // The sink's stored positions stay, as they would if somebody forgot that table.

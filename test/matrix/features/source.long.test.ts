@@ -67,6 +67,14 @@ testRow('source', {
 
       afterRestore: (site) => resyncSource(site.client('cdc'), config),
 
+      async addPerson() {
+        const id = 1_918_273_645;
+        await pool.query(`INSERT INTO stock VALUES (${id}, 0); INSERT INTO payments VALUES (${id})`);
+        const erase = () =>
+          pool.query(`DELETE FROM stock WHERE id = ${id}; DELETE FROM payments WHERE id = ${id}`);
+        return { marker: `${id}`, erase };
+      },
+
       async remove({ admin }) {
         await removeSource(config);
         await admin.deleteTopics(

@@ -1,5 +1,6 @@
 /** Three tenants take turns, within their limits, beside a fourth whose backlog is postponed. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { personInPlainJob } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const TENANTS = 4;
@@ -43,6 +44,8 @@ testRow('tenants', {
     },
 
     check: async () => ledger.atLeastOnce('completed jobs', ledger.finishedItems, (n) => !isThrottled(n)),
+
+    addPerson: (site) => personInPlainJob(site, 'exports', ledger),
 
     remove: ({ admin }) => admin.deleteQueue('exports'),
   }),

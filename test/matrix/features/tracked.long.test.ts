@@ -4,6 +4,7 @@ import { OdradekLive } from '../../../src/client/live/node.ts';
 import { json, text, UnrecoverableError } from '../../../src/client/node.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { type Ledger, listed } from '../ledger.ts';
+import { MARKER, NOT_DUE } from '../people.ts';
 import { testRow } from '../row.ts';
 import { isAbortedBySwitch, type Site } from '../site.ts';
 
@@ -131,6 +132,12 @@ testRow('tracked', {
           deleted.flatMap((status) => status?.id ?? []),
         ),
       ];
+    },
+
+    async addPerson(site) {
+      const reports = site.client().queue('reports');
+      await reports.addFlow({ jobId: 'personal', value: MARKER, children: [{ value: MARKER, ...NOT_DUE }] });
+      return { marker: MARKER, erase: () => reports.cancel('personal') };
     },
 
     remove: ({ admin }) => admin.deleteQueue('reports'),

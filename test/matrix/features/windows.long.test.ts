@@ -2,6 +2,7 @@
 import { json } from '../../../src/client/node.ts';
 import { collect, streams, tumbling, type Windowed } from '../../../src/streams/index.ts';
 import { sameRows } from '../ledger.ts';
+import { personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';
 
@@ -81,6 +82,8 @@ testRow('windows', {
       await site.admin.deleteTopics(OUTPUTS);
       await createOutputs(site);
     },
+
+    addPerson: (site) => personInLogs(site, ['clicks'], 'user-3'),
 
     async remove({ admin }) {
       await admin.resetStreamsGroup('visits');

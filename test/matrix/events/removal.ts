@@ -1,0 +1,50 @@
+/** The application's users are removed while its readers are connected. Later, the users are created again. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'vitest';
+import type { Event } from '../feature.ts';
+import { PASSWORD } from '../site.ts';
+import { SECURITY } from './acls.ts';
+
+/** The promise is 5 s. A node stops listing a session at once, and closes its connection a moment later. */
+const SESSION_END_MS = { listed: 4_000, open: 1_000 };
+/** A reader that still had its session would get new items within this time. */
+const DELIVERY_MS = 1_500;
+const REJECTION = /authentica|credentials|password/i;
+
+export const removal: Event = async (cell) => {
+  const { ledger, feature } = cell;
+  const users = [...new Set(feature.grants.map(({ user }) => user))];
+  const principals = users.map((user) => `User:${user}`);
+  // A super user has no grants to lose, so only the end of its sessions can stop it.
+  const security = { ...SECURITY, superUsers: [...SECURITY.superUsers, ...principals] };
+  const cluster = await cell.startCluster({ config: { security } });
+  const access = { bootstrap: cluster.bootstrap, hasUsers: true };
+  const admin = cluster.client().admin();
+  const sessions = async () =>
+    (await admin.listSessions()).sessions.filter(({ principal }) => principals.includes(principal));
+  for (const user of users) await admin.setPassword(user, PASSWORD);
+  await cell.deploy(access);
+  await cell.stopWriter();
+  await expect.poll(sessions).not.toEqual([]);
+  expect([...ledger.problems]).toEqual([]);
+
+  for (const user of users) await admin.deleteUser(user);
+  await expect.poll(sessions, { timeout: SESSION_END_MS.listed }).toEqual([]);
+  await sleep(SESSION_END_MS.open);
+  const lastItem = Math.max(...ledger.required);
+  cell.dropCredentials();
+  await cell.write(false);
+  await sleep(DELIVERY_MS);
+  expect(
+    ledger.startedItems.filter((n) => n > lastItem),
+    'items that reached a removed user',
+  ).toEqual([]);
+  const missing = await (async () => cell.app.check(cell.operator, Date.now()))().catch((error) => [error]);
+  expect(missing, 'work that is undone without the users').not.toEqual([]);
+
+  for (const user of users) await admin.setPassword(user, PASSWORD);
+  await cell.connect(access);
+  for (const problem of ledger.problems) if (REJECTION.test(problem)) ledger.problems.delete(problem);
+  await cell.startReaders();
+  await cell.write();
+};
