@@ -100,8 +100,8 @@ export class TimePlan {
 
   /**
    * True if timing decides which rows a join finds, because its stream cannot wait for its table. That is harmless only
-   * if each record of one topic reaches both sides at once, in the order that the table goes by.
-   * @param isShuffled True if the table goes by timestamps, because its versions arrive in any order
+   * if each record of one topic reaches both sides at once, in the order that the table is ordered by.
+   * @param isShuffled True if the table is ordered by timestamps, because its versions arrive in any order
    */
   races(join: Node, isShuffled: boolean): boolean {
     const [stream, table] = join.inputs.map((port) => this.#localOf([port]));
