@@ -49,7 +49,7 @@ export class Cell {
     nodes = 1,
     config,
     ...storage
-  }: Pick<ClusterOptions, 'nodes' | 'config' | 'storage'> = {}): Promise<TestCluster> {
+  }: Pick<ClusterOptions, 'nodes' | 'config' | 'dataDir'> = {}): Promise<TestCluster> {
     const security = { ...this.feature.config?.security, ...config?.security };
     const cluster = await startCluster({
       edition: 2027,

@@ -1,19 +1,22 @@
 /** One person's data is deleted, and the application falls idle. No file of the cluster or its standby may keep it. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import type { TestCluster } from '../../../src/testing/index.ts';
+import { scratchDirectory } from '../../scratch.ts';
 import type { Event } from '../feature.ts';
 import { start } from './commands.ts';
 
 /** The simulator checks the exact time. Here, a busy machine may take longer. */
-const OPTIONS = { storage: 'folder', config: { erasureDeadlineMs: 16_000 } } as const;
+const config = { erasureDeadlineMs: 16_000 };
 const SEARCH = { interval: 500 };
 
 export const erasure: Event = async (cell) => {
+  const directory = scratchDirectory('odradek-erasure-');
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const clusters = await Promise.all([
-    cell.startCluster({ ...OPTIONS, nodes: 3 }),
-    cell.startCluster(OPTIONS),
+    cell.startCluster({ config, dataDir: join(directory, 'primary'), nodes: 3 }),
+    cell.startCluster({ config, dataDir: join(directory, 'standby') }),
   ]);
   const [primary, standby] = clusters;
   start([
@@ -37,8 +40,8 @@ export const erasure: Event = async (cell) => {
   );
   await cell.settle();
   await cell.stopReaders();
-  await cell.write();
   await cell.startReaders();
+  await cell.write();
 };
 
 function filesWith({ nodes }: TestCluster, marker: string): string[] {

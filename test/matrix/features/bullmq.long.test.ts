@@ -63,6 +63,8 @@ testRow('bullmq', {
   exceptions: { upgrade: 'The previous release has no claimable jobs.' },
   create(ledger) {
     let announced: number[] = [];
+    /** Events expire within the erasure deadline, so a later listener cannot replay these. */
+    let expired: number[] = [];
     let lastTickMs = 0;
     return {
       startWriter(site) {
@@ -102,7 +104,7 @@ testRow('bullmq', {
           own(new Worker(name, run, { ...options, ...limits }, backend)).on('completed', (job) =>
             ledger.finished(job.name === 'tick' ? `${job.id}` : taskOf(job.data)),
           );
-        const seen: number[] = [];
+        const seen = [...expired];
         announced = seen;
         own(new QueueEvents('mails', { connection: {}, lastEventId: '0-0' }, backend)).on(
           'completed',
@@ -135,6 +137,7 @@ testRow('bullmq', {
       },
 
       async addPerson(site) {
+        expired = [...announced];
         const { options, backend, own } = processOf(site, ledger);
         const job = await own(new Queue('mails', options, backend)).add('send', MARKER, {
           delay: NOT_DUE.delayMs,

@@ -53,6 +53,7 @@ testRow('http', {
     let cursor: string | undefined;
     let received: number[] = [];
     let previous: number | undefined;
+    let sender: string | undefined;
     let wasRestored = false;
     const startOver = () => {
       [cursor, received] = [undefined, []];
@@ -61,6 +62,8 @@ testRow('http', {
       setUp: ({ admin }) => admin.createTopic({ name: 'orders', partitions: 3 }),
 
       startWriter: (site) => async (n) => {
+        // Each user has its own idempotency keys.
+        if (sender !== site.credentials('web')) [sender, previous] = [site.credentials('web'), undefined];
         // The previous response may seem lost to its caller, who sends the request again.
         const retry = previous === undefined ? undefined : await post(site, previous);
         if (retry?.error && !(wasRestored && retry.status === 410))
