@@ -9,6 +9,7 @@ import { SECURITY } from './acls.ts';
 const SESSION_END_MS = { listed: 4_000, open: 1_000 };
 /** A reader that still had its session would get new items within this time. */
 const DELIVERY_MS = 1_500;
+const CHECK_MS = 10_000;
 const REJECTION = /authentica|credentials|password/i;
 
 export const removal: Event = async (cell) => {
@@ -39,10 +40,13 @@ export const removal: Event = async (cell) => {
     ledger.startedItems.filter((n) => n > lastItem),
     'items that reached a removed user',
   ).toEqual([]);
-  const missing = await (async () => cell.app.check(cell.operator, Date.now()))().catch((error) => [error]);
+  const checked = (async () => cell.app.check(cell.operator, Date.now()))().catch((error) => [error]);
+  // A check that needs one of the users may wait for it.
+  const missing = await Promise.race([checked, sleep(CHECK_MS, ['the check waits'])]);
   expect(missing, 'work that is undone without the users').not.toEqual([]);
 
   for (const user of users) await admin.setPassword(user, PASSWORD);
+  await checked;
   await cell.connect(access);
   for (const problem of ledger.problems) if (REJECTION.test(problem)) ledger.problems.delete(problem);
   await cell.startReaders();
