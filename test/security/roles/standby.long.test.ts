@@ -28,11 +28,15 @@ test('a feeder copies roles, administers nothing, and loses its role with the pr
     ODRADEK_SOURCE_PASSWORD: PASSWORD,
   };
   const sides = [`--from=${source.cluster.bootstrap}`, `--bootstrap=${target.cluster.bootstrap}`];
-  const child = spawn('bin/odradek', ['mirror', 'run', '--standby', ...sides], { env, stdio: 'ignore' });
-  onTestFinished(() => void child.kill('SIGKILL'));
-  await eventually(
-    async () => (await target.admin.describeMirrors())[0]?.standby?.recoveryPointSeconds,
-  ).toBeTypeOf('number');
+  const runMirror = async (flags: readonly string[], { cluster }: typeof target) => {
+    const admin = cluster.client({ clientId: 'odradek-cli' }).admin();
+    const child = spawn('bin/odradek', ['mirror', 'run', '--standby', ...flags], { env, stdio: 'ignore' });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    await eventually(
+      async () => (await admin.describeMirrors())[0]?.standby?.recoveryPointSeconds,
+    ).toBeTypeOf('number');
+  };
+  await runMirror(sides, target);
   await revokeRole(source.root.internalCluster(), 'User:former', adder);
   expect(await target.admin.listAcls({ principal: 'User:web' })).toEqual([]);
 
@@ -49,6 +53,16 @@ test('a feeder copies roles, administers nothing, and loses its role with the pr
   expect(await target.as('web').queue('mail').add(1, { jobId: 'a' })).toMatchObject({ duplicate: true });
   expect(await target.admin.listAcls({ principal: 'User:former' })).toEqual([]);
   expect(await target.admin.listAcls({ principal: 'User:mirror', operation: 'read' })).toEqual([]);
-  // The former primary accepts the feeder of the reversed link.
-  await source.grant('mirror', { role: 'standby-target', name: 'default' });
+  // The former primary accepts the feeder of the reversed link. Unlike the CLI, a client would be redirected.
+  const grant = ['acls', 'grant', 'User:mirror', 'standby-target', 'default'];
+  expect(await runBin('odradek', [...grant, `--bootstrap=${source.cluster.bootstrap}`])).toMatchObject({
+    status: 0,
+  });
+  await target.grant('mirror', { role: 'standby-source', name: '*' });
+  await target.grant('former', adder);
+  const back = [`--from=${target.cluster.bootstrap}`, `--bootstrap=${source.cluster.bootstrap}`];
+  expect(await runBin('odradek', ['mirror', 'reverse', ...back])).toMatchObject({ status: 0 });
+  await runMirror(back, source);
+  expect(await runBin('odradek', ['mirror', 'promote', ...back])).toMatchObject({ status: 0 });
+  expect(await source.as('former').queue('mail').add(1, { jobId: 'a' })).toMatchObject({ duplicate: true });
 }, 120_000);
