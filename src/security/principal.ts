@@ -4,7 +4,7 @@
  */
 
 /** What a caller authenticated with. Its sessions end with it. */
-export interface Credential {
+interface Credential {
   /** Such as `password`, `token` or `certificate`. */
   readonly kind: string;
   /** For a password, Kafka's number of its SCRAM mechanism, and its `passwordId`. */

@@ -4,7 +4,7 @@
  */
 
 /** The offsets that began to wait within one `batchMs`. The span starts where the previous one ends. */
-export interface Span {
+interface Span {
   readonly endOffset: number;
   readonly sinceMs: number;
   /** The time at which the span stopped growing, or -1 while it grows. */

@@ -1,6 +1,7 @@
 /** Feeds and promotes a standby with the commands. */
 
 import { spawn } from 'node:child_process';
+import { resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { revokeRole } from '../../../src/client/admin/role-changes.ts';
 import { DescribeHeldCut } from '../../../src/protocol/messages/standby.ts';
@@ -30,7 +31,10 @@ test('a feeder copies roles, administers nothing, and loses its role with the pr
   const sides = [`--from=${source.cluster.bootstrap}`, `--bootstrap=${target.cluster.bootstrap}`];
   const runMirror = async (flags: readonly string[], { cluster }: typeof target) => {
     const admin = cluster.client({ clientId: 'odradek-cli' }).admin();
-    const child = spawn('bin/odradek', ['mirror', 'run', '--standby', ...flags], { env, stdio: 'ignore' });
+    const child = spawn(resolve('bin/odradek'), ['mirror', 'run', '--standby', ...flags], {
+      env,
+      stdio: 'ignore',
+    });
     onTestFinished(() => void child.kill('SIGKILL'));
     await eventually(
       async () => (await admin.describeMirrors())[0]?.standby?.recoveryPointSeconds,

@@ -8,7 +8,7 @@ import type { LogState } from '../log-state.ts';
 import type { Segment } from '../segment.ts';
 
 /** A set of records that only grows from one request to the next. */
-export interface RecordSet {
+interface RecordSet {
   has(record: RecordCursor): boolean;
   /** Returns 0 if a range of offsets has none of the records. The number grows with their count. */
   weigh(fromOffset: number, endOffset: number): number;
