@@ -394,7 +394,12 @@ export const RACES = {
    * credentials or ACLs.
    */
   logins: aPlan(fc.array(quickKill(anyNode), { minLength: 2, maxLength: 4, size: 'max' })).map(
-    (plan): Plan => ({ ...plan, forMs: 20_000, pausesMs: { producers: 500 }, hasLogins: true }),
+    (plan): Plan => ({
+      ...plan,
+      forMs: 20_000,
+      pausesMs: { producers: 500, consoleUser: 1500 },
+      hasLogins: true,
+    }),
   ),
   /** Users are removed while nodes restart, or are cut off from the others but not from their clients. */
   removedUsers: aPlan(

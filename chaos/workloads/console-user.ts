@@ -19,7 +19,7 @@ const TIMEOUT_MS = 3000;
 
 /** Gets a console session from one node, uses it at once on all, and logs out. No node may take it for a wrong password. */
 export const consoleUser: WorkloadKind = {
-  name: 'console user',
+  name: 'consoleUser',
   pausesMs: [1500],
   start: (context) => new ConsoleUser(context),
 };

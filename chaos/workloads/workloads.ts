@@ -66,6 +66,8 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   noEviction,
   claimableJobs,
   addedJobs,
+  consoleUser,
+  removedUsers,
   jobStores,
   jobModelSteps,
   mixedLimits,
@@ -151,10 +153,10 @@ export class Workloads {
   start({ workloadSeed, pausesMs }: WorkloadRates): void {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
-    const ofLogins = sasl ? [intruder, consoleUser] : [];
-    for (const kind of [...WORKLOAD_KINDS, ...ofLogins, removedUsers]) {
-      const { name, start } = kind;
-      const pauseMs = (ofLogins.includes(kind) ? kind.pausesMs[0] : pausesMs[name]) ?? 0;
+    const [intrusionMs] = intruder.pausesMs;
+    const kinds = [...WORKLOAD_KINDS, ...(sasl ? [intruder] : [])];
+    for (const { name, start } of kinds) {
+      const pauseMs = (name === intruder.name ? intrusionMs : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;
       const context: WorkloadContext = {
         world,
