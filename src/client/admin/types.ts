@@ -502,16 +502,21 @@ export type NewAclEntry = Omit<AclEntry, 'pattern' | 'host'> & Partial<Pick<AclE
 
 /** An authenticated connection, or an open HTTP request. */
 export interface SessionListing {
+  /** The node that serves it. */
   readonly nodeId: number;
+  /** For example, `User:alice` or `User@staff:alice`. */
   readonly principal: string;
   /** The SASL mechanism, or `SSL` for a client certificate. */
   readonly mechanism: string;
   /** True if it authenticated with the older of the user's two passwords. */
   readonly hasOldPassword: boolean;
+  /** The id that the client states. It is null for HTTP. */
   readonly clientId: string | null;
+  /** The client's address. */
   readonly address: string;
   /** `websocket`, `kafka` or `http`. */
   readonly protocol: string;
+  /** The time of the first login, in milliseconds since the Unix epoch. */
   readonly startedAtMs: number;
 }
 
