@@ -272,7 +272,7 @@ describe('AlterPartition', () => {
       partitionEpoch,
       newIsrWithEpochs,
     }));
-    const applied = vi.spyOn(MetadataImage.prototype, 'apply');
+    const applied = vi.spyOn(MetadataImage.prototype, 'applyPart');
     const topics = [{ topicId: h.partition().topicId, partitions }];
     await h.call(AlterPartition, { brokerId: 1, brokerEpoch: a.epoch, topics });
     expect(led).toHaveLength(10);
