@@ -49,9 +49,9 @@ export function callPermissionsOf({ role, name, options }: StoredGrant): CallPer
         ...onTopics(['write', 'create', 'read', 'alterConfigs'], [queueTopicNames(queue).status]),
       ]);
     case 'backup':
+    case 'standby-target':
       return [ALTER_CLUSTER, ...onTopics(['read'], [WILDCARD])];
     case 'standby-source':
-    case 'standby-target':
       return [ALTER_CLUSTER];
     default:
       return [];

@@ -1,20 +1,23 @@
-/** What the cuts of a mirror can do to the users and ACLs of a standby. */
+/** What a mirror with the role `standby-target` can do to a standby. */
 
-import { expect, test } from 'vitest';
-import { grantRole } from '../../../src/client/admin/role-changes.ts';
+import { expect, onTestFinished, test } from 'vitest';
+import { grantRole, revokeRole } from '../../../src/client/admin/role-changes.ts';
 import { encodeRecords, type MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { aclKey } from '../../../src/cluster/metadata/sections/acls.ts';
 import { credentialKey } from '../../../src/cluster/metadata/sections/scram-credentials.ts';
+import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
 import { CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { DescribeUserScramCredentials } from '../../../src/protocol/messages/describe-user-scram-credentials.ts';
-import { MirrorHeartbeat } from '../../../src/protocol/messages/mirror.ts';
+import { MirrorHeartbeat, MirrorTopics, PromoteMirror } from '../../../src/protocol/messages/mirror.ts';
 import {
   type CutItem,
   DescribeHeldCut,
   SealStandby,
   StoreStandbyCut,
 } from '../../../src/protocol/messages/standby.ts';
+import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { PATIENCE } from '../../patience.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { PASSWORD, withRoles } from './support.ts';
@@ -78,6 +81,7 @@ async function standby(nodes: 1 | 3 = 1) {
   return {
     ...site,
     lines,
+    epoch,
     requestOf,
     feed: (items: CutItem[], user = 'feeder') =>
       site.as(user).internalCluster().sendAny(StoreStandbyCut, requestOf(items), 0),
@@ -170,4 +174,66 @@ test('a feeder that shares its role is advised to get the same role for itself',
   await site.admin.setPassword('ada', PASSWORD);
   await grantRole(site.root.internalCluster(), 'User:*', feeder);
   await expect(site.feed([], 'ada')).rejects.toThrow('grant User:ada standby-target default');
+});
+
+const { NONE, TOPIC_AUTHORIZATION_FAILED: DENIED } = ERROR_CODE;
+
+async function withCopies(...names: string[]) {
+  const site = await standby();
+  const root = site.root.internalCluster();
+  const topics = names.map((name, index) => ({
+    name,
+    sourceTopicId: `${index + 1}${ZERO_UUID.slice(1)}`,
+    numPartitions: 1,
+    configs: [],
+    lineage: { restoredMs: 0, origins: [] },
+  }));
+  await root.sendAny(MirrorTopics, { mirror, epoch: site.epoch, topics }, 0);
+  await site.admin.createTopic({ name: 'local', partitions: 1 });
+  const target = new RemoteCluster([site.cluster.bootstrap], site.as('feeder').internalCluster().runtime);
+  onTestFinished(() => target.close());
+  await target.refresh();
+  const idOf = (name: string) => target.topics.get(name)?.topicId ?? expect.fail(name);
+  return {
+    ...site,
+    async fetch(topics: string[], waitMs = 0) {
+      const at = topics.map((topic) => ({
+        topic,
+        topicId: idOf(topic),
+        partition: 0,
+        offset: 0,
+        lastEpoch: -1,
+      }));
+      const results = await target.fetch(target.nodeIds[0] ?? -1, at, { waitMs });
+      return results.map((each) => each?.errorCode);
+    },
+    async promote(name: string) {
+      await site.seal();
+      for (const endOffsets of [null, [0]])
+        await root.sendAny(PromoteMirror, { topics: [{ name, topicId: idOf(name), endOffsets }] }, 0);
+    },
+  };
+}
+
+test('a feeder fetches the copies of its own mirror, and nothing else', async () => {
+  const site = await withCopies('a');
+  await expect.poll(() => site.fetch(['a']), PATIENCE).toEqual([NONE]);
+  expect(await site.fetch(['local'])).toEqual([DENIED]);
+  expect((await site.fetch(['a', 'local']))[1]).toBe(DENIED);
+  await site.grant('feeder', { ...feeder, name: 'another' });
+  await revokeRole(site.root.internalCluster(), 'User:feeder', feeder);
+  expect(await site.fetch(['a'])).toEqual([DENIED]);
+});
+
+test('a promotion ends even a waiting fetch of a feeder, which can still compare the schemas', async () => {
+  const site = await withCopies('a', 'b', '_schemas');
+  await expect.poll(() => site.fetch(['a', '_schemas']), PATIENCE).toEqual([NONE, NONE]);
+  const waiting = site.fetch(['a'], 25_000);
+  await site.promote('a');
+  await site.promote('_schemas');
+  await site.root.producer().send({ topic: 'a', value: 'new' });
+  expect(await waiting).toEqual([DENIED]);
+  expect(await site.fetch(['b', '_schemas'])).toEqual([NONE, NONE]);
+  await site.promote('b');
+  expect(await site.fetch(['_schemas'])).toEqual([DENIED]);
 });

@@ -469,8 +469,8 @@ export function denialOf<Request>(
   { access }: Pick<GuardContext, 'access'>,
   request: Complete<Request>,
   from: RequestContext,
+  authorizer: Authorizer | undefined = access.authorizerFor(from),
 ): Revocation | undefined {
-  const authorizer = access.authorizerFor(from);
   if (!authorizer || rules === 'everybody') return undefined;
   const actions: Action[] = [];
   try {

@@ -12,7 +12,7 @@ import type { Complete } from '../../../protocol/schema.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { principalText } from '../../../security/principal.ts';
 import { fetchRejection } from '../../../storage/replication/rejections.ts';
-import { guarded, revocationOf } from '../auth/access-control.ts';
+import { denialOf, guarded } from '../auth/access-control.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
 import { type Handler, isApplication, isAtLeast, type RequestContext } from '../request-context.ts';
@@ -76,7 +76,9 @@ async function read(
   request: Complete<FetchRequest>,
   from: RequestContext,
 ): Promise<FetchResponse | undefined> {
-  const stamp = context.access.stampOf(from);
+  const { access } = context;
+  const stamp = access.stampOf(from);
+  const admitted = context.image();
   const isKnown = (image: MetadataImage): boolean =>
     request.topics.every(({ topicId, topic, partitions }) =>
       partitions.every(({ partition }) => hasPartition(image, topicId, topic, partition)),
@@ -90,7 +92,10 @@ async function read(
   const fetched = await (hasVirtual
     ? fetchWithVirtualTopics(context, requested, reserve)
     : replicas.fetch(requested, reserve));
-  if (revocationOf(Fetch, context, request, from, stamp)) {
+  // A promotion ends the access of a mirror to its copy without changing an ACL.
+  const mayBeRevoked =
+    access.isOutdated(from, stamp) || (admitted !== context.image() && admitted.mirrorTopics.size > 0);
+  if (mayBeRevoked && denialOf(Fetch, context, request, from, access.authorizerIn(Fetch, request, from))) {
     release(context.slabs, fetched);
     return readPermitted(context, { ...request, maxWaitMs: 0 }, from);
   }
