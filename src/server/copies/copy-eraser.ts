@@ -31,6 +31,7 @@ import {
   type Removal,
   rejectedRows,
   removedLetters,
+  withAborted,
 } from './removals.ts';
 
 const CHECKS_PER_RUN = 2;
@@ -201,9 +202,9 @@ export class CopyEraser implements NodeService {
     // Only in a cut does the state of a queue match the copies of its records.
     if (topic.isMirrored && !(cut?.isWhole && cut.topics.has(topic.id))) return undefined;
     const { queueGroup, holdsDeadLetters } = ownConfigOf(topic);
-    if (holdsDeadLetters) return await removedLetters(image(), leaders, topic, log);
+    if (holdsDeadLetters) return await withAborted(log, await removedLetters(image(), leaders, topic, log));
     if (queueGroup === undefined) return isSourceLetters(image(), topic) ? rejectedRows(log) : undefined;
-    return finishedJobs(image, log, this.#groupsOf(topic, queueGroup));
+    return await withAborted(log, finishedJobs(image, log, this.#groupsOf(topic, queueGroup)));
   }
 
   #groupsOf({ id }: TopicImage, queueGroup: string): string[] {

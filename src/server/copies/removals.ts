@@ -79,6 +79,30 @@ export function finishedJobs(
   };
 }
 
+/** Adds the segments with aborted records to a removal. The cleaner drops those from every segment that it examines. */
+export async function withAborted(
+  log: PartitionLog,
+  removal: Removal | undefined,
+): Promise<Removal | undefined> {
+  const { logStartOffset, lastStableOffset } = log;
+  const aborted =
+    logStartOffset < lastStableOffset ? await log.abortedBetween(logStartOffset, lastStableOffset) : [];
+  if (aborted.length === 0) return removal;
+  const { records, endOffset = 0 } = removal ?? {};
+  return {
+    fromOffset: 0,
+    isFinal: () => true,
+    ...removal,
+    endOffset: lastStableOffset,
+    records: {
+      has: (record) => record.offset < endOffset && records?.has(record) === true,
+      weigh: (from, to) =>
+        aborted.filter(({ firstOffset, lastOffset }) => firstOffset < to && lastOffset > from).length +
+        (records && from < endOffset ? records.weigh(from, Math.min(to, endOffset)) : 0),
+    },
+  };
+}
+
 /** True if the queue has finished jobs below `endOffset` that one of the groups has not. */
 export function isKeptForOthers(
   image: MetadataImage,

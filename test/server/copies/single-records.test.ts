@@ -300,3 +300,16 @@ test('a point in time includes the offsets of a final erased batch', () => {
   }).coverTo(3);
   expect(scan.end(new Map()).endOffset).toBe(3);
 });
+
+test('an aborted job behind a waiting one is erased', () =>
+  inCluster({ config: ERASING }, async (scene) => {
+    await queueOf(scene).add('a');
+    const producer = scene.client.producer({ transactionalId: 'aborted' });
+    await producer.begin();
+    await producer.send({ topic: 'jobs', value: MARKER });
+    await queueOf(scene).add('b');
+    await producer.abort();
+    await scene.machine.sleep(DEADLINE_MS);
+    expect([filesWithMarker(scene.cluster), overdueIn(scene.world)]).toEqual([[], '[]']);
+    expect(await runAll(scene)).toEqual(['a', 'b']);
+  }));
