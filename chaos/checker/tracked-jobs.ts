@@ -35,6 +35,8 @@ export interface JobHistory {
   isResent?: boolean;
   /** True if the transaction that added it was aborted on purpose. */
   isAborted?: boolean;
+  /** True if a client may have cancelled it under an erasure deadline, which then removes its status. */
+  mayBeErased?: boolean;
 }
 
 /** Returns the rule that a job breaks, and a description. */
@@ -73,7 +75,7 @@ function checkStatus(job: JobHistory): string | undefined {
   if (job.sharesId)
     return added?.duplicate === false && succeededAt === undefined && !isDeadLetter ? 'was lost' : undefined;
   if (job.isAborted && status) return 'exists although its transaction was aborted';
-  if (!status) return added || job.starts.length > 0 ? 'has no status' : undefined;
+  if (!status) return (added || job.starts.length > 0) && !job.mayBeErased ? 'has no status' : undefined;
   // `cancel` also returns true if it stops the remaining children of a failed flow, whose root stays failed.
   const isFailedFlow = status.state === 'failed' && job.children.some((child) => child.isDeadLetter);
   const other = finalStates.find(

@@ -106,6 +106,10 @@ export const QUEUES = {
   queueNetwork: withAnyQueue(badNetwork),
   /** Like `queueFailovers`, with tracked jobs, cancellations and flows. */
   trackedJobs: busy('trackedJobs'),
+  /** Like `trackedJobs`, while the owner withdraws stray tickets for an erasure deadline. */
+  trackedErasure: failovers.map(
+    (plan): Plan => ({ ...plan, pausesMs: { trackedJobs: 250, erasure: 2_000 } }),
+  ),
   /** The commands of tracked jobs are duplicated, reordered, interrupted or late. */
   trackedJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { trackedJobs: 250 } })),
   /** Like `queueFailovers`, with random calls of the whole job API that are compared with a reference. */

@@ -43,6 +43,11 @@ export const trackedJobs: WorkloadKind = {
   start: (context) => new TrackedJobs(context),
 };
 
+function allowErasure(job: JobHistory): void {
+  job.mayBeErased = true;
+  for (const child of job.children) allowErasure(child);
+}
+
 class TrackedJobs implements Workload {
   readonly killable: readonly { crash(): void }[];
   readonly #context: WorkloadContext;
@@ -191,6 +196,7 @@ class TrackedJobs implements Workload {
     const { random } = this.#context;
     await this.#machine.sleep(random.exponential(2 * JOB_MS));
     if (random.chance(0.25)) {
+      if (this.#context.cluster.nodes.some(({ node }) => node?.erasure)) allowErasure(job);
       if (!(await this.#queue.cancel(id))) return;
       job.finalStates.push('cancelled');
       this.#trace(`cancelled ${job.name}`);

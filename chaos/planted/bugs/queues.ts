@@ -162,4 +162,13 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     scenario: 'queueErasure',
     seedsMax: 20,
   },
+  {
+    name: 'single records: the current ticket counts as stray',
+    row: 'an unfinished job needs its ticket',
+    file: 'src/queues/jobs/job-table.ts',
+    replace: "if (job.state !== 'failed') return job.isFinished;",
+    by: "if (job.state !== 'failed') return true;",
+    scenario: 'trackedErasure',
+    seedsMax: 20,
+  },
 ];

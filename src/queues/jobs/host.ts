@@ -18,7 +18,10 @@ export interface JobPorts extends RelayHost, FollowerHost {
   readonly disk: Disk;
   readonly erasure: Erasure | undefined;
   readonly stateWriter: OwnerWriter;
-  readonly leaders: Pick<LeaderClient, 'produce' | 'retry' | 'lookupKeys' | 'fetch'>;
+  readonly leaders: Pick<
+    LeaderClient,
+    'produce' | 'retry' | 'lookupKeys' | 'fetch' | 'listOffset' | 'leaderOf'
+  >;
   /** False if this broker's session may have expired, so that another node may lead the partition. */
   hasLease(): boolean;
   /** Resolves once this node's image has every change that the controller had made before the call. */

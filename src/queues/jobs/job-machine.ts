@@ -34,6 +34,8 @@ export interface CascadeRules {
 export interface JobRules extends CascadeRules {
   /** The start of the status topic's id. */
   readonly incarnation: string;
+  /** True if the status topic has had the job of every ticket in `topic` with this incarnation. */
+  hasIssued(incarnation: string, topic: string): boolean;
   /** True once the cluster has the feature level of job records. */
   hasRecords(): boolean;
   /** The job time. */
@@ -165,11 +167,6 @@ export class JobMachine {
   /** Has a ticket removed from its topic. A consumer that takes it first is told to skip it. */
   withdraw({ queue, topic, token, turn, partition, offset }: TicketPlace): void {
     this.#withdrawn.push({ queue, topic, token, turn, partition, offset });
-  }
-
-  /** Repeats the withdrawal of a cancelled job's ticket, which a failover may have prevented. */
-  withdrawAgain({ queue, topic, token, turn, partition, offset }: TicketPlace): void {
-    this.#withdrawn.push({ queue, topic, token, turn, partition, offset, isOld: offset >= 0 });
   }
 
   /** Has the share partition turn the ticket of a failed job into the dead letter, as its worker should have. */

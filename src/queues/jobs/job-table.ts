@@ -5,6 +5,7 @@
  * must discard the table if that fails.
  */
 
+import type { Tracking } from '../../protocol/job-tracking.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
@@ -19,7 +20,7 @@ import { isAdding } from './command-checks.ts';
 import { type Effects, JobMachine, type JobRules } from './job-machine.ts';
 import { RecentMap } from './store/recent-map.ts';
 import { TicketCommands } from './ticket-commands.ts';
-import type { Ticket, TrackedJob } from './tracked-job.ts';
+import type { Ticket, TicketPlace, TrackedJob } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 import { APPLIED } from './verdicts.ts';
 
@@ -30,6 +31,8 @@ export class JobTable {
   readonly #clients: ClientCommands;
   /** True if the last search of `renewStaleTickets` found an old ticket that must stay. */
   hasOverdueTickets = false;
+  /** True if `StrayTickets` has long failed to clear a partition. */
+  hasOverdueStrays = false;
   readonly #tickets: TicketCommands;
   /** The responses to recent requests that the store does not recognize, for their retries and late copies. */
   readonly #responses: RecentMap<JobResult>;
@@ -174,14 +177,28 @@ export class JobTable {
     this.#machine.step(() => this.#machine.save(job));
   }
 
-  /** Replaces a ticket that has content from before an update, unless later jobs of its key would overtake the new one. Only then does it return false. */
+  /** Replaces a ticket that has content from before an update, unless a worker may have it, or later jobs of its key would overtake the new one. Only then does it return false. */
   renewTicket(job: TrackedJob): boolean {
     const machine = this.#machine;
-    if (!job.isUpdated || !machine.hasTicket(job) || job.unsent || job.isLeaseOpen) return true;
+    if (!job.isUpdated || !machine.hasTicket(job) || job.unsent) return true;
+    if (job.isLeaseOpen || job.state === 'running') return false;
     const isAside = job.offset < 0 && (job.dueAt ?? 0) > this.#rules.nowMs();
     const isQueued = job.offset >= 0 && this.#rules.configOf(job.queue).orderBy !== 'key';
     if (isAside || isQueued) machine.step(() => machine.reissue(job));
     return isQueued || job.offset < 0;
+  }
+
+  /**
+   * True if a worker would skip a ticket, now and at any later time. That excludes a second copy of the current ticket,
+   * which can take its place while the job has no position, and a redriven dead letter, which reopens its job.
+   */
+  isStray(id: string, { token, turn, incarnation, wasDead }: Tracking, place: TicketPlace): boolean {
+    const job = this.store.byToken(token) ?? this.store.removed(token);
+    if (!job) return !wasDead && this.#rules.hasIssued(incarnation, place.topic);
+    if (job.id !== id || job.queue !== place.queue) return false;
+    if (turn !== job.turn) return turn < job.turn;
+    if (job.state !== 'failed') return job.isFinished;
+    return !wasDead && !job.isDead && (job.partition !== place.partition || job.offset !== place.offset);
   }
 
   /**
@@ -198,9 +215,7 @@ export class JobTable {
         if (finishedMs >= beforeMs && !(erases && finishedMs < erasedBeforeMs)) return [END];
         if (store.isNeeded({ token: entry.value })) return undefined;
         store.beginGroup();
-        const job = store.jobOf(entry);
-        if (erases && job.state === 'cancelled' && job.turn > 0) this.#machine.withdrawAgain(job);
-        store.remove(job);
+        store.remove(store.jobOf(entry));
         count++;
         return undefined;
       });

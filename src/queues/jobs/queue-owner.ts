@@ -25,6 +25,7 @@ import { renewStaleTickets } from './stale-tickets.ts';
 import { StatusWriter } from './status-writer.ts';
 import type { JobStore } from './store/job-store.ts';
 import type { StatusReplica } from './store/status-replica.ts';
+import { StrayTickets } from './stray-tickets.ts';
 import { TurnGate } from './turn-gate.ts';
 import { BUSY } from './verdicts.ts';
 
@@ -62,6 +63,7 @@ export class QueueOwner {
   #tickOffset = 0;
   #hasNextSlice = false;
   #staleTickets: Iterator<undefined> | undefined;
+  #strayTickets: StrayTickets | undefined;
 
   constructor(host: JobHost, partition: Partition, replica: StatusReplica) {
     this.replica = replica;
@@ -242,6 +244,9 @@ export class QueueOwner {
     if (erasure && this.catchUp.isCurrent && !hasChangesLeft && !this.#jobs.hasCascade) {
       this.#staleTickets ??= renewStaleTickets(tracked, rules.nowMs, erasure);
       this.#staleTickets.next();
+      this.#strayTickets ??= new StrayTickets(this.#host, erasure, this, this.#relay);
+      this.#strayTickets.tick();
+      tracked.hasOverdueStrays = this.#strayTickets.isOverdue;
     }
     void writer.flush(writer.hasUnconfirmed);
     this.replica.maintain();

@@ -30,7 +30,6 @@ import { StoreClosedError } from '../../storage/trees/page-file.ts';
 import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';
-import { isStillQueued } from './stale-tickets.ts';
 import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 
@@ -62,7 +61,7 @@ export interface RelayHost {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter: Meter;
-  readonly leaders: Pick<LeaderClient, 'produce' | 'retry' | 'fetch'>;
+  readonly leaders: Pick<LeaderClient, 'produce' | 'retry'>;
   readonly crash: (error: Error) => never;
   image(): MetadataImage;
   sendDiscard(leaderId: number, request: RequestOf<typeof DiscardShareRecords>): Promise<unknown>;
@@ -176,10 +175,7 @@ export class Relay {
     const withdrawn = [...writes.values(), ...backoffs.values()].map(
       async ({ topic, partition, items: all }) => {
         if (!topic.config.delay) {
-          const valid: TicketPlace[] = [];
-          for (const place of all)
-            if (!place.isOld || (await isStillQueued(this.#host, topic, place))) valid.push(place);
-          const offsets = [...new Set(valid.map(({ offset }) => offset))].sort((a, b) => a - b);
+          const offsets = [...new Set(all.map(({ offset }) => offset))].sort((a, b) => a - b);
           const ranges = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }));
           const { queue: groupId, onlyBackoff = false } = all[0] as TicketPlace;
           const request = { groupId, topic: topic.name, partition, onlyBackoff };

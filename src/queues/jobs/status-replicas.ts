@@ -16,7 +16,9 @@ const BULK = { bytes: 2 ** 20, ticks: 40 };
 /** The stores whose erasure may read pages in one tick. */
 const ERASING_MAX = 4;
 const UNRENEWED =
-  "the record of an updated job has its old value, and cannot move because of orderBy: 'key'; run or cancel the job";
+  "the record of an updated job has its old value, and cannot move because the job is running or has orderBy: 'key'; finish or cancel the job";
+const UNWITHDRAWN =
+  'records of cancelled or replaced jobs may remain; check that its partitions have leaders, or run a worker';
 const UNERASED =
   'its file still has removed jobs; check the log for failed checkpoints, or raise erasureDeadlineMs';
 
@@ -44,6 +46,7 @@ export class StatusReplicas {
       this.#open.flatMap(({ isErasureOverdue, hasOverdueTickets, jobs }) => [
         ...(isErasureOverdue ? [{ what: `job store ${jobs.queue}`, reason: UNERASED }] : []),
         ...(hasOverdueTickets ? [{ what: `queue ${jobs.queue}`, reason: UNRENEWED }] : []),
+        ...(jobs.tracked.hasOverdueStrays ? [{ what: `queue ${jobs.queue}`, reason: UNWITHDRAWN }] : []),
       ]),
     );
   }

@@ -31,8 +31,6 @@ export type TicketPlace = Readonly<
   Pick<TrackedJob, 'queue' | 'topic' | 'token' | 'turn' | 'partition' | 'offset'> & {
     /** True if the ticket stays, and only its backoff is withdrawn. */
     onlyBackoff?: boolean;
-    /** True if the position is so old that another record may have it, for example after a restore. */
-    isOld?: boolean;
     /** If set, the ticket becomes a dead letter. */
     failure?: Failure;
   }

@@ -17,6 +17,7 @@ test('long jobs run once through failovers and connection resets', { timeout: TI
 
 test('an erasure deadline loses no unfinished job', { timeout: TIMEOUT_MS }, async () => {
   await simulate('queues', ['--scenario', 'queueErasure', '--seeds', '2']);
+  await simulate('queues', ['--scenario', 'trackedErasure', '--seeds', '1']);
 });
 
 test('tracked jobs keep their statuses while nodes and workers crash', { timeout: TIMEOUT_MS }, async () => {

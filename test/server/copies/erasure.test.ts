@@ -209,18 +209,12 @@ test('the record of a cancelled job is erased although its owner failed to withd
 test('a job at the former offset of a cancelled one stays', async () => {
   const t = await simulatedQueue(1, { partitions: 1 }, ERASING);
   await t.run(t.queue.add(MARKER, { jobId: 'a' }));
-  await t.run(t.queue.add('kept'));
   await t.wait(500);
   await t.run(t.queue.cancel('a'));
-  const { withdraw } = Relay.prototype;
-  using reused = vi.spyOn(Relay.prototype, 'withdraw').mockImplementation(function (this: Relay, places) {
-    return withdraw.call(
-      this,
-      places.flatMap((place) => [0, 1].map((offset) => ({ ...place, offset }))),
-    );
-  });
+  await t.run(t.client.admin().deleteTopics([t.queue.name]));
+  await t.run(t.queue.add('kept'));
   await t.wait(DEADLINE_MS / 2);
   const { completed } = t.work();
   await t.wait(3_000);
-  expect([reused.mock.calls.length, completed]).toEqual([1, ['kept#1']]);
+  expect(completed).toEqual(['kept#1']);
 });

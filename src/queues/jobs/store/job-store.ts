@@ -17,6 +17,7 @@ import { execute } from '../claims/tracked-commands.ts';
 import { mayReopen, whyForbidden } from '../command-checks.ts';
 import type { JobHost } from '../host.ts';
 import { Inbox } from '../inbox.ts';
+import { hasIssued, incarnationOf } from '../incarnations.ts';
 import type { CascadeRules, JobEvent, JobRules } from '../job-machine.ts';
 import { JobTable } from '../job-table.ts';
 import { JOB_METRICS } from '../metrics.ts';
@@ -60,7 +61,8 @@ export class JobStore {
     };
     this.rules = {
       ...cascades,
-      incarnation: topic.id.slice(0, 8),
+      incarnation: incarnationOf(topic.id),
+      hasIssued: (incarnation, target) => hasIssued(image(), topic.id, incarnation, target),
       hasRecords: () => image().featureLevel >= FEATURE_LEVEL.jobRecords,
       nowMs,
       monotonicMs,
