@@ -196,7 +196,11 @@ async function writeCommonJs(path, module, outdir, prelude) {
       define: { 'import.meta.dirname': '__dirname' },
     },
   );
-  write(join(outdir, 'cjs', relative(outdir, path).replace(/\.js$/, '.cjs')), code);
+  // Production code loads the other form, so this one can do without local names. Top-level and public names stay.
+  // The name of a class that refers to itself is local too, and users' snapshots contain those of values.
+  const minifyIdentifiers = !VALUE_CLASSES.some((name) => code.includes(`class _${name}`));
+  const short = await transform(code, { ...COMPACT, minifyIdentifiers });
+  write(join(outdir, 'cjs', relative(outdir, path).replace(/\.js$/, '.cjs')), short.code);
 }
 
 function write(file, text) {
