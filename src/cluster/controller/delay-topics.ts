@@ -45,6 +45,7 @@ export function checkDelayConfigs(changes: readonly Config[], existing?: TopicIm
     return change ? (change.value ?? undefined) : existing?.configs.get(name);
   };
   const invalid = (message: string) => new KafkaError('INVALID_CONFIG', message);
+  if (!existing && !get('delay.targets')) return;
   const { delay } = topicConfigOf({ get });
   if (existing && Boolean(topicConfigOf(existing.configs).delay) !== Boolean(delay))
     throw invalid('delay.targets cannot be added to or removed from an existing topic; create a new topic');

@@ -30,6 +30,7 @@ export function checkStatusConfigs(changes: readonly Config[], existing?: TopicI
     return change ? (change.value ?? undefined) : existing?.configs.get(name);
   };
   const invalid = (message: string) => new KafkaError('INVALID_CONFIG', message);
+  if (!existing && !get('job.targets')) return;
   const { jobs, delay, queueGroup } = topicConfigOf({ get });
   if (existing && Boolean(topicConfigOf(existing.configs).jobs) !== Boolean(jobs))
     throw invalid('job.targets cannot be added to or removed from an existing topic; create a new topic');
