@@ -101,7 +101,7 @@ test(
       await link.force();
       expect(await runAll(scene.target)).toEqual(['kept']);
     },
-    { source: ERASING },
+    { source: ERASING, target: ERASING },
   ),
 );
 
@@ -112,7 +112,7 @@ test('a cancelled job does not run after a restore', async () => {
     await scene.backup();
     return scene.store;
   });
-  await inCluster({ store }, async (scene) => {
+  await inCluster({ store, config: ERASING }, async (scene) => {
     await scene.restore({ replicationFactor: 1 });
     await queueOf(scene).resume();
     expect(await runAll(scene)).toEqual(['kept']);

@@ -62,7 +62,11 @@ export class JobStore {
     this.rules = {
       ...cascades,
       incarnation: incarnationOf(topic.id),
-      hasIssued: (incarnation, target) => hasIssued(image(), topic.id, incarnation, target),
+      // Only a deadline removes statuses early. Without one, a promotion has more likely lost the status.
+      hasIssued: (incarnation, target) =>
+        host.erasure
+          ? hasIssued(image(), topic.id, incarnation, target)
+          : incarnation === incarnationOf(topic.id),
       hasRecords: () => image().featureLevel >= FEATURE_LEVEL.jobRecords,
       nowMs,
       monotonicMs,
