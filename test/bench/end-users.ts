@@ -83,7 +83,7 @@ function printTables({ baseline, disturbed, nodes, misbehaviours, errors }: Soak
         peakBytes === undefined ? 'exited' : figureText(peakBytes / 1e6),
         figureText(log.length / 1e3),
         frequentLines(log),
-        frequentLines(log, 'User:user-'),
+        frequentLines(log, 'User@oauth:user-'),
       ]),
     ),
     markdownTable(

@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { encodeEpochs } from '../../src/storage/log/checkpoint-format.ts';
 import { readIndexTrailer, SegmentIndex } from '../../src/storage/log/segment-index.ts';
@@ -50,6 +50,8 @@ beforeAll(async () => {
   const basePort = await freeBasePort(1);
   clusterOptions = ['--dir', dir, '--base-port', String(basePort), '--nodes', '1'];
   bootstrap = ['--bootstrap', `ws://127.0.0.1:${basePort + 1}`];
+  // The tests read the whole history of the metadata, which a deadline would replace with a snapshot.
+  vi.stubEnv('ODRADEK_ERASURE_DEADLINE_MS', '0');
   await ok(runBin('cluster', ['up', ...clusterOptions]));
   await ok(odradek('topics create t --config segment.bytes=1048576'));
   await ok(odradek('topics create other --partitions 2'));

@@ -31,7 +31,9 @@ import {
 
 /** The APIs whose responses have bytes that never come from a topic. Any other such API must be shown to return records. */
 const WITHOUT_RECORDS = [
+  'CreateConsoleSession',
   'DescribeGroups',
+  'DescribeUser',
   'JoinGroup',
   'ReadBackupMetadata',
   'ReadStandbyCut',

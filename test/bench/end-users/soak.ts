@@ -99,7 +99,7 @@ async function startNodes(secret: string): Promise<LocalCluster> {
   Object.assign(process.env, {
     NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB}`,
     ODRADEK_SECURITY_ACLS: 'true',
-    ODRADEK_SECURITY_SUPER_USERS: 'User:backend',
+    ODRADEK_SECURITY_SUPER_USERS: 'User@oauth:backend',
     ODRADEK_SECURITY_CLUSTER_SECRET: randomBytes(32).toString('hex'),
     ODRADEK_SECURITY_OAUTH_BEARER_SECRET: secret,
     ODRADEK_SECURITY_OAUTH_BEARER_EXPECTED_AUDIENCE: 'odradek',
