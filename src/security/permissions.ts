@@ -143,6 +143,15 @@ interface Identities {
   readonly formerGrantees: readonly string[];
 }
 
+/** Returns the read access that all users of the sender's issuer have. It depends on nothing that a token says. */
+function publicAccess({ principal, host }: Sender, covering: readonly Grants[]): number {
+  let allowed = 0;
+  for (const grants of covering)
+    for (const each of [host, WILDCARD])
+      allowed |= grants.get(granteeOf(`${principal.type}:${WILDCARD}`, each))?.allowed ?? 0;
+  return allowed & (1 << OPERATION.read);
+}
+
 export class Permissions {
   readonly #options: PermissionOptions;
   readonly #superUsers: ReadonlySet<string>;
@@ -229,7 +238,8 @@ export class Permissions {
     }
     if ((denied & denying(operation)) !== 0) return NO_KEYS;
     const wanted = allowing(operation);
-    if ((allowed & wanted) !== 0 && !isEndUser) return undefined;
+    if (isEndUser) allowed = resource === 'topic' ? publicAccess(sender, covering) : 0;
+    if ((allowed & wanted) !== 0) return undefined;
     const keyGrantees = sharesKeysOfUsers(sender.principal)
       ? grantees
       : grantees.slice(0, -GRANTEES_OF_EVERYBODY);

@@ -12,6 +12,7 @@ export interface Grantee {
   readonly host: string;
   readonly isDenial: boolean;
   readonly hasKeyPattern: boolean;
+  readonly readsTopic: boolean;
 }
 
 const IPV4 = /^((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.){4}$/;
@@ -19,7 +20,7 @@ const isAddress = (host: string): boolean => IPV4.test(`${host}.`) || URL.canPar
 
 /** Returns why an ACL has no effect on the callers that it seems to name, with the remedy. */
 export function unmatchedReason(
-  { principal, host, isDenial, hasKeyPattern }: Grantee,
+  { principal, host, isDenial, hasKeyPattern, readsTopic }: Grantee,
   issuers: Issuers,
 ): string | undefined {
   if (host !== WILDCARD && !isAddress(canonicalAddress(host)))
@@ -36,8 +37,8 @@ export function unmatchedReason(
       return `security.issuers.${issuerName}.groupsClaimName is not set`;
     if (name === WILDCARD) return `groups have no wildcard; write User@${issuerName}:*`;
   }
-  if (issuer?.endUsersOnly && !isDenial && !hasKeyPattern)
-    return `the issuer ${issuerName} has endUsersOnly, so only grants with a key pattern apply`;
+  if (issuer?.endUsersOnly && !isDenial && !hasKeyPattern && !(readsTopic && name === WILDCARD))
+    return `the issuer ${issuerName} has endUsersOnly, so only grants with a key pattern apply, and read on a topic for User@${issuerName}:*`;
   const hasOnlyNamedIssuers =
     issuers.length > 0 && issuers.every((each) => (each.name ?? DEFAULT_ISSUER) !== DEFAULT_ISSUER);
   return principal === 'User:*' && hasKeyPattern && hasOnlyNamedIssuers
@@ -50,5 +51,8 @@ export function superUserProblem(principal: string, issuers: Issuers): string | 
   if (principal.endsWith(`:${WILDCARD}`)) return 'name a user or a group';
   // The name must be in the config before the node adopts the edition.
   const known = [...issuers, { name: DEFAULT_ISSUER }];
-  return unmatchedReason({ principal, host: WILDCARD, isDenial: false, hasKeyPattern: false }, known);
+  return unmatchedReason(
+    { principal, host: WILDCARD, isDenial: false, hasKeyPattern: false, readsTopic: false },
+    known,
+  );
 }

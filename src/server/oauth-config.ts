@@ -73,7 +73,7 @@ const issuer = oauthBearer.extend({
     .boolean()
     .default(false)
     .describe(
-      'Limits the users of this issuer to grants with a key pattern, whatever their tokens say. They are never super users. Requires `security.acls`.',
+      'Limits the users of this issuer to grants with a key pattern and to topics that `User@NAME:*` may read, whatever their tokens say. They are never super users. Requires `security.acls`.',
     ),
 });
 

@@ -91,6 +91,20 @@ test('an issuer of end users gets nothing but key patterns', async () => {
   expect(await write(token)).toBe(200);
 });
 
+test('end users read a whole topic only if all users of their issuer may', async () => {
+  const { cluster, admin, write, messages } = await start();
+  const token = sign('customers', 'ann', ['operators']);
+  const headers = { authorization: `Bearer ${await token}` };
+  const read = async () => (await fetch(`${originOf(cluster)}/v1/topics/t/records`, { headers })).status;
+  const reader = (principal: string) => ({ ...WRITE, operation: 'read', principal }) as const;
+  await admin.createAcls([reader('User@customers:*')]);
+  expect([await read(), await write(token)]).toEqual([200, 403]);
+  expect(messages()).not.toContain('A new ACL does not match the callers that it names');
+  await admin.deleteAcls(reader('User@customers:*'));
+  await admin.createAcls(['User:*', 'User@customers:ann', 'Group@customers:operators'].map(reader));
+  expect(await read()).toBe(403);
+});
+
 test('groups are allowed and denied', async () => {
   const { admin, write } = await start();
   await admin.createAcls([
@@ -279,7 +293,8 @@ test.each([
 ])('an ACL of %s at %s: %s', (principal, host, expected) => {
   const known = [{ name: 'plain' }, { name: 'staff', groupsClaimName: 'groups' }];
   expect(
-    unmatchedReason({ principal, host, isDenial: true, hasKeyPattern: false }, known) ?? 'matches',
+    unmatchedReason({ principal, host, isDenial: true, hasKeyPattern: false, readsTopic: false }, known) ??
+      'matches',
   ).toContain(expected);
 });
 

@@ -94,15 +94,13 @@ export async function revokePassword(calls: AdminCalls, user: string, which: 'ol
 }
 
 /** Returns a warning for each principal and reason for which some of the entries have no effect. */
-export async function unmatchedAcls(
-  cluster: Cluster,
-  entries: readonly Pick<NewAclEntry, 'principal' | 'host' | 'permission' | 'keys'>[],
-): Promise<string[]> {
-  const all = entries.map(({ principal, host = '*', permission, keys }) => ({
+export async function unmatchedAcls(cluster: Cluster, entries: readonly NewAclEntry[]): Promise<string[]> {
+  const all = entries.map(({ principal, host = '*', permission, keys, operation, resource }) => ({
     principal,
     host,
     isDenial: permission === 'deny',
     hasKeyPattern: Boolean(keys),
+    readsTopic: operation === 'read' && resource === 'topic',
   }));
   const left = [...new Map(all.map((acl) => [JSON.stringify(acl), acl])).values()];
   const warnings = new Set<string>();

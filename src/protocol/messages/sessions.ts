@@ -91,7 +91,13 @@ export const CheckAcls = api({
   access: VIEWER,
   request: struct({
     acls: array(
-      struct({ principal: string(), host: string(), isDenial: bool(), hasKeyPattern: bool() }),
+      struct({
+        principal: string(),
+        host: string(),
+        isDenial: bool(),
+        hasKeyPattern: bool(),
+        readsTopic: bool(),
+      }),
       CHECKED_ACLS_MAX,
     ),
   }),

@@ -1,4 +1,4 @@
-import { PERMISSION } from '../../../protocol/access.ts';
+import { OPERATION, PERMISSION, RESOURCE } from '../../../protocol/access.ts';
 import { AlterRole } from '../../../protocol/messages/alter-role.ts';
 import { CreateAcls, type CreateAclsResponse } from '../../../protocol/messages/create-acls.ts';
 import { unmatchedReason } from '../../../security/unmatched-acls.ts';
@@ -16,12 +16,14 @@ export const createAcls = requiringAcls(
     async (context, request, from) => {
       const response = (await forwarded.handler(context, request, from)) as CreateAclsResponse;
       if (isPeer(from)) return response;
-      const unmatched = request.creations.flatMap(({ principal, host, permissionType, keyPattern }, at) => {
+      const unmatched = request.creations.flatMap((creation, at) => {
+        const { principal, host, permissionType, keyPattern, operation, resourceType } = creation;
         const acl = {
           principal,
           host,
           isDenial: permissionType === PERMISSION.deny,
           hasKeyPattern: Boolean(keyPattern),
+          readsTopic: operation === OPERATION.read && resourceType === RESOURCE.topic,
         };
         const reason =
           response.results[at]?.errorCode === 0 && unmatchedReason(acl, context.authenticator.issuers);
