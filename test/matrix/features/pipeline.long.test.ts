@@ -136,6 +136,7 @@ testRow('pipeline', {
     };
     let page: Table<unknown>[];
     let isRestored = false;
+    let stopReleased: () => Promise<unknown>;
     // A replay need not repeat a row that has existed only for a while, so a sink may get no tombstone for it.
     const rebuildSinks = async () => {
       await pool.query('TRUNCATE totals, large');
@@ -160,7 +161,8 @@ testRow('pipeline', {
         site.run('the application', app.run(), () => app.close());
         const released = streams(site.client('released'), { applicationId: 'released', views: false });
         defineReleasedTotals(released);
-        site.run('the application without views', released.run(), () => released.close());
+        stopReleased = () => released.close();
+        site.run('the application without views', released.run(), stopReleased);
         for (const view of Object.keys(IN_SINKS)) {
           const running = await sink(site.client('sink'), {
             kind: 'postgres',
@@ -208,10 +210,19 @@ testRow('pipeline', {
         await createViews(site);
       },
 
-      async addPerson() {
+      async addPerson(site) {
         await pool.query(`INSERT INTO orders VALUES (-100, '${MARKER}', 900)`);
         await expect.poll(() => rows('SELECT id FROM large WHERE id = -100')).toHaveLength(1);
-        return { marker: MARKER, erase: () => pool.query('DELETE FROM orders WHERE id = -100') };
+        const total = async () => (await site.client().get('plain', `${MARKER}/total`))?.value ?? null;
+        await expect.poll(total).not.toBeNull();
+        const erase = async () => {
+          await pool.query('DELETE FROM orders WHERE id = -100');
+          await expect.poll(total).toBeNull();
+          // Without the option `views`, the key of an empty group stays until a reset.
+          await stopReleased();
+          await site.admin.resetStreamsGroup('released');
+        };
+        return { marker: MARKER, erase };
       },
 
       async remove(site) {
