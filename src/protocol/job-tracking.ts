@@ -71,7 +71,7 @@ export function contentIn([key, value, ...headers]: readonly RecordHeader[]): Jo
 export interface Tracking {
   /** The queue whose status topic tracks the job. In a flow, that is the queue of the root. */
   readonly owner: string;
-  /** The start of that topic's id. A topic with another id has never seen the job, unless it continues that topic. */
+  /** The start of that topic's id. A topic with another id has never seen the job. */
   readonly incarnation: string;
   /** Numbers the tickets of a job. It is 0 below the feature level of job records. */
   readonly turn: number;

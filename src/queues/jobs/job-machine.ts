@@ -34,8 +34,6 @@ export interface CascadeRules {
 export interface JobRules extends CascadeRules {
   /** The start of the status topic's id. */
   readonly incarnation: string;
-  /** True if the status topic has had the job of every ticket in `topic` with this incarnation. */
-  hasIssued(incarnation: string, topic: string): boolean;
   /** True once the cluster has the feature level of job records. */
   hasRecords(): boolean;
   /** The job time. */

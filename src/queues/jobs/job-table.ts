@@ -194,7 +194,7 @@ export class JobTable {
    */
   isStray(id: string, { token, turn, incarnation, wasDead }: Tracking, place: TicketPlace): boolean {
     const job = this.store.byToken(token) ?? this.store.removed(token);
-    if (!job) return !wasDead && this.#rules.hasIssued(incarnation, place.topic);
+    if (!job) return !wasDead && incarnation === this.#rules.incarnation;
     if (job.id !== id || job.queue !== place.queue) return false;
     if (turn !== job.turn) return turn < job.turn;
     if (job.state !== 'failed') return job.isFinished;

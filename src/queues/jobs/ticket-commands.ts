@@ -273,8 +273,7 @@ export class TicketCommands {
     const isRedriven = tracking?.wasDead === true && !command.isRenewal;
     if (known && !(isRedriven && known.state === 'failed' && known.turn === tracking.turn)) return IGNORED;
     // If the status topic was deleted, dropping the ticket would lose the job.
-    if (!isRedriven)
-      return tracking && this.#rules.hasIssued(tracking.incarnation, topic) ? CANCELLED : UNTRACKED;
+    if (!isRedriven) return tracking?.incarnation === this.#rules.incarnation ? CANCELLED : UNTRACKED;
     const job = stored ?? new TrackedJob(id, token, queue, topic, machine.nowMs);
     if (!stored) {
       job.turn = tracking.turn;

@@ -164,7 +164,6 @@ export class TableWorld {
   #newTable(): JobTable {
     return new JobTable(newTrees(), {
       incarnation: 'i',
-      hasIssued: (incarnation) => incarnation === 'i',
       sliceJobs: 1,
       hasCascades: () => this.hasRecords,
       hasRecords: () => this.hasRecords,

@@ -4,7 +4,6 @@ import { expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
 import { Placements } from '../../../src/queues/jobs/placements.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';
-import { StrayTickets } from '../../../src/queues/jobs/stray-tickets.ts';
 import { inCluster } from '../../connectors/backup/restore/support.ts';
 import { linkOf, type Side } from '../../connectors/mirror/links.ts';
 import { between } from '../../connectors/mirror/support.ts';
@@ -15,7 +14,6 @@ type App = Pick<Side, 'client' | 'machine' | 'cluster'>;
 const LATER = { delayMs: 86_400_000 };
 const queueOf = ({ client }: App) => client.queue<string>('jobs', { partitions: 1 });
 const overdueIn = ({ cluster }: App) => cluster.nodes.flatMap(({ node }) => node?.erasure?.overdue() ?? []);
-const withoutSearch = () => vi.spyOn(StrayTickets.prototype, 'tick').mockReturnValue();
 
 async function addTwice(app: App, jobId: string, value: string): Promise<void> {
   using written = vi.spyOn(Placements.prototype, 'onWritten').mockImplementationOnce(() => {
@@ -34,8 +32,8 @@ async function runAll(app: App): Promise<string[]> {
   return values.sort();
 }
 
-/** Leaves the ticket of a cancelled job, of which the status topic has no record. */
-async function leaveStray(app: App): Promise<void> {
+/** Cancels a job that has two tickets, and waits until its status has expired. */
+async function cancelDuplicated(app: App): Promise<void> {
   await addTwice(app, 'kept', 'kept');
   await addTwice(app, 'a', MARKER);
   await queueOf(app).cancel('a');
@@ -94,9 +92,8 @@ test(
   'a cancelled job does not run after a promotion',
   between(
     async (scene) => {
-      using _unsearched = withoutSearch();
       const link = linkOf(scene, scene.source, scene.target);
-      await leaveStray(scene.source);
+      await cancelDuplicated(scene.source);
       await (await link.run()).kill();
       await link.force();
       expect(await runAll(scene.target)).toEqual(['kept']);
@@ -107,8 +104,7 @@ test(
 
 test('a cancelled job does not run after a restore', async () => {
   const store = await inCluster({ config: ERASING }, async (scene) => {
-    using _unsearched = withoutSearch();
-    await leaveStray(scene);
+    await cancelDuplicated(scene);
     await scene.backup();
     return scene.store;
   });

@@ -17,7 +17,6 @@ import { execute } from '../claims/tracked-commands.ts';
 import { mayReopen, whyForbidden } from '../command-checks.ts';
 import type { JobHost } from '../host.ts';
 import { Inbox } from '../inbox.ts';
-import { hasIssued, incarnationOf } from '../incarnations.ts';
 import type { CascadeRules, JobEvent, JobRules } from '../job-machine.ts';
 import { JobTable } from '../job-table.ts';
 import { JOB_METRICS } from '../metrics.ts';
@@ -61,12 +60,7 @@ export class JobStore {
     };
     this.rules = {
       ...cascades,
-      incarnation: incarnationOf(topic.id),
-      // Only a deadline removes statuses early. Without one, a promotion has more likely lost the status.
-      hasIssued: (incarnation, target) =>
-        host.erasure
-          ? hasIssued(image(), topic.id, incarnation, target)
-          : incarnation === incarnationOf(topic.id),
+      incarnation: topic.id.slice(0, 8),
       hasRecords: () => image().featureLevel >= FEATURE_LEVEL.jobRecords,
       nowMs,
       monotonicMs,
