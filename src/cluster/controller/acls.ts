@@ -62,8 +62,10 @@ export function alterRole(
 
 /** Removes ACL entries, and the roles whose markers are given. */
 export function removeEntries(draft: Draft, entries: readonly AclImage[]): void {
-  draft.pushAll(entries.flatMap((entry) => removalsOf(draft.image, entry)));
-  for (const entry of entries) {
+  const distinct = new Map(entries.map((entry) => [aclKey(entry), entry]));
+  const stored = [...distinct.values()].filter((entry) => removalsOf(draft.image, entry).length > 0);
+  draft.pushAll(stored.flatMap((entry) => removalsOf(draft.image, entry)));
+  for (const entry of stored) {
     const role = roleIn(entry);
     if (role) draft.note({ role }, 'Revoked a role');
     else draft.note(entry, 'Removed an access control entry');
