@@ -76,6 +76,8 @@ class Transfers implements Workload {
     const { world } = this.#context;
     const deadlineMs = world.nowMs + CATCH_UP_MS_MAX;
     let outdated: string[];
+    // The close of a killed instance would never return.
+    const isOneDown = () => this.killable.some(({ isRunning }) => !isRunning);
     do {
       // A restarted task waits for the next watermark of the idle source. Earlier, that would keep replicas from converging.
       await this.#write([], false);
@@ -83,7 +85,7 @@ class Transfers implements Workload {
       await this.#owner.sleep(IDLE_WATERMARK_MS);
       this.waitingFor();
       outdated = await this.#checkOutputs();
-    } while (outdated.length > 0 && world.nowMs < deadlineMs);
+    } while ((outdated.length > 0 || isOneDown()) && world.nowMs < deadlineMs);
     const waits = this.killable.flatMap((machine) => machine.waitingFor());
     await Promise.all(this.killable.map((machine) => machine.close()));
     if (outdated.length > 0)
