@@ -7,7 +7,7 @@ import { scratchDirectory } from '../../scratch.ts';
 import type { Event } from '../feature.ts';
 import { start } from './commands.ts';
 
-/** The simulator checks the exact time, and the followers. Here, a busy machine may take longer. */
+/** The simulator checks the exact time. Here, a busy machine may take longer. */
 const config = { erasureDeadlineMs: 16_000 };
 const SEARCH = { interval: 500 };
 
@@ -15,7 +15,7 @@ export const erasure: Event = async (cell) => {
   const directory = scratchDirectory('odradek-erasure-');
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const clusters = await Promise.all([
-    cell.startCluster({ config, dataDir: join(directory, 'primary') }),
+    cell.startCluster({ config, dataDir: join(directory, 'primary'), nodes: 3 }),
     cell.startCluster({ config, dataDir: join(directory, 'standby') }),
   ]);
   const [primary, standby] = clusters;
