@@ -27,7 +27,7 @@ function useDescription(user: string): Feed<Description> {
   return feed;
 }
 
-/** Lists what belongs to a user name, whoever has it. */
+/** Lists what belongs to a user name, regardless of its holder. */
 const holdingsOf = ({ isSuperUser, grants, quotas }: Description): string =>
   [
     isSuperUser && 'the status of a super user',

@@ -7,7 +7,7 @@ import type { LookupPage } from '../../protocol/messages/lookup-keys.ts';
 import { Delivery } from './delivery.ts';
 import { publicBatch, publicPage } from './status-feed.ts';
 
-/** The mark is part of the message, because BullMQ passes on nothing else of an error. */
+/** The mark is part of the message, because BullMQ forwards no other part of an error. */
 const PUBLIC_ERROR = /^\[public: ([^\]]+)\]/;
 /** The progress and the result come last. They are not parsed, which would be slow and round their numbers. */
 const OUTPUT_START = /,"(?:progress|result|serializedResult)":/;
