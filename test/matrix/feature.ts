@@ -43,6 +43,8 @@ export interface Application {
   startReaders?(site: Site): unknown;
   /** Returns the violations of the guarantee. It is repeated from `sinceMs` on, until there are none. */
   check(site: Site, sinceMs: number): string[] | Promise<string[]>;
+  /** Waits for readers that commit periodically. Once their user is removed, even a graceful shutdown cannot commit. */
+  untilCommitted?(site: Site): Promise<unknown>;
   /** Stores data of one person, unless the items already have some. */
   addPerson(site: Site): Person | Promise<Person>;
   /** Deletes everything that the feature has stored. */

@@ -23,7 +23,8 @@ export function testRow(name: string, feature: Feature): void {
       const symptoms = symptomsOf(cellName);
       meta.problems = await runCell(feature, event, symptoms, signal);
       const objections = objectionsTo(meta.problems, symptoms);
-      if (objections.length > 0) throw new Error(`${objections.join('\n')}\nmake matrix ONLY=${cellName}`);
+      // The summary of CI has only the first line.
+      if (objections.length > 0) throw new Error(`${objections.join('; ')}\nmake matrix ONLY=${cellName}`);
     });
   }
 }

@@ -114,7 +114,8 @@ export class Site {
   async close(): Promise<void> {
     this.#isClosing = true;
     await Promise.all(this.#closers.splice(0).map((close) => close()));
-    await Promise.all([...this.#clients.values()].map((client) => client.close()));
+    const report = (error: unknown) => this.#ledger.problems.add(`a shutdown failed: ${textOf(error)}`);
+    await Promise.all([...this.#clients.values()].map((client) => client.close().catch(report)));
   }
 }
 

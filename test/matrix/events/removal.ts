@@ -26,6 +26,7 @@ export const removal: Event = async (cell) => {
   for (const user of users) await admin.setPassword(user, PASSWORD);
   await cell.deploy(access);
   await cell.stopWriter();
+  await cell.app.untilCommitted?.(cell.operator);
   await expect.poll(sessions).not.toEqual([]);
   expect([...ledger.problems]).toEqual([]);
 

@@ -8,6 +8,7 @@ import { Controller, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { EventPattern, MessagePattern } from '@nestjs/microservices';
 import { lastValueFrom } from 'rxjs';
+import { expect } from 'vitest';
 import { text, UnrecoverableError } from '../../../src/client/node.ts';
 import {
   ClientOdradek,
@@ -139,6 +140,16 @@ testRow('nest', {
             failsInShipping,
           ),
         ];
+      },
+
+      async untilCommitted(site) {
+        for (const [group, topic] of Object.entries({ billing: 'order.placed', shipping: 'order.paid' })) {
+          const committed = async () =>
+            (await site.admin.fetchOffsets(group)).reduce((sum, { offset }) => sum + offset, 0);
+          await expect.poll(committed).toBe((await site.read(topic)).length);
+        }
+        const shipped = () => site.client().queue('shipping.inbox').countJobs();
+        await expect.poll(shipped).toMatchObject({ waiting: 0, running: 0, retrying: 0 });
       },
 
       addPerson: (site) => personInLogs(site, ['order.placed', 'order.paid'], 'customer-3'),
