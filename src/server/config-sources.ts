@@ -11,6 +11,7 @@ import {
   hasVariables,
   parseYaml,
   withVariables,
+  writtenText,
 } from '../platform/text/config-yaml.ts';
 import { didYouMean } from '../platform/text/nearest.ts';
 import { HIDDEN, keyWithoutValue, mayHoldPassword } from '../platform/text/passwords.ts';
@@ -169,7 +170,8 @@ function fileSettings(file: { name: string; text: string }, env: Environment): S
         // Report an unknown section once, not once for each of its keys.
         return keysIn(path).length > 0 ? settingsOf(value, `${path}.`) : [{ name: path, value: {}, origin }];
       }
-      const plain = isScalar(value) ? value.value : jsOf(value);
+      const text = configKey(path)?.type === 'text' ? writtenText(value) : undefined;
+      const plain = text ?? (isScalar(value) ? value.value : jsOf(value));
       if (plain === null && keysIn(path).length > 0) return [];
       return [{ name: path, origin, ...expanded(path, plain, env) }];
     });

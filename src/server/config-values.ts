@@ -2,6 +2,7 @@
  * Parses config values given as strings (in the environment, `--set` or a file) according to their key's
  * type.
  */
+import { booleanOf } from '../platform/text/booleans.ts';
 import { baseUnitOf, type ConfigKey } from './config-keys.ts';
 
 const BYTES = new Map([
@@ -9,11 +10,6 @@ const BYTES = new Map([
   ['KiB', 2 ** 10],
   ['MiB', 2 ** 20],
   ['GiB', 2 ** 30],
-]);
-/** The boolean spellings of YAML 1.1, which are still in common use. */
-const FLAGS = new Map([
-  ...['true', 'yes', 'on'].map((text) => [text, true] as const),
-  ...['false', 'no', 'off'].map((text) => [text, false] as const),
 ]);
 const MILLISECONDS = new Map([
   ['ms', 1],
@@ -29,7 +25,7 @@ export function valueOfText(key: ConfigKey, text: string): unknown {
     case 'integer':
       return integerOf(text, unitsOf(key)) ?? text;
     case 'flag':
-      return FLAGS.get(text.toLowerCase()) ?? text;
+      return booleanOf(text) ?? text;
     case 'list':
       return text.split(',').map((item) => item.trim());
     default:

@@ -1,17 +1,38 @@
 /** Parses the config file of a source, a sink or a mirror. */
 
+import { type Document, isScalar, visit } from 'yaml';
 import {
   ConfigTextError,
   type Environment,
   parseYaml,
   withVariables,
+  writtenText,
 } from '../../platform/text/config-yaml.ts';
 import { SetupError } from './errors.ts';
+
+/** Without one of these keys, a connector selects everything or chooses by itself. An empty list must not mean that. */
+const SELECTIONS: readonly unknown[] = ['columns', 'primaryKey', 'topic', 'group'];
+
+/** Omits the keys without a value, and keeps the text of numbers such as `007`, whose key may expect a string. */
+function contentsOf(document: Document): unknown {
+  visit(document, {
+    Pair(_, { key, value }) {
+      if (!isScalar(key) || !isScalar(value) || value.value !== null || value.anchor) return undefined;
+      // In `password: #secret`, YAML takes the value for a comment.
+      return SELECTIONS.includes(key.value) || /^\S/.test(value.comment ?? '') ? undefined : visit.REMOVE;
+    },
+    Scalar(_, scalar) {
+      const text = writtenText(scalar);
+      if (text !== undefined && text !== String(scalar.value)) scalar.value = text;
+    },
+  });
+  return document.toJS();
+}
 
 /** Parses YAML and substitutes environment variables. @throws SetupError */
 export function parseConfig(text: string, env: Environment): object {
   try {
-    const config: unknown = parseYaml(text).document.toJS() ?? {};
+    const config: unknown = contentsOf(parseYaml(text).document) ?? {};
     if (typeof config !== 'object' || Array.isArray(config))
       throw new SetupError('INVALID_CONFIG', 'the config must be a map of keys and values');
     return withVariables({ ...config }, env);

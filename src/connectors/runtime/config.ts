@@ -2,6 +2,7 @@
 
 import * as z from 'zod';
 import { EDITION } from '../../platform/editions.ts';
+import { booleanOf } from '../../platform/text/booleans.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
 import { keyWithoutValue } from '../../platform/text/passwords.ts';
 
@@ -39,14 +40,14 @@ export function checkedConfig<Schema extends z.ZodObject>(
   invalid: (problems: readonly string[]) => Error,
   keysAt: (path: readonly PropertyKey[]) => string[] = () => Object.keys(schema.shape),
 ): z.output<Schema> {
-  const { data, error } = schema.safeParse(prepared(input, schema.shape));
+  const { data, error } = schema.safeParse(prepared(input, schema.shape), { error: emptyValue });
   if (error) throw invalid(error.issues.flatMap((issue) => problemsOf(issue, keysAt(issue.path), input)));
   return data;
 }
 
 /**
- * Prepares a raw config for validation. It converts numbers and booleans given as strings, which
- * substitutions such as `${PORT}` produce, also in nested maps.
+ * Prepares a raw config for validation, also in nested maps. The key decides the type of a scalar, because `${PORT}`
+ * produces a string, and `password: 123456` a number.
  */
 export function prepared(input: unknown, keys: Readonly<Record<string, z.ZodType>>): unknown {
   if (typeof input !== 'object' || input === null || Array.isArray(input)) return input;
@@ -55,12 +56,29 @@ export function prepared(input: unknown, keys: Readonly<Record<string, z.ZodType
     const given = config[key];
     const inner = schema instanceof z.ZodOptional ? schema.unwrap() : schema;
     if (inner instanceof z.ZodObject && given !== undefined) config[key] = prepared(given, inner.shape);
-    if (typeof given !== 'string' || schema.safeParse(given).success) continue;
-    if (/^-?\d+(\.\d+)?$/.test(given) && isOfType(schema, 0)) config[key] = Number(given);
-    if (/^(true|false)$/.test(given) && isOfType(schema, true)) config[key] = given === 'true';
+    else if (given !== undefined && !schema.safeParse(given).success) config[key] = converted(given, schema);
   }
   return config;
 }
+
+/** The numbers of YAML 1.2. */
+const NUMBER = /^([+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|0x[\da-f]+|0o[0-7]+)$/i;
+
+function converted(given: unknown, schema: z.ZodType): unknown {
+  if (typeof given === 'string') {
+    if (NUMBER.test(given) && isOfType(schema, 0)) return Number(given);
+    return isOfType(schema, true) ? (booleanOf(given) ?? given) : given;
+  }
+  const textOf = (each: unknown): unknown =>
+    typeof each === 'number' || typeof each === 'boolean' ? String(each) : each;
+  const text = Array.isArray(given) ? given.map(textOf) : textOf(given);
+  return schema.safeParse(text).success ? text : given;
+}
+
+const emptyValue = ({ input }: { readonly input?: unknown }): string | undefined =>
+  input === null || input === ''
+    ? 'the value is empty; remove the key, or give it a value (in quotes if it starts with #)'
+    : undefined;
 
 const isOfType = (schema: z.ZodType, example: unknown): boolean =>
   schema.safeParse(example).error?.issues.every(({ code }) => code === 'too_small') ?? true;

@@ -38,8 +38,15 @@ export function parseYaml(written: string): ConfigYaml {
   const [position] = error.pos;
   const hint = text.startsWith('${', position - 1)
     ? `; a variable between brackets or braces must be in quotes: ['\${NAME}']`
-    : '';
+    : /:\u00a0/.test(text)
+      ? '; replace the no-break space after a colon with a space'
+      : '';
   throw new ConfigTextError(`invalid YAML: ${problemOf(error)}${hint}`, lineAt(position));
+}
+
+/** Returns the text of a scalar that YAML reads as a number or a boolean, such as the password `007`. */
+export function writtenText(node: unknown): string | undefined {
+  return isScalar(node) && ['number', 'boolean'].includes(typeof node.value) ? node.source : undefined;
 }
 
 const QUOTE_IT = 'put a value with special characters in single quotes';

@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
+import { mirrorSettingsOf } from '../../../src/connectors/mirror/settings.ts';
 import { parseConfig } from '../../../src/connectors/runtime/config-file.ts';
+import { kinds } from '../../../src/connectors/sinks/kinds.ts';
+import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import { withVariables } from '../../../src/platform/text/config-yaml.ts';
+import { resolveConfig } from '../../../src/server/config-sources.ts';
 
 test('substitutes environment variables in every string, and reports a missing variable', () => {
   const config = {
@@ -38,4 +42,51 @@ test('a list of outbox targets can be one name or empty, but an empty list of co
 test('a variable in brackets and the address of the cluster get a hint', () => {
   expect(() => sourceOf(`tables: [\${N}]`)).toThrow(`in quotes: ['\${NAME}']`);
   expect(() => sourceOf('tables: [t]\nbootstrap: ws://node')).toThrow('--bootstrap');
+});
+
+test('a no-break space from a web page gets a hint', () => {
+  expect(() => parseConfig('name:\u00a0a\nurl: b', {})).toThrow('no-break space');
+});
+
+const { keys } = await kinds.opensearch();
+const sinkOf = (text: string) =>
+  checkedSettings(keys, parseConfig(`topics: [2024]\ngroup: 7\nurl: http://search\nindex: a\n${text}`, {}));
+
+test.each([
+  '123456',
+  '007',
+  '1e3',
+  '0x1F',
+  '1.50',
+  '+1',
+  '-0',
+  '.inf',
+  '12345678901234567890',
+  'true',
+  'TRUE',
+])('a key that expects a string gets %s as it is written', (password) => {
+  expect(sinkOf(`password: ${password}`)).toMatchObject({ password, topics: ['2024'], group: '7' });
+  const text = `nodeId: 1\ndataDir: /data\nvoters: [1@localhost:7001]\nrack: ${password}`;
+  expect(resolveConfig({ file: { name: 'node.yaml', text } }).config.rack).toBe(password);
+});
+
+test.each(['1000', '1e3', '0x3E8', '0o1750', '+1000', '1000.0', '01000', `\${MS:-1000}`])(
+  '%s remains a number',
+  (text) => {
+    expect(sinkOf(`retryMs: ${text}`).retryMs).toBe(1000);
+  },
+);
+
+test.each(['True', 'yes', 'on'])('%s is a boolean, as in the file of a node', (text) => {
+  expect(sourceOf(`tables:\n  - table: 2024\n    only: ${text}`).tables).toMatchObject([
+    { table: '2024', only: true },
+  ]);
+});
+
+test('a key without a value is unset, unless that would select everything or drop a password', () => {
+  expect(sinkOf('deadLetterTopic:\nunwrap: ~\nretryMs: # later\nedition:')).toEqual(sinkOf(''));
+  expect(sourceOf('tables: [t]\nonMigration:\noutbox:')).toEqual(sourceOf('tables: [t]'));
+  expect(() => mirrorSettingsOf(parseConfig('topic:\n#  - a', {}))).toThrow('topic: the value is empty');
+  expect(() => sinkOf('password: #secret')).toThrow(/^password: the value is empty.*in quotes/);
+  expect(sinkOf(`password: \${PW:-dev}`)).toMatchObject({ password: 'dev' });
 });
