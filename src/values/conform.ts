@@ -130,9 +130,11 @@ class Conversion {
       const field = byName.get(name);
       if (!field && type.isOpen) given.set(name, value);
       if (!field && !type.isOpen && !this.#ignoresUnknown) return unknownField(name, type);
-      if (!field || (isText && isEmptyCell(value, field.type))) continue;
+      if (!field) continue;
+      const isEmpty = isText && isEmptyCell(value, field.type);
+      if (isEmpty && !field.keepsNull) continue;
       if (given.has(field.name)) return new Failure(() => 'the field is given under two names', `.${name}`);
-      const result = this.of(value, field.type, isText);
+      const result = isEmpty ? null : this.of(value, field.type, isText);
       if (result instanceof Failure) return result.within(`.${name}`);
       given.set(field.name, result);
     }

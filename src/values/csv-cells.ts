@@ -1,5 +1,8 @@
 /** Escapes CSV cells with apostrophes, so that spreadsheets treat them as text. Runs in browsers too. */
 
+/** The unquoted cells that an import may read as null, so an export quotes them. */
+export const NULL_MARKERS: readonly string[] = ['NULL', '\\N'];
+
 /** The characters that begin a spreadsheet formula, including their full-width Unicode forms. */
 const FORMULA = '[=+\\-@\uff1d\uff0b\uff0d\uff20]';
 const STARTS_FORMULA = new RegExp(`^[\\s"]*${FORMULA}`);

@@ -57,6 +57,8 @@ export interface Field {
   readonly aliases: readonly string[];
   readonly type: Type;
   readonly default?: Value;
+  /** True if a sparse record must have the field even if it is null. */
+  readonly keepsNull?: boolean;
   /** The name of the Protobuf oneof that the field is a member of, in camelCase. */
   readonly oneof?: string;
 }

@@ -48,7 +48,7 @@ let registry: string;
 beforeAll(async () => {
   cluster = await startCluster({
     nodes: 1,
-    topics: ['files', 'team'].map((name) => ({ name, partitions: 1 })),
+    topics: ['files', 'team', 'cells'].map((name) => ({ name, partitions: 1 })),
   });
   registry = registryUrl(cluster.bootstrap);
   for (const [subject, schemaType, schema] of SCHEMAS)
@@ -133,9 +133,9 @@ test('JSON rows of mixed schemas, messages, headers and tombstones encode to the
 });
 
 test.each([
-  ['1;"19,90";2024-02-29;', /^row 1 \(line 2\): price: .*decimal comma/],
+  ['1;"19,900";2024-02-29;', /^row 1 \(line 2\): price: .*decimal comma/],
   ['1;1;01/02/2024;', /^row 1 \(line 2\): day: .*order of day and month is ambiguous/],
-  ['1;1.999;2024-02-29;', /price: .*more than 2 decimal places/],
+  ['1;0.999;2024-02-29;', /price: .*more than 2 decimal places/],
 ])('the CSV row %s is rejected with the cause', async (row, message) => {
   await expect(encoded(`id;price;day;zip\n${row}\n`, { input: 'csv', schema: 'order' })).rejects.toThrow(
     message,
@@ -195,6 +195,20 @@ test('a file with one invalid line sends nothing, and a valid file sends all', a
     stdout: 'id,price,day,zip\n1234567890123456789,19.90,19782,\n',
     stderr: '',
   });
+});
+
+test('the options for cells and the edition reach the reader', async () => {
+  const csv = 'id;price;day;zip\n2.000;19,9;01.02.2024;NULL\n';
+  const produce =
+    'produce cells --input csv --schema order --edition 2027 --decimal-mark comma --date-order dmy';
+  expect(await odradek(produce, csv)).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining('--null-marker'),
+  });
+  expect((await odradek(`${produce} --null-marker NULL`, csv)).status).toBe(0);
+  expect((await odradek('consume cells --exit-at-end --schemas')).stdout).toBe(
+    '{"id":2000,"price":"19.90","day":"2024-02-01","zip":null}\n',
+  );
 });
 
 test('a subject and ids of another context', async () => {

@@ -3,6 +3,7 @@ import { totalLag } from '../../client/admin/group-lag.ts';
 import type { OffsetChange, OffsetResetTarget } from '../../client/admin/operation-types.ts';
 import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { cellOptions } from '../cell-options.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { showOrAlterConfigs } from '../dynamic-configs.ts';
 import { parseShift, type ResetOptions, resetTarget } from '../groups/reset-target.ts';
@@ -122,6 +123,7 @@ const withReset = (command: Argv<CommonOptions>) =>
       describe:
         'Reset to the offsets in a CSV file (topic,partition,offset), as exported by kafka-consumer-groups',
     })
+    .option('decimal-mark', cellOptions['decimal-mark'])
     .option('dry-run', {
       type: 'boolean',
       default: false,
@@ -250,7 +252,7 @@ interface ResetArguments extends GroupOptions, ResetOptions {
  */
 async function reset(options: ResetArguments): Promise<void> {
   const { group, dryRun } = options;
-  const target = resetTarget(options);
+  const target = await resetTarget(options);
   await withConnection(options.bootstrap, async ({ admin }) => {
     const committed = (await admin.isShareGroup(group))
       ? await admin.fetchShareOffsets(group)

@@ -1,8 +1,17 @@
 import type { Argv } from 'yargs';
 import type { Acks } from '../../client/node.ts';
+import { cellOptions } from '../cell-options.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { type CommonOptions, csvSeparatorOption, example, integer, NUMERIC, oneText } from '../options.ts';
+import {
+  type CommonOptions,
+  commandEdition,
+  csvSeparatorOption,
+  example,
+  integer,
+  NUMERIC,
+  oneText,
+} from '../options.ts';
 import { note, noteOnce, sayJson } from '../output.ts';
 import { type InputOptions, InputReader, RECORD_BYTES_MAX } from '../produce/input-reader.ts';
 import { type InputSource, openInput } from '../produce/input-source.ts';
@@ -137,6 +146,12 @@ export function produceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           describe:
             'With --input csv: remove the apostrophes that "consume --format csv" adds; --no-spreadsheet keeps them',
         })
+        .option('backslash-escapes', {
+          type: 'boolean',
+          describe:
+            'With --input csv: read tab-separated text with escapes instead of quotes, as COPY and "mysql --batch" write it',
+        })
+        .options(cellOptions)
         .options({
           schema: text('--schema', 'Encode values with the latest schema of this registry subject'),
           'key-schema': text('--key-schema', 'Encode keys with the latest schema of this subject'),
@@ -184,7 +199,8 @@ export function produceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
  * Runs `produce`. It is async so that an invalid option rejects the promise, which is reported as a usage
  * error.
  */
-async function produce(options: ProduceOptions): Promise<void> {
+async function produce(given: ProduceOptions): Promise<void> {
+  const options = { ...given, isStrict: commandEdition() !== undefined };
   const warn = noteOnce();
   const reader = new InputReader(options, warn);
   checkSchemaOptions(options);

@@ -2,7 +2,7 @@
 
 import { stringify } from 'csv-stringify/sync';
 import { printableLines } from '../../platform/text/printable.ts';
-import { escapeCell, hasTooManyDigits } from '../../values/csv-cells.ts';
+import { escapeCell, hasTooManyDigits, NULL_MARKERS } from '../../values/csv-cells.ts';
 import { printJson, scalarText } from '../../values/json.ts';
 import { compactInteger, isNumeric } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
@@ -40,6 +40,7 @@ const TOKENS = new Map<string, { readonly title: string; of(record: BytesRecord)
 const RECORD_COLUMNS = ['%p', '%o', '%T', '%k', '%v', '%h'];
 /** The byte order mark makes Excel read CSV output as UTF-8 instead of in a legacy code page. */
 const BYTE_ORDER_MARK = '\ufeff';
+const QUOTED = new RegExp(`^(|${NULL_MARKERS.join('|').replaceAll('\\', '\\\\')})$|[,;\t|]`);
 
 /** Returns a CSV formatter, which throws if a record does not fit the columns. */
 export function csvFormat(
@@ -75,8 +76,8 @@ export function csvFormat(
     const mark = !hasHeader && spreadsheet && !isTerminal ? BYTE_ORDER_MARK : '';
     if (!hasHeader) rows.unshift(columns.map((name) => TOKENS.get(name)?.title ?? name));
     hasHeader = true;
-    // Quote empty strings, so that they can be distinguished from nulls, which are left unquoted.
-    const layout = { delimiter: csvSeparator, quoted_match: /^$|[,;\t|]/ };
+    // Quote empty strings and null markers, to distinguish them from nulls, which are left unquoted.
+    const layout = { delimiter: csvSeparator, quoted_match: QUOTED };
     const text = stringify(
       rows.map((row) => row.map(cell)),
       layout,

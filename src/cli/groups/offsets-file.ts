@@ -5,7 +5,9 @@
 
 import { readFileSync } from 'node:fs';
 import type { TopicPartition } from '../../client/node.ts';
+import { type CellOptions, countsIn } from '../../values/cell-reader.ts';
 import { expandHome } from '../options.ts';
+import { cellsOfLine, SEPARATORS } from '../produce/csv-records.ts';
 import { UsageError } from '../run.ts';
 import { textOf } from '../text-encoding.ts';
 
@@ -27,15 +29,14 @@ const COLUMNS: Readonly<Record<string, 'group' | 'topic' | 'partition' | 'offset
   'new-offset': 'offset',
 };
 const WITHOUT_GROUP = ['topic', 'partition', 'offset'];
-const SEPARATORS = ['\t', ';', ','];
 
 /**
  * Reads the group's offsets from the CSV file at `path`.
  * @throws UsageError with the file name and the invalid line
  */
-export function offsetsFile(path: string, group: string): FileOffset[] {
+export function offsetsFile(path: string, group: string, options: CellOptions): FileOffset[] {
   try {
-    return parseOffsets(textOf(readFileSync(expandHome(path))), group);
+    return parseOffsets(textOf(readFileSync(expandHome(path))), group, options);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     throw new UsageError(`--from-file ${path}: ${code === 'ENOENT' ? 'there is no such file' : message}`);
@@ -43,7 +44,7 @@ export function offsetsFile(path: string, group: string): FileOffset[] {
 }
 
 /** Returns the offsets for `group`, each partition once. @throws Error naming the line */
-export function parseOffsets(text: string, group: string): FileOffset[] {
+export function parseOffsets(text: string, group: string, options: CellOptions = {}): FileOffset[] {
   const rows = rowsOf(text);
   const headerAt = rows.findIndex(({ cells }) =>
     WITHOUT_GROUP.every((name) => columnsOf(cells).includes(name)),
@@ -64,8 +65,8 @@ export function parseOffsets(text: string, group: string): FileOffset[] {
     const topic = cell('topic');
     if (topic === '' || cells.length < WITHOUT_GROUP.length)
       throw new Error(`line ${line} is not topic,partition,offset: ${cells.join(',')}`);
-    const partition = wholeNumber(cell('partition'), 'partition', line);
-    const offset = wholeNumber(cell('offset'), 'offset', line);
+    const partition = wholeNumber(cell('partition'), 'partition', line, options);
+    const offset = wholeNumber(cell('offset'), 'offset', line, options);
     const key = `${topic}-${partition}`;
     if ((found.get(key)?.offset ?? offset) !== offset)
       throw new Error(`line ${line} has a different offset for ${key} than an earlier line`);
@@ -88,32 +89,21 @@ const columnsOf = (cells: readonly string[]): string[] =>
  */
 function rowsOf(text: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/);
-  const candidates = SEPARATORS.map((separator) => lines.map((line) => cellsOf(line, separator)));
+  const candidates = SEPARATORS.map((separator) => lines.map((line) => cellsOfLine(line, separator)));
   const filled = candidates.map(
     (rows) => rows.filter((cells) => cells.length >= WITHOUT_GROUP.length).length,
   );
-  const best = candidates[filled.indexOf(Math.max(...filled))] ?? [];
+  // The comma loses a tie, because it also groups digits.
+  const best = candidates[filled.lastIndexOf(Math.max(...filled))] ?? [];
   return best.map((cells, index) => ({ cells, line: index + 1 })).filter(({ cells }) => cells.length > 0);
 }
 
-/** Splits a CSV line into cells, removing their quotes and any trailing empty cells. */
-function cellsOf(line: string, separator: string): string[] {
-  const cells = [
-    ...line.matchAll(new RegExp(`(?:^|${separator})\\s*(?:"((?:[^"]|"")*)"|([^${separator}]*))`, 'g')),
-  ].map(([, quoted, plain = '']) => (quoted?.replaceAll('""', '"') ?? plain).trim());
-  return cells.slice(0, cells.findLastIndex((cell) => cell !== '') + 1);
-}
-
-/**
- * Parses an integer that a spreadsheet may have formatted with grouping (`1.234`) or decimals (`5.00`).
- * Rejects `5.000`, which is ambiguous, and `1.2E+06`, which has lost digits.
- */
-function wholeNumber(text: string, what: string, line: number): number {
-  const isGrouped =
-    /^\d{1,3}([ \u00a0\u202f'’]\d{3})+$|^\d{1,3}([.,])\d{3}(\2\d{3})*$/.test(text) &&
-    !/^\d+[.,]000$/.test(text);
-  const digits = isGrouped ? text.replaceAll(/\D/g, '') : text.replace(/[.,]0{1,2}$/, '');
-  const number = /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
-  if (Number.isSafeInteger(number)) return number;
-  throw new Error(`line ${line}: "${text}" is not a valid ${what}; write it in plain digits, such as 1234`);
+function wholeNumber(text: string, what: string, line: number, options: CellOptions): number {
+  const counts = countsIn(text, options);
+  if (counts.length === 1) return counts[0];
+  const choice =
+    counts.length > 1 ? `, or choose ${counts.join(' or ')} with --decimal-mark point or comma` : '';
+  throw new Error(
+    `line ${line}: "${text}" is not a valid ${what}; write it in plain digits, such as 1234${choice}`,
+  );
 }

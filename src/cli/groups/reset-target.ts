@@ -2,11 +2,11 @@
 
 import type { OffsetResetTarget } from '../../client/admin/operation-types.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
+import type { CellOptions } from '../../values/cell-reader.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
-import { offsetsFile } from './offsets-file.ts';
 
-export interface ResetOptions {
+export interface ResetOptions extends Pick<CellOptions, 'decimalMark'> {
   readonly toEarliest: boolean;
   readonly toLatest: boolean;
   readonly toOffset: number | undefined;
@@ -17,7 +17,9 @@ export interface ResetOptions {
 }
 
 /** Returns the reset target. Exactly one target option is required. @throws UsageError */
-export function resetTarget(options: ResetOptions & { readonly group: string }): OffsetResetTarget {
+export async function resetTarget(
+  options: ResetOptions & { readonly group: string },
+): Promise<OffsetResetTarget> {
   const { toEarliest, toLatest, toOffset, toTimestamp, shiftBy, byDuration, fromFile } = options;
   const targets: OffsetResetTarget[] = [];
   if (toEarliest) targets.push({ to: 'earliest' });
@@ -26,7 +28,10 @@ export function resetTarget(options: ResetOptions & { readonly group: string }):
   if (toTimestamp !== undefined) targets.push({ to: 'timestamp', timestamp: timestampOf(toTimestamp) });
   if (shiftBy !== undefined) targets.push({ to: 'shift', by: shiftBy });
   if (byDuration !== undefined) targets.push({ to: 'timestamp', timestamp: timeBefore(byDuration) });
-  if (fromFile !== undefined) targets.push({ to: 'offsets', offsets: offsetsFile(fromFile, options.group) });
+  if (fromFile !== undefined) {
+    const { offsetsFile } = await import('./offsets-file.ts');
+    targets.push({ to: 'offsets', offsets: offsetsFile(fromFile, options.group, options) });
+  } else if (options.decimalMark) throw new UsageError('--decimal-mark requires --from-file');
   const [target, another] = targets;
   if (target && !another) return target;
   throw new UsageError(

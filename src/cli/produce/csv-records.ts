@@ -2,21 +2,27 @@
 
 import { CsvError, type Options, Parser } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
+import { NULL_MARKERS } from '../../values/csv-cells.ts';
 import { type Chunks, peek } from './input-source.ts';
 
 export interface CsvRecord {
   /** The line on which the record begins. */
   readonly line: number;
-  /** The cells of the CSV row. An empty cell is null, unless it is quoted. */
-  readonly cells: readonly (string | null)[];
+  readonly separator: string;
+  readonly cells: readonly string[];
+  /** The indexes of the quoted cells among those that are empty or look like a null marker. */
+  readonly quoted: ReadonlySet<number>;
 }
 
 export interface CsvDialect {
   readonly csvSeparator?: string | undefined;
   readonly skipLines?: number | undefined;
+  readonly nullMarker?: string | undefined;
+  /** True for the text format of PostgreSQL and MySQL, which has tabs, and backslashes instead of quotes. */
+  readonly backslashEscapes?: boolean | undefined;
 }
 
-const SEPARATORS = [',', ';', '\t'];
+export const SEPARATORS = [',', ';', '\t'];
 const LINE_ENDS = ['\r\n', '\n', '\r'];
 const LINE_END = /\r\n|\n|\r/g;
 /** Matches Excel's separator hint, such as `sep=;`, on the line above the header row. */
@@ -29,7 +35,7 @@ const HEAD_BYTES_MAX = 1024 * 1024;
  */
 export async function* csvRecords(
   text: Chunks,
-  { csvSeparator, skipLines = 0 }: CsvDialect,
+  { csvSeparator, skipLines = 0, nullMarker, backslashEscapes }: CsvDialect,
   recordBytesMax: number,
 ): AsyncGenerator<CsvRecord[]> {
   const { head, chunks } = await peek(
@@ -37,14 +43,16 @@ export async function* csvRecords(
     (bytes) => bytes.length > HEAD_BYTES_MAX || preambleOf(bytes, skipLines).sample.length > 2,
   );
   const preamble = preambleOf(head, skipLines);
-  const separator = csvSeparator ?? preamble.separator;
+  const separator = csvSeparator ?? (backslashEscapes ? '\t' : preamble.separator);
   const separators = separator === undefined ? separatorsOf(preamble.sample) : [separator];
   const layout: Options = {
     delimiter: separators,
     ltrim: isPadded(preamble.sample[0] ?? '', separators),
     record_delimiter: LINE_ENDS,
     relax_column_count: true,
+    quote: backslashEscapes ? false : '"',
   };
+  const markers = ['', ...(nullMarker === undefined ? NULL_MARKERS : [nullMarker])];
   let line = preamble.lines + 1;
   let records: CsvRecord[] = [];
   const parser = new Parser({
@@ -54,7 +62,12 @@ export async function* csvRecords(
     max_record_size: recordBytesMax,
     on_record: (parsed: unknown) => {
       const { record, raw } = parsed as { readonly record: string[]; readonly raw: string };
-      records.push({ line, cells: cellsOf(record, raw, layout) });
+      records.push({
+        line,
+        separator: separators[0],
+        cells: record,
+        quoted: quotedIn(record, raw, layout, markers),
+      });
       line += 1 + record.reduce((sum, cell) => sum + (cell.match(LINE_END)?.length ?? 0), 0);
       return null;
     },
@@ -123,21 +136,45 @@ function isPadded(header: string, [separator = '\t']: readonly string[]): boolea
   return separator !== '\t' && names.length > 0 && names.every((name) => name.startsWith(' '));
 }
 
+const NONE: ReadonlySet<number> = new Set();
+
 /**
- * Returns a row's cells, with null for unquoted empty cells. Rows are first parsed with `relax_quotes`, which
+ * Finds the quoted `markers` of a row, and checks its quotes. Rows are first parsed with `relax_quotes`, which
  * allows cells such as `5" disk`. That mode also accepts text after a closing quote, which can join two rows,
  * and does not report which cells were quoted. Strict parsing with `cast` solves both problems but is much
  * slower, so only the rows that may be affected are parsed again.
  */
-function cellsOf(cells: readonly string[], raw: string, layout: Options): (string | null)[] {
-  const isDoubtful = cells.some((cell) => cell.startsWith('"') || (cell === '' && raw.includes('""')));
-  if (!isDoubtful) return cells.map((cell) => (cell === '' ? null : cell));
-  const [strict = []] = parse(raw, {
+function quotedIn(
+  cells: readonly string[],
+  raw: string,
+  layout: Options,
+  markers: readonly string[],
+): ReadonlySet<number> {
+  const hasQuote = cells.some((cell) => cell.startsWith('"'));
+  if (!hasQuote && !markers.some((marker) => cells.includes(marker) && raw.includes(`"${marker}"`)))
+    return NONE;
+  const quoted = new Set<number>();
+  parse(raw, {
     ...layout,
-    relax_quotes: !cells.some((cell) => cell.startsWith('"')),
-    cast: (cell, { quoting }) => (cell === '' && !quoting ? null : cell),
+    relax_quotes: !hasQuote,
+    cast: (cell, { quoting, index }) => {
+      if (quoting && markers.includes(cell)) quoted.add(index);
+      return cell;
+    },
   });
-  return strict;
+  return quoted;
+}
+
+/** Splits one line into trimmed cells, without the empty ones at its end. A line that is not CSV is one cell. */
+export function cellsOfLine(line: string, separator: string): string[] {
+  try {
+    const [parsed = []] = parse(line, { delimiter: separator, trim: true, relax_quotes: true });
+    const cells = parsed.map((cell) => cell.trim());
+    return cells.slice(0, cells.findLastIndex((cell) => cell !== '') + 1);
+  } catch (error) {
+    if (error instanceof CsvError) return [line];
+    throw error;
+  }
 }
 
 function reasonOf(error: unknown, recordBytesMax: number): string {

@@ -4,17 +4,19 @@
  */
 
 import { isUtf8 } from 'node:buffer';
+import { asError } from '../../platform/as-error.ts';
+import { type CellOptions, CellReader, columnType } from '../../values/cell-reader.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { unescapeCell } from '../../values/csv-cells.ts';
 import { excerpt } from '../../values/json.ts';
 import { isNumberText } from '../../values/numbers.ts';
-import { isNullable, type Type } from '../../values/type.ts';
+import { ANY, isNullable, type Type } from '../../values/type.ts';
 import type { Value } from '../../values/value.ts';
 import { type CsvDialect, type CsvRecord, csvRecords } from './csv-records.ts';
 import type { Chunks } from './input-source.ts';
-import type { Batches, Positioned } from './line-record.ts';
+import { describePosition, type Row } from './line-record.ts';
 
-export interface CsvInputOptions extends CsvDialect {
+export interface CsvInputOptions extends CsvDialect, CellOptions {
   /**
    * Whether to remove the leading apostrophes with which `consume --format csv` escapes cells for
    * spreadsheets. If undefined, a cell that looks escaped is rejected as ambiguous.
@@ -31,9 +33,13 @@ interface Context {
 interface Column {
   /** The column's field name. Undefined for an untitled column, whose cells must all be empty. */
   readonly name: string | undefined;
+  /** Undefined if the schema has no such field. */
+  readonly type: Type | undefined;
   /** The value of an unquoted empty cell. */
   readonly empty: '' | null;
 }
+
+type Line = Pick<CsvRecord, 'line' | 'cells'>;
 
 const TITLE_ADVICE =
   'use --skip-lines for a title above the header, and --csv-separator for another separator';
@@ -42,27 +48,86 @@ const TITLE_ADVICE =
  * Parses UTF-8 CSV text, and yields each data row as an object keyed by column name.
  * @throws Error with the number of the invalid line
  */
-export async function* csvRows(text: Chunks, options: CsvInputOptions, context: Context): Batches<Value> {
+export async function* csvRows(
+  text: Chunks,
+  options: CsvInputOptions,
+  context: Context,
+): AsyncGenerator<Row[]> {
+  const valueOfCell = cellValues(options, context.warn);
   let columns: readonly Column[] | undefined;
   let number = 0;
   for await (const records of csvRecords(checkedUtf8(text), options, context.rowBytesMax)) {
-    const rows: Positioned<Value>[] = [];
-    for (const record of records) {
-      const { line } = record;
-      const isBlankLine = record.cells.length === 1 && columns?.length !== 1 && !record.cells[0]?.trim();
+    const rows: Row[] = [];
+    for (const { line, separator, quoted, cells: written } of records) {
+      const isBlankLine = written.length === 1 && columns?.length !== 1 && !written[0]?.trim();
       if (isBlankLine) continue;
-      if (record.cells.every((cell) => cell === null)) {
+      if (quoted.size === 0 && written.every((cell) => cell === '')) {
         if (columns) context.warn('rows without any content are skipped');
         continue;
       }
-      const cells = record.cells.map((cell) => cell && unescaped(cell, line, options.spreadsheet));
-      if (columns)
-        rows.push({ unit: 'row', number: ++number, line, record: rowOf({ line, cells }, columns) });
-      else columns = columnsOf({ line, cells }, context);
+      const cells = written.map((cell) => unescaped(cell, line, options.spreadsheet));
+      if (!columns) {
+        columns = columnsOf({ line, cells }, context);
+        continue;
+      }
+      checkRow({ line, cells }, columns);
+      const record = new Map<string, Value>();
+      const row: Row = { unit: 'row', number: ++number, line, separator, record };
+      for (const [at, column] of columns.entries()) {
+        if (column.name === undefined) continue;
+        try {
+          record.set(column.name, quoted.has(at) ? cells[at] : valueOfCell(cells[at], column));
+        } catch (cause) {
+          throw new Error(`${describePosition(row)}: ${column.name}: ${asError(cause).message}`, { cause });
+        }
+      }
+      rows.push(row);
     }
     yield rows;
   }
 }
+
+/** Returns a function that resolves the null markers and the backslashes of one file. */
+function cellValues(
+  options: CsvInputOptions,
+  warn: Context['warn'],
+): (cell: string, column: Column) => string | null {
+  const { nullMarker, backslashEscapes } = options;
+  const reader = new CellReader(options, warn);
+  let [hasNull, hasEscape] = [false, false];
+  return (cell, { type, empty }) => {
+    if (backslashEscapes && cell === '\\N') return null;
+    // A file that has another marker for null does not quote its empty strings.
+    if (cell === '')
+      return nullMarker === '' && type === ANY ? null : (nullMarker ?? backslashEscapes) ? '' : empty;
+    const isNull = type ? reader.isNull(cell, type) : cell === nullMarker;
+    if (backslashEscapes) return isNull ? null : withoutBackslashes(cell);
+    hasNull ||= isNull;
+    hasEscape ||= /\\[\\nrt]/.test(cell);
+    if (hasNull && hasEscape && backslashEscapes === undefined)
+      warn(
+        'escapes such as \\n are sent as written; --backslash-escapes decodes them, and --no-backslash-escapes keeps them',
+      );
+    return isNull ? null : cell;
+  };
+}
+
+const ESCAPES: Readonly<Record<string, string>> = {
+  '\\': '\\',
+  0: '\0',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+};
+
+const withoutBackslashes = (cell: string): string =>
+  cell.replace(/\\(.?)/g, (sequence, letter: string) => {
+    if (letter in ESCAPES) return ESCAPES[letter];
+    throw new Error(`${excerpt(sequence)} is not an escape that COPY or "mysql --batch" writes`);
+  });
 
 function unescaped(cell: string, line: number, spreadsheet: boolean | undefined): string {
   const text = spreadsheet === false ? cell : unescapeCell(cell);
@@ -72,8 +137,8 @@ function unescaped(cell: string, line: number, spreadsheet: boolean | undefined)
   );
 }
 
-function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Column[] {
-  const names = cells.map((cell) => fieldName(cell?.trim() ?? '', valueType));
+function columnsOf({ line, cells }: Line, { valueType, warn }: Context): Column[] {
+  const names = cells.map((cell) => fieldName(cell.trim(), valueType));
   const seen = new Set<string>();
   for (const name of names) {
     if (name !== '' && seen.has(name))
@@ -91,7 +156,11 @@ function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Co
     const isOptional =
       type !== undefined && (isNullable(type) || (type.kind === 'string' && type.format !== undefined));
     // Allow an untitled first column, because pandas and R write their row labels there.
-    return { name: name === '' && index > 0 ? undefined : name, empty: isOptional ? null : '' };
+    return {
+      name: name === '' && index > 0 ? undefined : name,
+      type: columnType(valueType ?? ANY, name),
+      empty: isOptional ? null : '',
+    };
   });
 }
 
@@ -107,10 +176,9 @@ function fieldName(title: string, type: Type | undefined): string {
   return field && !another ? field.name : title;
 }
 
-function rowOf({ line, cells }: CsvRecord, columns: readonly Column[]): Value {
-  const row = new Map<string, Value>();
+function checkRow({ line, cells }: Line, columns: readonly Column[]): void {
+  const names = columns.filter(({ name }) => name !== undefined).length;
   const misfit = () => {
-    const names = columns.filter(({ name }) => name !== undefined).length;
     const cause =
       cells.length > names && names > 1
         ? 'quote a cell that contains the separator or a decimal comma; '
@@ -122,13 +190,11 @@ function rowOf({ line, cells }: CsvRecord, columns: readonly Column[]): Value {
   for (let index = 0; index < Math.max(cells.length, columns.length); index++) {
     const [column, cell] = [columns[index], cells[index]];
     if (column?.name === undefined ? cell : cell === undefined) throw misfit();
-    if (column?.name !== undefined) row.set(column.name, cell ?? column.empty);
   }
   // Reject a data row that repeats the header row, which indicates concatenated CSV files. The repeated
   // header may start with a byte order mark, which `trim` removes.
-  if (row.size > 1 && columns.every(({ name }, index) => (name ?? '') === (cells[index]?.trim() ?? '')))
+  if (names > 1 && columns.every(({ name }, index) => (name ?? '') === (cells[index]?.trim() ?? '')))
     throw new Error(`line ${line} repeats the header row; send each file separately`);
-  return row;
 }
 
 /** Rejects invalid UTF-8, which the CSV parser would silently replace with U+FFFD. */

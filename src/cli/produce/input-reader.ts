@@ -2,7 +2,7 @@
 
 import { nearest } from '../../platform/text/nearest.ts';
 import type { Type } from '../../values/type.ts';
-import { bare, isFields, type Value } from '../../values/value.ts';
+import { bare, isFields } from '../../values/value.ts';
 import { UsageError } from '../run.ts';
 import { utf8Of } from '../text-encoding.ts';
 import type { CsvInputOptions } from './csv-rows.ts';
@@ -15,6 +15,7 @@ import {
   type InputRecord,
   type LineParser,
   type Positioned,
+  type Row,
 } from './line-record.ts';
 import { lookalike } from './lookalike.ts';
 
@@ -37,6 +38,8 @@ export class InputReader {
       (options.csvSeparator ?? options.skipLines ?? options.spreadsheet) !== undefined
     )
       throw new UsageError('--csv-separator, --skip-lines and --spreadsheet require --input csv');
+    if (options.input !== 'csv' && (options.nullMarker ?? options.backslashEscapes) !== undefined)
+      throw new UsageError('--null-marker and --backslash-escapes require --input csv');
     this.#options = options;
     this.#warn = warn;
     this.#parse = lineParser(options);
@@ -76,7 +79,7 @@ export class InputReader {
     }
   }
 
-  async #rows(source: InputSource, valueType: Type | undefined): Promise<Batches<Value>> {
+  async #rows(source: InputSource, valueType: Type | undefined): Promise<AsyncIterable<readonly Row[]>> {
     const { input, encoding } = this.#options;
     if (input === 'parquet' && source.fd !== undefined)
       return (await import('./parquet/rows.ts')).parquetRows(source.fd, source.signal);
@@ -89,10 +92,10 @@ export class InputReader {
     return csvRows(text, this.#options, { valueType, rowBytesMax: RECORD_BYTES_MAX, warn: this.#warn });
   }
 
-  #recordOf(row: Positioned<Value>): InputRecord {
-    const { input, keyField: field } = this.#options;
-    const isText = input === 'csv';
-    const value = { value: row.record, isText };
+  #recordOf(row: Row): InputRecord {
+    const { keyField: field } = this.#options;
+    const { separator } = row;
+    const value = { value: row.record, separator };
     if (field === undefined) return { key: null, value };
     const fields = bare(row.record);
     const key = isFields(fields) ? fields.get(field) : undefined;
@@ -101,6 +104,9 @@ export class InputReader {
       const advice = similar ? `; the nearest is "${similar}"` : '';
       throw new Error(`${describePosition(row)} has no field "${field}"${advice}`);
     }
-    return { key: key === null || (isText && key === '') ? null : { value: key, isText, field }, value };
+    return {
+      key: key === null || (separator && key === '') ? null : { value: key, separator, field },
+      value,
+    };
   }
 }

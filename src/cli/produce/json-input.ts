@@ -46,7 +46,7 @@ export function jsonRecord({ keepPartitions, schema, keySchema }: JsonInputOptio
  * inline JSON is accepted too.
  */
 const content = (value: Value, hasSchema: boolean, what: string): InputRecord['value'] =>
-  hasSchema && !isBytesJson(value) ? { value, isText: false } : bytesFromJson(value, what);
+  hasSchema && !isBytesJson(value) ? { value } : bytesFromJson(value, what);
 
 function schemaName(row: Fields, name: string, where: string): SchemaName {
   const schema = row.get(name);

@@ -20,7 +20,7 @@ export function keyInField(
   if (value === null) return null;
   if (!isUtf8(line) && printJson(value).includes('\ufffd'))
     throw new Error(`line ${number}: the key is not UTF-8`);
-  if (hasSchema || typeof value !== 'object') return { value, isText: false, field };
+  if (hasSchema || typeof value !== 'object') return { value, field };
   return Buffer.from(sourceOf(asBuffer(line).toString(), field));
 }
 

@@ -19,8 +19,8 @@ export interface LineRecord {
 /** A key or value that the input format has already parsed. */
 export interface Parsed {
   readonly value: Value;
-  /** True if `value` was read from CSV, so its numbers and booleans are still strings. */
-  readonly isText: boolean;
+  /** Set if `value` was read from CSV, so its numbers and booleans are still strings. */
+  readonly separator?: string | undefined;
   /** For a record key, the name of the input field that it was taken from (`--key-field`). */
   readonly field?: string;
 }
@@ -46,6 +46,9 @@ export interface Position {
 export interface Positioned<T> extends Position {
   readonly record: T;
 }
+
+/** A row of a file. Only a CSV file has a separator. */
+export interface Row extends Positioned<Value>, Pick<Parsed, 'separator'> {}
 
 /** Records are yielded in batches, because awaiting each record would cost more than processing it. */
 export type Batches<T> = AsyncIterable<readonly Positioned<T>[]>;

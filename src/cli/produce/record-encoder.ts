@@ -3,6 +3,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { SubjectEncoder, TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { headerName, type SchemaId } from '../../schemas/serdes/wire-format.ts';
+import { type CellOptions, CellReader } from '../../values/cell-reader.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { parseJson, printJson, scalarText } from '../../values/json.ts';
 import type { Type } from '../../values/type.ts';
@@ -23,7 +24,7 @@ import {
 } from './line-record.ts';
 import type { RecordCheck } from './topic-check.ts';
 
-export interface EncodingOptions {
+export interface EncodingOptions extends CellOptions {
   readonly topic: string;
   /** Headers to add to every record, as `name=value`. */
   readonly header?: readonly string[] | undefined;
@@ -69,6 +70,12 @@ export function checkSchemaOptions(
       options.ignoreUnknownFields && !schemas && (schema ?? keySchema) === undefined,
       '--ignore-unknown-fields requires a schema',
     ],
+    [
+      (options.decimalMark ?? options.dateOrder ?? options.timeZone) !== undefined &&
+        !schemas &&
+        (schema ?? keySchema) === undefined,
+      '--decimal-mark, --date-order and --time-zone require a schema; without one, text is sent as written',
+    ],
   ];
   for (const [isBroken, message] of rules) if (isBroken) throw new UsageError(message);
 }
@@ -77,6 +84,7 @@ export class RecordEncoder {
   readonly #options: EncodingOptions;
   readonly #check: RecordCheck;
   readonly #warn: (text: string) => void;
+  readonly #cells: CellReader;
   readonly #fixedHeaders: readonly InputHeader[];
   readonly #bySubject: { key?: Encoder; value?: Encoder } = {};
   readonly #byName = new Map<string, Encoder>();
@@ -86,6 +94,7 @@ export class RecordEncoder {
     this.#options = options;
     this.#check = check;
     this.#warn = warn;
+    this.#cells = new CellReader(options, warn);
     this.#fixedHeaders = (options.header ?? []).map((text) => headerOf(text));
   }
 
@@ -190,32 +199,35 @@ export class RecordEncoder {
   }
 
   #withSchema(content: Uint8Array | Parsed, part: Part, encoder: Encoder): Uint8Array {
-    const { ignoreUnknownFields = false } = this.#options;
     try {
-      return encodeContent(content, encoder, ignoreUnknownFields);
+      const parsed = content instanceof Uint8Array ? parsedJson(content) : content;
+      const { separator } = parsed;
+      const value = this.#cells.read(
+        keyRecord(parsed, encoder.type) ?? parsed.value,
+        encoder.type,
+        separator,
+      );
+      return encoded(value, encoder, separator !== undefined, this.#options.ignoreUnknownFields ?? false);
     } catch (cause) {
-      const { message } = asError(cause);
-      const isUnknownField = !ignoreUnknownFields && lenientFailure(content, encoder) !== message;
-      const advice = isUnknownField ? ' (--ignore-unknown-fields drops it)' : '';
-      throw new Error(`${part === 'key' ? 'key: ' : ''}${message}${advice}`, { cause });
+      throw part === 'key' ? new Error(`key: ${asError(cause).message}`, { cause }) : cause;
     }
   }
 }
 
-function encodeContent(
-  content: Uint8Array | Parsed,
-  encoder: Encoder,
-  ignoreUnknownFields: boolean,
-): Uint8Array {
-  const parsed = content instanceof Uint8Array ? parsedJson(content) : content;
-  const options = { isText: parsed.isText, ignoreUnknownFields };
-  return encoder.encode(keyRecord(parsed, encoder.type) ?? parsed.value, options);
+function encoded(value: Value, encoder: Encoder, isText: boolean, ignoreUnknownFields: boolean): Uint8Array {
+  try {
+    return encoder.encode(value, { isText, ignoreUnknownFields });
+  } catch (cause) {
+    const { message } = asError(cause);
+    if (ignoreUnknownFields || lenientFailure(value, encoder, isText) === message) throw cause;
+    throw new Error(`${message} (--ignore-unknown-fields drops it)`, { cause });
+  }
 }
 
 /** Returns the message of the error that remains with `--ignore-unknown-fields`, if any. */
-function lenientFailure(content: Uint8Array | Parsed, encoder: Encoder): string | undefined {
+function lenientFailure(value: Value, encoder: Encoder, isText: boolean): string | undefined {
   try {
-    encodeContent(content, encoder, true);
+    encoder.encode(value, { isText, ignoreUnknownFields: true });
     return undefined;
   } catch (error) {
     return asError(error).message;
@@ -232,7 +244,7 @@ function parsedJson(bytes: Uint8Array): Parsed {
     throw new Error('the value is empty; write a tombstone as "value":null with --input json');
   // Try UTF-8 first, then detect the encoding. `--input whole` passes a file's bytes unconverted, so they may
   // be UTF-16, for example.
-  return { value: parseJson(utf8Text(unmarked(bytes)) ?? textOf(bytes)), isText: false };
+  return { value: parseJson(utf8Text(unmarked(bytes)) ?? textOf(bytes)) };
 }
 
 /**

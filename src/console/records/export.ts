@@ -1,7 +1,7 @@
 /** Exports records as JSON lines or CSV. */
 
 import type { ConsumerRecord } from '../../client/index.ts';
-import { escapeCell } from '../../values/csv-cells.ts';
+import { escapeCell, NULL_MARKERS } from '../../values/csv-cells.ts';
 import { type Decoded, decode } from './decode.ts';
 
 type Text = string | null;
@@ -65,4 +65,5 @@ export function csv(records: readonly ExportedRecord[]): string {
   return `\ufeff${[TITLES, ...rows].map((cells) => `${cells.map(quoted).join(',')}\r\n`).join('')}`;
 }
 
-const quoted = (cell: string): string => (/[",\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell);
+const quoted = (cell: string): string =>
+  /[",\r\n]/.test(cell) || NULL_MARKERS.includes(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;

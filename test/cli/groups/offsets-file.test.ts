@@ -37,3 +37,16 @@ test.each([
 ])('%j is rejected', (text, message) => {
   expect(() => parseOffsets(text, 'g')).toThrow(message);
 });
+
+test('the decimal mark decides an ambiguous offset', () => {
+  expect(() => parseOffsets('orders;0;5.000', 'g')).toThrow('5 or 5000 with --decimal-mark');
+  expect(parseOffsets('orders;00;5.000', 'g', { decimalMark: 'comma' })).toMatchObject([{ offset: 5000 }]);
+  expect(parseOffsets('orders;00;5.000', 'g', { decimalMark: 'point' })).toMatchObject([{ offset: 5 }]);
+  expect(() => parseOffsets('orders;0;0.123', 'g')).toThrow('not a valid offset');
+});
+
+test('an empty cell between tabs keeps its place', () => {
+  expect(parseOffsets('lag\ttopic\tx\tpartition\toffset\n\t"orders"\t\t0\t5', 'g')).toEqual(
+    OFFSETS.slice(0, 1),
+  );
+});

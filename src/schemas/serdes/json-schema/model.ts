@@ -3,7 +3,7 @@
  * than the schema (`any` if nothing closer exists), so values must still be validated.
  */
 
-import { ANY, type Field, nullable, type Type } from '../../../values/type.ts';
+import { ANY, type Field, isNullable, nullable, type Type } from '../../../values/type.ts';
 import type { ResolvedSchema } from '../serde.ts';
 
 type Keywords = Readonly<Record<string, unknown>>;
@@ -65,7 +65,7 @@ class Derivation {
     if (name === 'array')
       return finish({ kind: name, items: schema.prefixItems ? ANY : this.of(schema.items, document) });
     if (name !== 'object') return finish(SCALARS.get(name) ?? ANY);
-    const { properties, additionalProperties: others, patternProperties, title } = schema;
+    const { properties, additionalProperties: others, patternProperties, required, title } = schema;
     if (!isKeywords(properties) && isKeywords(others) && !patternProperties)
       return finish({ kind: 'map', values: this.of(others, document) });
     const fields: Field[] = [];
@@ -78,8 +78,12 @@ class Derivation {
       isOpen,
     });
     this.#known.set(schema, type);
-    for (const [field, each] of Object.entries(isKeywords(properties) ? properties : {}))
-      fields.push({ name: field, aliases: [], type: this.of(each, document) });
+    const requiredNames = new Set<unknown>(Array.isArray(required) ? required : []);
+    for (const [field, each] of Object.entries(isKeywords(properties) ? properties : {})) {
+      const fieldType = this.of(each, document);
+      const keepsNull = isNullable(fieldType) && requiredNames.has(field);
+      fields.push({ name: field, aliases: [], type: fieldType, ...(keepsNull && { keepsNull }) });
+    }
     return type;
   }
 
