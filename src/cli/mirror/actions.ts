@@ -7,6 +7,7 @@ import type { PromotedTopic } from '../../connectors/mirror/choice.ts';
 import { describeMirrors, runMirror } from '../../connectors/mirror/mirror.ts';
 import { promote as promoteTopics } from '../../connectors/mirror/promote.ts';
 import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
+import { RemoteRegistry } from '../../connectors/mirror/remote-registry.ts';
 import { readRegistry } from '../../connectors/mirror/schema-import.ts';
 import {
   connectionKeys,
@@ -238,7 +239,7 @@ function statusText(mirror: MirrorStatus): string {
 
 function registryReaderOf(options: Options) {
   const url = sourceRegistryUrl(options);
-  return url === undefined ? undefined : () => readRegistry(url);
+  return url === undefined ? undefined : () => readRegistry(new RemoteRegistry({ url }));
 }
 
 async function compare(options: Options): Promise<void> {

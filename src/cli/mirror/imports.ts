@@ -1,6 +1,7 @@
 /** Runs `odradek mirror copy-schemas` and `copy-acls`, which copy once what `mirror run` does not. */
 
 import { importAcls } from '../../connectors/mirror/acl-import.ts';
+import { RemoteRegistry } from '../../connectors/mirror/remote-registry.ts';
 import { importSchemas } from '../../connectors/mirror/schema-import.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { say, sayJson, table } from '../output.ts';
@@ -21,10 +22,15 @@ export const copySchemas = withConnectionKeys(async (options: Options) => {
   const url = sourceRegistryUrl(options);
   if (url === undefined)
     throw new UsageError("--source-registry is required: the URL of the source's registry");
-  const { copied, present } = await importSchemas(url, registryUrl(bootstrap), dryRun);
-  if (json) return sayJson({ dryRun, copied, present });
+  const { copied, present, notCopied } = await importSchemas(
+    new RemoteRegistry({ url }),
+    new RemoteRegistry({ url: registryUrl(bootstrap) }),
+    dryRun,
+  );
+  if (json) return sayJson({ dryRun, copied, present, notCopied });
   if (copied.length > 0) say(table(['SUBJECT', 'VERSION', 'ID'], copied.map(Object.values)));
   say(summaryOf('schema versions', copied, present, dryRun));
+  for (const text of notCopied) say(printable(`Not copied: ${text}`));
   if (copied.length > 0 && !dryRun)
     say(
       'The registry is in IMPORT mode, and issues no ids. After the last copy, run "odradek schemas mode --set READWRITE".',

@@ -1,14 +1,12 @@
 /** Copies schemas with their ids through the HTTP API, for registries whose `_schemas` a mirror cannot copy. */
 
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
-import { contextOf, inContext } from '../../schemas/registry/schema.ts';
-import {
-  SchemaRegistry,
-  SchemaRegistryError,
-  type SchemaVersion,
-} from '../../schemas/serdes/registry-client.ts';
+import { contextOf, DEFAULT_CONTEXT, inContext } from '../../schemas/registry/schema.ts';
+import { SchemaRegistryError, type SchemaVersion } from '../../schemas/serdes/registry-client.ts';
 import { MirrorError } from './remote-cluster.ts';
-import { compareSchemas, conflictText, idsOf } from './schemas.ts';
+import { ignoreNotFound, type RemoteRegistry } from './remote-registry.ts';
+import { SettingsImport } from './schema-settings.ts';
+import { compareSchemas, conflictText, idsOf, listOf } from './schemas.ts';
 
 export interface ListedSchema extends SchemaVersion {
   readonly isDeleted: boolean;
@@ -19,35 +17,57 @@ export interface SchemaImport {
   readonly copied: { readonly subject: string; readonly version: number; readonly id: number }[];
   /** The number of versions that it already had. */
   readonly present: number;
+  /** Describes what the target still lacks. */
+  readonly notCopied: string[];
 }
 
 const CONCURRENCY = 4;
-const SUBJECT_NOT_FOUND = 40401;
+const ID_PROBES_MAX = 100;
+const WITH_DELETED = { deleted: 'true' };
 
 const placeOf = ({ subject, version }: Pick<SchemaVersion, 'subject' | 'version'>) => `${version} ${subject}`;
+const pathOf = (subject: string): string => `/subjects/${encodeURIComponent(subject)}`;
 
-/** Returns a client that also sees soft-deleted versions. */
-const withDeleted = (url: string) =>
-  new SchemaRegistry({ url, fetch: (path, init) => fetch(`${path}?deleted=true`, init) });
-
-/** Returns all versions in the order of their ids. Records can still have the id of a soft-deleted one. */
-export async function readRegistry(url: string): Promise<ListedSchema[]> {
-  const [live, all] = [new SchemaRegistry({ url }), withDeleted(url)];
+/**
+ * Returns all versions in the order of their ids. Records can still have the id of a soft-deleted one.
+ * @param onHidden is called for a subject that has become an alias, whose own versions the API no longer returns
+ */
+export async function readRegistry(
+  registry: RemoteRegistry,
+  onHidden?: (subject: string) => void,
+): Promise<ListedSchema[]> {
   const found: ListedSchema[] = [];
-  await forEachConcurrently(await all.subjects(), CONCURRENCY, async (subject) => {
-    const versions = await all.versions(subject);
-    const liveVersions = await live.versions(subject).catch((error: unknown): number[] => {
-      if (error instanceof SchemaRegistryError && error.errorCode === SUBJECT_NOT_FOUND) return [];
-      throw error;
-    });
-    for (const version of versions)
-      found.push({
-        ...(await all.version(subject, version)),
-        subject,
-        isDeleted: !liveVersions.includes(version),
-      });
+  const subjects = new Set(await registry.list<string>('/subjects', WITH_DELETED));
+  await forEachConcurrently([...subjects], CONCURRENCY, async (subject) => {
+    const path = `${pathOf(subject)}/versions`;
+    const versions = await registry.list<number>(path, WITH_DELETED);
+    const live = await registry.list<number>(path).catch(ignoreNotFound);
+    for (const version of versions) {
+      const schema = await registry.send<SchemaVersion>('GET', `${path}/${version}?deleted=true`);
+      const resolved = inContext(contextOf(subject), schema.subject);
+      if (resolved !== subject && subjects.has(resolved)) return onHidden?.(subject);
+      found.push({ ...schema, subject, isDeleted: !live?.includes(version) });
+    }
   });
   return found.sort((a, b) => a.id - b.id || (placeOf(a) < placeOf(b) ? -1 : 1));
+}
+
+/** Asks for the ids next to the listed ones, since a registry that has no pages may have capped its lists. */
+async function rejectCappedLists(source: RemoteRegistry, listed: readonly ListedSchema[]): Promise<void> {
+  const ids = new Set(
+    listed.flatMap(({ id, subject }) => (contextOf(subject) === DEFAULT_CONTEXT ? id : [])),
+  );
+  const neighbors = new Set(
+    [...ids].flatMap((id) => [id - 1, id + 1]).filter((id) => id > 0 && !ids.has(id)),
+  );
+  const unlisted: string[] = [];
+  // Some registries still serve the schema of a permanently deleted version, but name no subject for it.
+  for (const id of [...neighbors].slice(-ID_PROBES_MAX))
+    if ((await source.find<unknown[]>(`/schemas/ids/${id}/versions`))?.length) unlisted.push(`${id}`);
+  if (unlisted.length > 0)
+    throw new MirrorError(
+      `nothing was copied, because the source's lists have no pages, and lack at least the schemas ${listOf(unlisted)}; raise its limit on the size of lists, or try again if these schemas are new`,
+    );
 }
 
 /**
@@ -56,28 +76,39 @@ export async function readRegistry(url: string): Promise<ListedSchema[]> {
  * @throws MirrorError before any change, if an id or a version names another schema in the target
  */
 export async function importSchemas(
-  sourceUrl: string,
-  targetUrl: string,
+  source: RemoteRegistry,
+  target: RemoteRegistry,
   isDryRun = false,
 ): Promise<SchemaImport> {
-  const [originals, own] = await Promise.all([readRegistry(sourceUrl), readRegistry(targetUrl)]);
+  const notCopied: string[] = [];
+  const [originals, own] = await Promise.all([
+    readRegistry(source, (subject) =>
+      notCopied.push(
+        `the versions of ${subject}: its alias hides them; remove the alias on both sides, and copy again`,
+      ),
+    ),
+    readRegistry(target),
+  ]);
+  if (source.ignoresPages) await rejectCappedLists(source, originals);
   const held = new Map(own.map((each) => [placeOf(each), each]));
-  await rejectConflicts(originals, own, targetUrl);
+  await rejectConflicts(originals, own, target);
   const lacking = referencesFirst(originals).filter((each) => !held.has(placeOf(each)));
+  for (const each of originals)
+    if (!each.isDeleted && held.get(placeOf(each))?.isDeleted)
+      notCopied.push(`version ${each.version} of ${each.subject}: it stays deleted in the target`);
+  if (lacking.length > 0 && !isDryRun) await target.send('PUT', '/mode?force=true', { mode: 'IMPORT' });
+  // A config precedes its versions, so that a repetition neither misses it nor undoes a later change of the target.
+  const subjectsOf = (versions: readonly ListedSchema[]) => new Set(versions.map(({ subject }) => subject));
+  const settings = new SettingsImport(source, target, subjectsOf(own), isDryRun);
+  await settings.run(subjectsOf(originals));
   const result = {
     copied: lacking.map(({ subject, version, id }) => ({ subject, version, id })),
     present: originals.length - lacking.length,
+    notCopied: [...notCopied, ...settings.notCopied],
   };
   if (isDryRun) return result;
-  const [source, target] = [new SchemaRegistry({ url: sourceUrl }), new SchemaRegistry({ url: targetUrl })];
-  if (lacking.length > 0) await target.setMode('IMPORT', undefined, { force: true });
-  // A config precedes its versions, so that a repetition neither misses it nor undoes a later change of the target.
-  const subjects = new Set(own.map(({ subject }) => subject));
-  if (own.length === 0 && lacking.length > 0) await copyConfig(source, target, undefined);
   for (const { subject, isDeleted, guid, ...schema } of lacking) {
-    if (!subjects.has(subject)) await copyConfig(source, target, subject);
-    subjects.add(subject);
-    await target.register(subject, schema).catch((cause: unknown) => {
+    await target.send('POST', `${pathOf(subject)}/versions`, schema).catch((cause: unknown) => {
       if (!(cause instanceof SchemaRegistryError)) throw cause;
       throw new MirrorError(`the target rejects version ${schema.version} of ${subject}: ${cause.message}`, {
         cause,
@@ -86,23 +117,23 @@ export async function importSchemas(
   }
   for (const each of referencesFirst(originals).reverse())
     if (each.isDeleted && !held.get(placeOf(each))?.isDeleted)
-      await target.delete(each.subject, { version: each.version });
+      await target.send('DELETE', `${pathOf(each.subject)}/versions/${each.version}`).catch(ignoreNotFound);
   return result;
 }
 
 async function rejectConflicts(
   originals: readonly ListedSchema[],
   own: readonly ListedSchema[],
-  targetUrl: string,
+  target: RemoteRegistry,
 ): Promise<void> {
   const conflicting: SchemaVersion[] = [];
   for (const each of compareSchemas(originals, own).conflicting) {
     // The target may have reformatted the schema in an earlier import, which only its parser can tell.
     const { subject, schema, schemaType = 'AVRO', references = [] } = each;
-    const found = await withDeleted(targetUrl)
-      .lookUp(subject, { schema, schemaType, references })
+    const found = await target
+      .send<SchemaVersion>('POST', `${pathOf(subject)}?deleted=true`, { schema, schemaType, references })
       .catch((error: unknown) => {
-        if (!(error instanceof SchemaRegistryError) || error.errorCode === 0) throw error;
+        if (!(error instanceof SchemaRegistryError) || error.isOutage) throw error;
       });
     if (found?.id !== each.id) conflicting.push(each);
   }
@@ -129,17 +160,4 @@ function referencesFirst(versions: readonly ListedSchema[]): ListedSchema[] {
   };
   for (const each of versions) visit(placeOf(each));
   return ordered;
-}
-
-/** Sets the fields whose effective values differ, so that a subject keeps inheriting the others. */
-async function copyConfig(
-  source: SchemaRegistry,
-  target: SchemaRegistry,
-  subject: string | undefined,
-): Promise<void> {
-  const [wanted, own] = await Promise.all([source.config(subject), target.config(subject)]);
-  const fields = Object.entries(wanted).filter(
-    ([name, value]) => JSON.stringify(value) !== JSON.stringify(own[name]),
-  );
-  if (fields.length > 0) await target.setConfig(Object.fromEntries(fields), subject);
 }

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { registryUrl } from '../../../src/cli/schema-values.ts';
 import { entriesOf } from '../../../src/client/admin/roles.ts';
+import { RemoteRegistry } from '../../../src/connectors/mirror/remote-registry.ts';
 import { readRegistry } from '../../../src/connectors/mirror/schema-import.ts';
 import { SchemaRegistry } from '../../../src/schemas/serdes/registry-client.ts';
 import { startCluster } from '../../../src/testing/index.ts';
@@ -18,6 +19,7 @@ const ODRADEK = 'bin/odradek';
 const TIMEOUT = { timeout: 180_000 };
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 300 });
 
+const versionsAt = (url: string) => readRegistry(new RemoteRegistry({ url }));
 const recordOf = (name: string, type: string, field = 'a') => ({
   schema: JSON.stringify({ type: 'record', name, fields: [{ name: field, type }] }),
 });
@@ -51,8 +53,8 @@ test('copy-schemas keeps ids, versions, references, deletions and configs', TIME
   expect((await copySchemas('--dry-run')).stdout).toContain('Would copy 4 of 4 schema versions');
   expect(await copy.subjects()).toEqual([]);
   expect(await copySchemas()).toMatchObject({ status: 0, stdout: expect.stringContaining('IMPORT mode') });
-  expect(await readRegistry(to)).toEqual(await readRegistry(from));
-  expect((await readRegistry(to)).filter(({ isDeleted }) => isDeleted)).toHaveLength(2);
+  expect(await versionsAt(to)).toEqual(await versionsAt(from));
+  expect((await versionsAt(to)).filter(({ isDeleted }) => isDeleted)).toHaveLength(2);
   expect([await copy.compatibility('money'), await copy.compatibility('orders-value')]).toEqual([
     'FULL',
     'NONE',
