@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { mirrorStatusOf } from '../../client/admin/mirrors.ts';
 import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import type { PromotedTopic } from '../../connectors/mirror/choice.ts';
-import { describeMirrors, runMirror } from '../../connectors/mirror/mirror.ts';
+import { describeMirrors, reportFailure, runMirror } from '../../connectors/mirror/mirror.ts';
 import { promote as promoteTopics } from '../../connectors/mirror/promote.ts';
 import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
 import { RemoteRegistry } from '../../connectors/mirror/remote-registry.ts';
@@ -18,6 +18,7 @@ import {
 import { STANDBY_DEFAULTS } from '../../connectors/mirror/standby/follower.ts';
 import { verifyMigration, verify as verifyTopics } from '../../connectors/mirror/verify.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
+import { asError } from '../../platform/as-error.ts';
 import { warnOfDefault, withEdition } from '../../platform/editions.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
@@ -160,39 +161,56 @@ async function copy(bootstrap: string, given: MirrorSettings, logger: Logger): P
   const meter = ownMeter();
   const endpoint = await serveEndpoint(meter, settings);
   try {
-    await withClusters({ ...settings, bootstrap }, (clusters) => {
-      logger.info(
-        { source: clusters.source.address, neverCopied: standby ? NEVER_FOLLOWED : NEVER_COPIED },
-        'Starting the mirror',
-      );
-      // Containers can share a host name and a process id.
-      const unique = Buffer.from(clusters.target.runtime.random.bytes(4)).toString('hex');
-      const signal = interruption();
-      signal.addEventListener('abort', () => {
-        endpoint.isReady = false;
-      });
-      return runMirror({
-        ...clusters,
-        name,
-        holder: `${hostname().slice(0, 200)}/${process.pid}/${unique}`,
-        topics: { include: topic, exclude: excludeTopic },
-        groups: { include: group, exclude: excludeGroup },
-        replicationFactor: settings.replicationFactor,
-        bytesPerSecond: throttle && throttle * MIB,
-        standby,
-        signal,
-        logger,
-        meter,
-        onStarted() {
-          endpoint.isReady = true;
-        },
-        onProgress,
-      });
-    });
+    await withClusters(
+      { ...settings, bootstrap },
+      (clusters) => {
+        logger.info(
+          { source: clusters.source.address, neverCopied: standby ? NEVER_FOLLOWED : NEVER_COPIED },
+          'Starting the mirror',
+        );
+        // Containers can share a host name and a process id.
+        const unique = Buffer.from(clusters.target.runtime.random.bytes(4)).toString('hex');
+        const signal = interruption();
+        signal.addEventListener('abort', () => {
+          endpoint.isReady = false;
+        });
+        return runMirror({
+          ...clusters,
+          name,
+          holder: `${hostname().slice(0, 200)}/${process.pid}/${unique}`,
+          topics: { include: topic, exclude: excludeTopic },
+          groups: { include: group, exclude: excludeGroup },
+          replicationFactor: settings.replicationFactor,
+          bytesPerSecond: throttle && throttle * MIB,
+          standby,
+          signal,
+          logger,
+          meter,
+          onStarted() {
+            endpoint.isReady = true;
+          },
+          onProgress,
+        });
+      },
+      reportingFailures(name),
+    );
   } finally {
     endpoint.close();
   }
 }
+
+/** Connects to the target, and leaves an error there for `connectors list` and the console. */
+const reportingFailures =
+  (name: string): typeof withTarget =>
+  (bootstrap, work) =>
+    withTarget(bootstrap, (target) =>
+      work(target).catch(async (error: unknown) => {
+        // The output of a token command can contain a secret, so it stays in the log.
+        const [withoutOutput] = /no token from --[\w-]+/.exec(asError(error).message) ?? [];
+        await reportFailure(target, name, withoutOutput ?? asError(error).message);
+        throw error;
+      }),
+    );
 
 /** Runs `odradek mirror status`. */
 export async function status({ bootstrap, json, name }: Options): Promise<void> {
@@ -210,7 +228,10 @@ export async function status({ bootstrap, json, name }: Options): Promise<void> 
 }
 
 function statusText(mirror: MirrorStatus): string {
-  const { name, source, activeProcess, topics, notCopied } = mirror;
+  const { name, source, activeProcess, failure, topics, notCopied } = mirror;
+  const cause = failure
+    ? ` (failed: ${failure.message ?? 'it has crashed, or cannot reach this cluster'})`
+    : '';
   const rows = topics.map(({ name, partitions, state, lagRecords, lagSeconds }) =>
     state === 'promoted'
       ? [name, partitions, state, null, null]
@@ -228,7 +249,7 @@ function statusText(mirror: MirrorStatus): string {
   ]);
   return [
     printable(
-      `Mirror ${name} from ${source}: ${activeProcess ? `running as ${activeProcess}` : 'not running'}`,
+      `Mirror ${name} from ${source}: ${activeProcess ? `running as ${activeProcess}` : 'not running'}${cause}`,
     ),
     table(['TOPIC', 'PARTITIONS', 'STATE', 'LAG', 'SECONDS'], rows),
     ...[...standbyLines(mirror), ...remarks, ...notCopied.map((text) => `Not copied: ${text}`)].map((line) =>

@@ -3,6 +3,7 @@
 import {
   CUT_NOTE,
   DescribeMirrors,
+  FAILURE_NOTE,
   isLeased,
   lagSecondsOf,
   MIRROR_STATE,
@@ -27,7 +28,8 @@ export function mirrorStatusOf(description: MirrorsDescription): MirrorStatus[] 
       name: mirror.name,
       source: mirror.source,
       activeProcess: isLeased(mirror, nowMs) ? mirror.holder : null,
-      notCopied: mirror.notes.filter((note) => !note.startsWith(CUT_NOTE)),
+      notCopied: mirror.notes.filter((note) => !note.startsWith(CUT_NOTE) && !note.startsWith(FAILURE_NOTE)),
+      ...failureOf(mirror, nowMs),
       ...standbyStatusOf(mirror, description),
       topics: topics
         .filter((topic) => topic.mirror === mirror.name)
@@ -37,6 +39,13 @@ export function mirrorStatusOf(description: MirrorsDescription): MirrorStatus[] 
       ({ activeProcess, topics, standby, deletedTopics }) =>
         activeProcess !== null || topics.length > 0 || standby || deletedTopics,
     );
+}
+
+function failureOf(mirror: MirrorDescription, nowMs: number): Pick<MirrorStatus, 'failure'> {
+  const [note] = mirror.notes;
+  if (note?.startsWith(FAILURE_NOTE)) return { failure: { message: note.slice(FAILURE_NOTE.length) } };
+  // A graceful shutdown releases the lease.
+  return mirror.holder && !isLeased(mirror, nowMs) ? { failure: { message: null } } : {};
 }
 
 function standbyStatusOf(

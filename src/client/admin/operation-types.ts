@@ -243,6 +243,11 @@ export interface MirrorStatus {
   readonly source: string;
   /** The host and the id of the process that copies, or null if none runs. */
   readonly activeProcess: string | null;
+  /** Present if no process runs, and the last one did not shut down gracefully. */
+  readonly failure?: {
+    /** The error, or null if the process has crashed or can no longer reach this cluster. */
+    readonly message: string | null;
+  };
   /** The topics of the mirror, sorted by name. */
   readonly topics: readonly MirroredTopicStatus[];
   /** The selected topics, configs and groups that cannot be copied, each with the reason. */

@@ -4,7 +4,9 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import {
+  FAILURE_NOTE,
   isLeased,
+  MIRROR_NOTES_MAX,
   MIRROR_STATE,
   type MirroredOffsets,
   type MirrorHeartbeat,
@@ -63,6 +65,14 @@ export function mirrorHeartbeat(
   const draft = new Draft(image);
   const decision = { draft, reply: () => describe(draft.image, name, wallMs) };
   const stored = image.mirrors.get(name);
+  const [failure] = report.notes;
+  // A process that fails at its start has no lease, and must change nothing but the notes.
+  if (release && failure?.startsWith(FAILURE_NOTE)) {
+    if (!stored || isLeased(stored, wallMs)) return decision;
+    const notes = [failure, ...stored.notes.filter((note) => !note.startsWith(FAILURE_NOTE))];
+    draft.push({ type: 'Mirror', ...stored, notes: notes.slice(0, MIRROR_NOTES_MAX) });
+    return decision;
+  }
   if (stored && stored.sourceClusterId !== report.sourceClusterId && copiesOf(image, name).size > 0)
     throw new KafkaError(
       'INCONSISTENT_CLUSTER_ID',

@@ -10,6 +10,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import {
   DescribeMirrors,
+  FAILURE_NOTE,
   isTopicNote,
   MIRROR_NOTES_MAX,
   MIRROR_STATE,
@@ -82,6 +83,31 @@ export async function describeMirrors(
 export async function runMirror(options: MirrorOptions): Promise<void> {
   await checkClusters(options);
   await new MirrorProcess(options).run();
+}
+
+/** Stores why a process has ended, unless another one is active. The target may well be the cause, so it never fails. */
+export function reportFailure(target: RemoteCluster, mirror: string, message: string): Promise<void> {
+  const none = { include: [], exclude: [] };
+  // An earlier release ignores the release of a lease that the sender does not hold.
+  const sent = target.sendAny(MirrorHeartbeat, {
+    mirror,
+    epoch: NO_LEASE,
+    holder: 'a failed process',
+    release: true,
+    source: '',
+    sourceClusterId: '',
+    topicPatterns: none,
+    groupPatterns: none,
+    replicationFactor: -1,
+    standby: null,
+    notes: [shortened(FAILURE_NOTE + message)],
+    topics: [],
+  });
+  return atMost(
+    target.runtime.timers,
+    RELEASE_MS,
+    sent.catch(() => {}),
+  );
 }
 
 async function checkClusters({ source, target, name, topics, standby }: MirrorOptions): Promise<void> {

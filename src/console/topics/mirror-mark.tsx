@@ -21,6 +21,7 @@ export function MirrorTag({ topic }: { readonly topic: string }) {
   const status = mirrored.value.value?.get(topic);
   if (!status) return <small>ok</small>;
   const { state, mirror } = status;
+  if (mirror.failure) return <span class="tag state bad">mirror failed</span>;
   if (state === 'stopped' || !mirror.activeProcess) return <span class="tag state bad">mirror stopped</span>;
   return <span class={`tag ${state === 'retrying' ? 'warning' : ''}`}>mirror</span>;
 }
@@ -35,6 +36,7 @@ export function MirrorNotice({ topic }: { readonly topic: string }) {
     <p class="verdict neutral">
       Read-only mirror of {mirror.source}. Lag: {counted(lagRecords, 'record')},{' '}
       {duration(Math.max(1, lagSeconds) * 1000)}.{!mirror.activeProcess && ' No mirror process is running.'}
+      {mirror.failure?.message && ` The last one failed: ${mirror.failure.message}.`}
       {mirror.standby && standbyText(mirror.standby)}
       {problem && ` It is ${state}: ${problem}.`}
       {warnings.map((warning) => ` Warning for ${warning}.`)}

@@ -244,6 +244,9 @@ export const isTopicNote = (note: string): boolean => note.startsWith('topic ');
 /** Begins the note that explains why a standby gets no newer cut. */
 export const CUT_NOTE = 'no newer cut: ';
 
+/** Begins the note with the error that ended the last process. The next active process removes it. */
+export const FAILURE_NOTE = 'the process failed: ';
+
 /** True if a process holds the lease. A renewal far in the future comes from a controller with a wrong clock. */
 export const isLeased = (
   { holder, renewedMs }: Pick<MirrorDescription, 'holder' | 'renewedMs'>,

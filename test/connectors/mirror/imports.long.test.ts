@@ -136,4 +136,10 @@ test('tokens, hidden groups and topics, and copy-acls', TIMEOUT, async ({ onTest
   expect(await targetAdmin.listAcls()).toEqual([]);
   expect(await run('env', args('copy-acls'))).toMatchObject({ status: 0, stderr: '' });
   expect(new Set(await targetAdmin.listAcls())).toEqual(new Set(await admin.listAcls()));
+
+  child.kill('SIGTERM');
+  await eventually(async () => {
+    await run('env', args('run', '--source-token-command=echo secret >&2; exit 3'));
+    return targetAdmin.describeMirrors();
+  }).toMatchObject([{ failure: { message: 'no token from --source-token-command' } }]);
 });

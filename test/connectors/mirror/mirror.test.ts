@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { sampleMirrors } from '../../../src/cluster/controller/controller-events.ts';
+import { reportFailure } from '../../../src/connectors/mirror/mirror.ts';
+import { mirrorOf } from '../../../src/connectors/runtime/list/describe.ts';
 import { between } from './support.ts';
 
 test(
@@ -256,5 +258,28 @@ test(
     await source.write('t', 'a');
     await start({ bytesPerSecond: 20_000 });
     expect(await target.lines('t')).toEqual(['0:a']);
+  }),
+);
+
+test(
+  'a mirror is listed as failed after a crash or an error, until a process runs again',
+  between(async ({ target, start, sleep, operator }) => {
+    const listed = async () => (await target.admin.describeMirrors()).map(mirrorOf)[0];
+    const fail = (message: string) => reportFailure(operator.connect().target, 'default', message);
+    const { kill } = await start();
+    await fail('a second process has a wrong password');
+    expect(await listed()).toMatchObject({ state: 'running', problems: [] });
+    kill();
+    await sleep(11_000);
+    expect(await listed()).toMatchObject({
+      state: 'failed',
+      problems: [{ message: expect.stringContaining('crashed') }],
+    });
+    const before = target.image().mirrors.get('default');
+    for (const message of ['first', 'second']) await fail(message);
+    expect(await listed()).toMatchObject({ state: 'failed', problems: [{ message: 'second' }] });
+    expect({ ...target.image().mirrors.get('default'), notes: [] }).toEqual(before);
+    await (await start()).stop();
+    expect(await listed()).toMatchObject({ state: 'stopped' });
   }),
 );

@@ -159,16 +159,27 @@ const MIRROR_REPAIRS: Readonly<Record<string, string>> = {
   promoting: 'Run "odradek mirror promote" again, unless it is still running.',
 };
 
-export function mirrorOf({ name, source, activeProcess, topics, notCopied }: MirrorStatus): Connector {
+export function mirrorOf({
+  name,
+  source,
+  activeProcess,
+  failure,
+  topics,
+  notCopied,
+}: MirrorStatus): Connector {
   const copied = topics.filter(({ state }) => state !== 'promoted');
-  const state = activeProcess ? 'running' : copied.length > 0 ? 'stopped' : 'promoted';
+  const ended = failure ? 'failed' : 'stopped';
+  const state = activeProcess ? 'running' : copied.length > 0 ? ended : 'promoted';
+  const message = failure
+    ? (failure.message ?? 'The process has crashed, or can no longer reach the cluster.')
+    : 'No process of the mirror is running.';
   const stale = copied.flatMap(({ name: subject, state, problem }) => {
     const repair = MIRROR_REPAIRS[state];
     return repair ? problemOf(state, problem ?? 'The promotion is unfinished.', { subject, repair }) : [];
   });
   const repair = 'Check its log and start it, or promote its topics.';
   const problems = [
-    ...(state === 'stopped' ? [problemOf(state, 'No process of the mirror is running.', { repair })] : []),
+    ...(state === ended ? [problemOf(state, message, { repair })] : []),
     ...stale,
     ...(state === 'promoted' ? [] : notCopied.map((note) => problemOf('not-copied', note))),
     ...copied.flatMap(({ name: subject, warnings }) =>
