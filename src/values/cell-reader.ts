@@ -213,7 +213,7 @@ export class CellReader {
 
 const VALID_STRINGS = {
   date: /^\d{4}-\d\d-\d\d$/,
-  'date-time': /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.]+[Z+-]/i,
+  'date-time': /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.]+(Z|[+-]\d\d:\d\d)$/i,
 };
 
 const isDateFormat = (format: string | undefined): format is keyof typeof VALID_STRINGS =>

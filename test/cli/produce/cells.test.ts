@@ -140,6 +140,14 @@ test('a key is read for its own schema, and without one it stays as written', as
   ]);
 });
 
+test('a date-time of JSON Schema gets the zone of RFC 3339, and a valid one stays as written', async () => {
+  const zones = ['+01', '+0100', '+01:00'];
+  const { rows } = await read(`qty,at\n${zones.map((zone) => `1,2024-02-01 13:30:00${zone}\n`).join('')}`, {
+    schema: 'JSON',
+  });
+  expect(rows.map(({ at }) => at)).toEqual([...'TT '].map((mark) => `2024-02-01${mark}13:30:00+01:00`));
+});
+
 test('a null marker applies without a schema', async () => {
   const { values } = await produced('a,b,c\n\\N,"\\N",', { input: 'csv', nullMarker: '\\N' });
   expect(values).toEqual([JSON.stringify({ a: null, b: '\\N', c: '' })]);
