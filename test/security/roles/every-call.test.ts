@@ -66,6 +66,8 @@ type Expected = readonly (readonly [users: string, calls: string])[];
 const APIS: Expected = [
   [EVERYBODY, 'ApiVersions DescribeCluster SaslAuthenticate SaslHandshake GrantCredit Unsubscribe'],
   [EVERYBODY, 'EndConsoleSession'],
+  // These fail for every caller, but not for lack of a permission.
+  [EVERYBODY, 'CreateDelegationToken RenewDelegationToken ExpireDelegationToken DescribeDelegationToken'],
   // It requires a password or a token, which these callers lack.
   ['', 'CreateConsoleSession'],
   // These omit what the caller may not see.
@@ -121,7 +123,7 @@ const APIS: Expected = [
     `AlterRole CreateAcls DeleteAcls AlterUserScramCredentials AddRaftVoter RemoveRaftVoter UnregisterBroker UpdateFeatures
      AlterPartitionReassignments ElectLeaders WriteTxnMarkers BeginRestore RestoreRecords RestoreState EndRestore AlterFreeze
      ConfirmFrozen DrainKeyedWrites PromoteMirror ReverseMirror RewindMirror SkipOffsets SealStandby RetireStandby RecoverTopic
-     DescribeSessions EndSessions RotatePassword`,
+     DescribeSessions EndSessions RotatePassword AlterReplicaLogDirs`,
   ],
 ];
 

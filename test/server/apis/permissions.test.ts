@@ -53,6 +53,9 @@ const entry = ({ on, operation }: Rule, permissionType: number): MetadataRecord 
   permissionType,
 });
 
+/** These fail for every caller. */
+const DISABLED = ['Create', 'Renew', 'Expire', 'Describe'].map((verb) => `${verb}DelegationToken`);
+
 const give = (...records: MetadataRecord[]) => {
   world.image = world.image.apply(records, world.image.index + 1);
 };
@@ -65,10 +68,10 @@ describe('permissions', () => {
     const open = [...declaredApis.values()].filter(
       ({ access }) => access === 'everybody' || access.length === 0,
     );
-    expect(open.map(({ name }) => name).sort()).toEqual([...OPEN, ...SUBSCRIBED].sort());
+    expect(open.map(({ name }) => name).sort()).toEqual([...OPEN, ...SUBSCRIBED, ...DISABLED].sort());
   });
 
-  test.each(ruled.filter(({ name }) => !LISTS.includes(name)))('$name', async (api) => {
+  test.each(ruled.filter(({ name }) => ![...LISTS, ...DISABLED].includes(name)))('$name', async (api) => {
     const rules = api.access as readonly Rule[];
     expect(await isDenied(api)).toBe(true);
     expect(await isDenied(api, PEER)).toBe(false);

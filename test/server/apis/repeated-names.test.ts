@@ -16,7 +16,9 @@ const NOT_ECHOED = [
   ...[
     'AddRaftVoter',
     'ConsumerGroupHeartbeat',
+    'CreateDelegationToken',
     'DescribeClientQuotas',
+    'DescribeDelegationToken',
     'DescribeLogDirs',
     'JoinGroup',
     'ListConfigResources',

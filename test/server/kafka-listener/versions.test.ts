@@ -8,7 +8,7 @@ import { header, hello, kafkaListener } from '../support/kafka-listener.ts';
 const { peer } = kafkaListener();
 
 describe('ApiVersions', () => {
-  test('lists only fully implemented APIs', async () => {
+  test('lists only the APIs that respond as in Kafka', async () => {
     for (const version of [0, 1, 2, 3, 4, 5]) {
       const { errorCode, apiKeys } = await peer().call(ApiVersions, version, hello);
       expect(errorCode).toBe(0);
@@ -43,9 +43,14 @@ describe('ApiVersions', () => {
         [31, 1, 3],
         [32, 1, 4],
         [33, 0, 2],
+        [34, 1, 2],
         [35, 1, 5],
         [36, 0, 2],
         [37, 0, 3],
+        [38, 1, 3],
+        [39, 1, 2],
+        [40, 1, 2],
+        [41, 1, 3],
         [42, 0, 3],
         [43, 0, 2],
         [44, 0, 1],

@@ -6,6 +6,7 @@
 export { acceptRecordLoss } from './accept-record-loss.ts';
 export { addOffsetsToTxn } from './add-offsets-to-txn.ts';
 export { addPartitionsToTxn } from './add-partitions-to-txn.ts';
+export { alterReplicaLogDirs } from './alter-replica-log-dirs.ts';
 export {
   beginBackup,
   describeBackups,
@@ -22,6 +23,12 @@ export * from './controller-table.ts';
 export { alterRole, createAcls } from './create-acls.ts';
 export { createTopics } from './create-topics.ts';
 export { listDelayedRecords, promoteDelayedRecords } from './delayed-records.ts';
+export {
+  createDelegationToken,
+  describeDelegationToken,
+  expireDelegationToken,
+  renewDelegationToken,
+} from './delegation-tokens.ts';
 export { deleteAcls } from './delete-acls.ts';
 export { deleteGroups } from './delete-groups.ts';
 export { deleteRecords } from './delete-records.ts';

@@ -46,7 +46,9 @@ public final class GoldenMessages {
         "AddRaftVoter", "RemoveRaftVoter", "UnregisterBroker",
         "DescribeAcls", "CreateAcls", "DeleteAcls",
         "DescribeClientQuotas", "AlterClientQuotas",
-        "SaslHandshake", "SaslAuthenticate", "DescribeUserScramCredentials", "AlterUserScramCredentials");
+        "SaslHandshake", "SaslAuthenticate", "DescribeUserScramCredentials", "AlterUserScramCredentials",
+        "AlterReplicaLogDirs",
+        "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken", "DescribeDelegationToken");
     private static final int CASES = 2;
     private static final String CLIENT_ID = "golden";
     private static final int CORRELATION_ID = 305419896;
