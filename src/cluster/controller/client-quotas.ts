@@ -5,7 +5,12 @@ import type {
   AlterClientQuotasRequest,
   AlterClientQuotasResponse,
 } from '../../protocol/messages/alter-client-quotas.ts';
-import { clientQuotaProblem, quotaEntityKey, quotaEntityProblem } from '../metadata/client-quotas.ts';
+import {
+  clientQuotaProblem,
+  quotaEntityKey,
+  quotaEntityProblem,
+  sortedEntity,
+} from '../metadata/client-quotas.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { type Decision, Draft } from './draft.ts';
 import { attempt, countBy } from './responses.ts';
@@ -24,7 +29,7 @@ export function alterClientQuotas(
         throw new KafkaError('INVALID_REQUEST', 'the request names an entity twice');
       alterQuotas(draft, entry);
     });
-    return { ...outcome, entity: entry.entity };
+    return { ...outcome, entity: sortedEntity(entry.entity) };
   });
   const response = { throttleTimeMs: 0, entries: results };
   return { draft: validateOnly ? new Draft(image) : draft, reply: () => response };

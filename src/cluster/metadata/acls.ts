@@ -75,13 +75,18 @@ export function overlapWarning(acl: KeyEntry, others: Iterable<KeyEntry>): strin
 const isNumberIn = (numbers: Readonly<Record<string, number>>, number: number): boolean =>
   Object.values(numbers).includes(number);
 
+/** No ACL can have these codes of Kafka, but tools that list ACLs by every code expect empty results. */
+const UNSUPPORTED_RESOURCE = { delegationToken: 6, user: 7 };
+const UNSUPPORTED_OPERATION = { createTokens: 13, describeTokens: 14, twoPhaseCommit: 15 };
+
 /** Returns an error message if the filter is invalid. */
 export function filterProblem(filter: AclFilter): string | undefined {
-  if (!isNumberIn(RESOURCE, filter.resourceTypeFilter))
+  if (!isNumberIn({ ...RESOURCE, ...UNSUPPORTED_RESOURCE }, filter.resourceTypeFilter))
     return `there is no resource type ${filter.resourceTypeFilter}`;
   if (!isNumberIn(PATTERN, filter.patternTypeFilter))
     return `there is no pattern type ${filter.patternTypeFilter}`;
-  if (!isNumberIn(OPERATION, filter.operation)) return `there is no operation ${filter.operation}`;
+  if (!isNumberIn({ ...OPERATION, ...UNSUPPORTED_OPERATION }, filter.operation))
+    return `there is no operation ${filter.operation}`;
   if (!isNumberIn(PERMISSION, filter.permissionType))
     return `there is no permission type ${filter.permissionType}`;
   return undefined;

@@ -28,6 +28,10 @@ export type ClientQuotaKey = (typeof CLIENT_QUOTAS)[number];
 const ENTITY_TYPES: ReadonlySet<string> = new Set([USER, CLIENT_ID, IP]);
 const IP_ADDRESS = /^(\d+(\.\d+){3}|[\da-f:]*:[\da-f:.]*)$/i;
 
+/** Returns an entity in the order of Kafka's responses: the client id precedes the user. */
+export const sortedEntity = (entity: readonly QuotaEntityPart[]): QuotaEntityPart[] =>
+  entity.toSorted((a, b) => (a.entityType < b.entityType ? -1 : 1));
+
 /** Returns an error message if the quota entity is invalid. */
 export function quotaEntityProblem(entity: readonly QuotaEntityPart[]): string | undefined {
   if (entity.length === 0) return 'name a user, a client id or both, or an IP address';

@@ -1,5 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { DescribeDelegationToken } from '../../../src/protocol/messages/delegation-tokens.ts';
+import { DescribeClientQuotas } from '../../../src/protocol/messages/describe-client-quotas.ts';
 import { DescribeQuorum } from '../../../src/protocol/messages/describe-quorum.ts';
 import { DescribeTopicPartitions } from '../../../src/protocol/messages/describe-topic-partitions.ts';
 import { ListConfigResources } from '../../../src/protocol/messages/list-config-resources.ts';
@@ -189,4 +191,17 @@ describe('UpdateFeatures', () => {
     await expect(update('group.version', 0)).rejects.toEqual(rejected);
     await expect(update('unheard.of', 1)).rejects.toEqual(rejected);
   });
+});
+
+it("logs a Kafka client's invalid request as a warning", async () => {
+  const request = { components: [{ entityType: 'user', matchType: 9, match: null }], strict: false };
+  await expect(ask(DescribeClientQuotas, request, KAFKA)).rejects.toEqual(failure('INVALID_REQUEST'));
+  expect(world.logger.lines.at(-1)).toMatchObject({ level: 'warn', message: 'Rejected a request' });
+});
+
+it('reports to an authenticated client that delegation tokens are disabled', async () => {
+  const from = { ...KAFKA, caller: { ...KAFKA.caller, principal: { type: 'User', name: 'ada' } } };
+  await expect(ask(DescribeDelegationToken, { owners: null }, from)).rejects.toEqual(
+    failure('DELEGATION_TOKEN_AUTH_DISABLED'),
+  );
 });

@@ -1,4 +1,8 @@
-import { type QuotaEntityPart, quotaEntityProblem } from '../../../cluster/metadata/client-quotas.ts';
+import {
+  type QuotaEntityPart,
+  quotaEntityProblem,
+  sortedEntity,
+} from '../../../cluster/metadata/client-quotas.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import {
@@ -21,14 +25,15 @@ export const describeClientQuotas = serves(DescribeClientQuotas, (context, { com
       return isNamed && (!strict || entity.length === components.length);
     })
     .map(([, { entity, values }]) => ({
-      entity: [...entity],
+      entity: sortedEntity(entity),
       values: inOrder(values).map(([key, value]) => ({ key, value })),
     }));
   return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null, entries };
 });
 
 function check(components: readonly Component[]): void {
-  const entity = components.map(({ entityType, match }) => ({ entityType, entityName: match }));
+  // Only the types are checked: a name that no entity can have matches nothing.
+  const entity = components.map(({ entityType }) => ({ entityType, entityName: null }));
   const problem = quotaEntityProblem(entity);
   if (problem) throw new KafkaError('INVALID_REQUEST', problem);
   const wrong = components.find(({ matchType }) => !Object.values<number>(MATCH).includes(matchType));

@@ -12,15 +12,13 @@ const NOT_FOUND_SINCE = 6;
 export const describeGroups = serves(DescribeGroups, async (context, request, from) => {
   const response = await context.coordinator.describeClassicGroups(request);
   const shown = response.groups.map((group) => {
+    if (group.errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND && !isAtLeast(from, NOT_FOUND_SINCE))
+      return { ...group, errorCode: ERROR_CODE.NONE };
     if (!hasHiddenTopic(DescribeGroups, context, from, () => topicsOfClassicGroup(group)))
       return withShownHosts(group, from);
     const errorCode = ERROR_CODE.TOPIC_AUTHORIZATION_FAILED;
     return { ...group, errorCode, errorMessage: HIDDEN_TOPICS_MESSAGE, members: [] };
   });
   const groups = request.includeAuthorizedOperations ? withOperations(shown, context, from) : shown;
-  if (isAtLeast(from, NOT_FOUND_SINCE)) return { ...response, groups };
-  const older = groups.map((group) =>
-    group.errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND ? { ...group, errorCode: ERROR_CODE.NONE } : group,
-  );
-  return { ...response, groups: older };
+  return { ...response, groups };
 });

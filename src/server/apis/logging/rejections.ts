@@ -93,7 +93,10 @@ export class Rejections {
     // After a restart or an election, nodes briefly send requests to the wrong controller or leader. These
     // rejections are expected, so they are logged at `debug`. The requesting node logs those that persist.
     const isDiscovery = isPeer(from) && (action === 'refresh-metadata' || action === 'retry');
-    this.#options.logger[isDiscovery || REBALANCE_ERRORS.has(error) ? 'debug' : 'info'](
+    // Kafka's clients describe this error only with "see the broker logs", so it must show at the level `warn` too.
+    const level =
+      error === 'INVALID_REQUEST' && from.caller.encoding === 'kafka' && !isAdmitted ? 'warn' : 'info';
+    this.#options.logger[isDiscovery || REBALANCE_ERRORS.has(error) ? 'debug' : level](
       { api, error, ...ids, ...(suppressed > 0 && { suppressed }) },
       REJECTED,
     );
