@@ -1,7 +1,7 @@
 import type * as z from 'zod';
 import { nearest } from '../platform/text/nearest.ts';
 import { HIDDEN, keyWithoutValue, mayHoldPassword, withoutPasswords } from '../platform/text/passwords.ts';
-import { configSchema, type NodeConfig } from './config.ts';
+import { configSchema, type NodeConfig, type NodeConfigInput } from './config.ts';
 import { type ConfigKey, configKey, keysIn, nearestKey } from './config-keys.ts';
 import { unitsOf } from './config-values.ts';
 
@@ -33,8 +33,16 @@ export function checkConfig(input: unknown): { config: NodeConfig } | { problems
   // `jitless` stops Zod from compiling the schema into a faster parser. A config is parsed only once, so
   // compiling would cost more time than it saves.
   const result = configSchema.safeParse(input, { jitless: true });
-  if (result.success) return { config: result.data };
+  if (result.success) return { config: withEditionLimits(result.data, input as NodeConfigInput) };
   return { problems: result.error.issues.flatMap((issue) => problems(issue, input)) };
+}
+
+/** Kafka allows 32,767 bytes, but `groupsMax` such ids would not fit in a node's memory. */
+const EDITION_GROUP_ID_BYTES_MAX = 1024;
+
+function withEditionLimits(config: NodeConfig, { limits }: NodeConfigInput): NodeConfig {
+  if (config.edition === undefined || limits?.groupIdBytesMax !== undefined) return config;
+  return { ...config, limits: { ...config.limits, groupIdBytesMax: EDITION_GROUP_ID_BYTES_MAX } };
 }
 
 /** Builds the error message for an unknown config key, with a suggestion. */

@@ -451,7 +451,7 @@ export const limits = z.strictObject({
     ),
   groupIdBytesMax: count(1, 32_767)
     .default(GROUP_LIMITS.groupIdBytesMax)
-    .describe('The maximum length of a group id.'),
+    .describe('The maximum length of a group id. With edition 2027, the default is 1,024.'),
   memberIdBytesMax: count(64, 32_767)
     .default(GROUP_LIMITS.memberIdBytesMax)
     .describe('The maximum length of a member id or `group.instance.id`.'),

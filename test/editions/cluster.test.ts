@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { nodeConfig } from '../../src/server/config-check.ts';
 import { simulated } from '../client/support/simulated.ts';
 
 const MIN_ISR = 'min.insync.replicas';
@@ -10,7 +11,7 @@ test.each([
   const { program, run, wait } = await simulated(3, 1, { edition, topicDefaults: {} });
   const admin = program('app').client.admin();
   const topics = [
-    { name: 'old' },
+    { name: 'old', configs: { [MIN_ISR]: 1 } },
     { name: 'chosen', configs: { [MIN_ISR]: 1 } },
     { name: 'pair', replicationFactor: 2 },
   ];
@@ -23,4 +24,13 @@ test.each([
     '1',
     '1',
   ]);
+});
+
+test.each([
+  [{}, 255],
+  [{ edition: 2027 }, 1024],
+  [{ edition: 2027, limits: { groupIdBytesMax: 255 } }, 255],
+])('with %j, a group id may have %i characters', (config, expected) => {
+  const node = { nodeId: 1, dataDir: 'data', voters: ['1@127.0.0.1:7001'] };
+  expect(nodeConfig({ ...node, ...config }).limits.groupIdBytesMax).toBe(expected);
 });
