@@ -138,6 +138,8 @@ export const FEATURE_LEVEL = {
   scaling: 24, // An older controller would ignore them.
   /** Passwords have ids and can be rotated, and an operator can end sessions. */
   sessions: 24,
+  /** The topic configs that no client has set are marked, and described as defaults. */
+  impliedConfigs: 24,
 };
 
 /** The start of a message, such as "backups require". */

@@ -90,7 +90,7 @@ const topicDefaults = z.strictObject({
   minInsyncReplicas: count(1, 100)
     .optional()
     .describe(
-      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a new topic with three or more replicas stores 2 as its own config, and any other topic has 1. The dynamic broker config `min.insync.replicas` overrides this key, also for existing topics.',
+      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a new topic with three or more replicas has 2, and any other topic has 1. The dynamic broker config `min.insync.replicas` overrides this key, also for existing topics.',
     ),
 });
 

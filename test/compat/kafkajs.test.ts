@@ -68,7 +68,6 @@ test('the admin creates, lists, describes and deletes topics', async () => {
     });
     const made = await cluster.client.admin().describeConfigs({ topic: 'made' });
     expect(made.filter(({ source }) => source === 'topic').map(({ name }) => name)).toEqual([
-      'min.insync.replicas',
       'cleanup.policy',
     ]);
 

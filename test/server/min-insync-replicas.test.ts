@@ -18,7 +18,7 @@ test('explicit, automatic and queue topics with three replicas get min.insync.re
     await client.queue('jobs').add('a', { delayMs: 60_000 });
     const topics = [...image().topics.values()];
     expect(topics.length).toBeGreaterThan(3);
-    for (const { name } of topics) expect(await described(admin, { topic: name })).toBe('2 (topic)');
+    for (const { name } of topics) expect(await described(admin, { topic: name })).toBe('2 (static-broker)');
     expect(await described(admin, { broker: 1 })).toBe('2 (default)');
   }));
 
@@ -31,13 +31,20 @@ test('a configured default of 1 applies to topics with three replicas', () =>
 
 test('a restored topic keeps the min.insync.replicas that it had in the backup', () =>
   inCluster(UNCONFIGURED, async ({ admin, producer, backup, restore }) => {
-    await admin.createTopics([{ name: 'old' }, { name: 'new' }]);
+    await admin.createTopics([
+      { name: 'old', configs: { [MIN_ISR]: 1 } },
+      { name: 'new' },
+      { name: 'set', configs: { [MIN_ISR]: 2 } },
+    ]);
     await admin.alterConfigs({ topic: 'old' }, { [MIN_ISR]: null });
     await producer.send({ topic: 'old', value: 'a' });
     await backup();
-    await restore({ topics: ['old', 'new'], overwrite: true });
+    await restore({ topics: ['old', 'new', 'set'], overwrite: true });
     expect(await described(admin, { topic: 'old' })).toBe('1 (default)');
-    expect(await described(admin, { topic: 'new' })).toBe('2 (topic)');
+    expect(await described(admin, { topic: 'new' })).toBe('2 (static-broker)');
+    expect(await described(admin, { topic: 'set' })).toBe('2 (topic)');
+    await admin.alterConfigs({ broker: 'all' }, { [MIN_ISR]: 1 });
+    expect(await described(admin, { topic: 'new' })).toBe('2 (static-broker)');
   }));
 
 test('a topic still accepts writes after its replication factor is lowered to 1', () =>

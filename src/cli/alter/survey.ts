@@ -77,7 +77,7 @@ class Survey {
     const before = new Map(current.map(({ name, value }) => [name, value]));
     const after = new Map(before);
     for (const { name, source } of current.filter(({ name }) => name in configs))
-      if (configs[name] !== null || source === 'topic')
+      if (configs[name] !== null || source === 'topic' || source === 'static-broker')
         after.set(name, configs[name] ?? TOPIC_CONFIGS.get(name)?.default ?? null);
     const count = described.partitions.length;
     const effects = effectsOf(before, after, partitions > count);

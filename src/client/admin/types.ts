@@ -145,7 +145,7 @@ export interface ConfigDescription {
   readonly name: string;
   /** The effective value, or null if the config is sensitive. */
   readonly value: string | null;
-  /** The level at which the value is set. `static-broker` is the node's own configuration. */
+  /** The level at which the value is set. `static-broker` is the node's own configuration, or a default that the cluster chose for a topic. */
   readonly source:
     | 'topic'
     | 'group'

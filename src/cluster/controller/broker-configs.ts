@@ -17,7 +17,7 @@ import { isRecentDefault, MIN_INSYNC_REPLICAS, TOPIC_DEFAULTS } from '../metadat
 import { Draft } from './draft.ts';
 import { checkGroupDefaults } from './group-configs.ts';
 import { applyTopicConfig } from './partitions.ts';
-import { clientNameOf, protectiveConfigs } from './topic-defaults.ts';
+import { clientNameOf, markImplied, protectiveConfigs } from './topic-defaults.ts';
 import { checkDefaults, checkReplicationFactor, type TopicPolicy } from './topic-policy.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
@@ -83,7 +83,7 @@ function changeDefaults(
   const protective = topics.flatMap((topic) =>
     protectiveConfigs(trial.image, { ...topic, name: clientNameOf(topic) }, topic),
   );
-  trial.pushAll(protective);
+  trial.pushAll([...protective, ...markImplied(trial.image, protective)]);
   checkDefaults(policy, draft.image, trial.image);
   draft.pushAll(trial.records);
   for (const before of topics) {

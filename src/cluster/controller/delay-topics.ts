@@ -28,11 +28,11 @@ const TARGETS_MAX = 100;
 export const hasDelayTargets = (configs: readonly Config[]): boolean =>
   configs.some(({ name, value }) => name === 'delay.targets' && itemsOf(value ?? '').length > 0);
 
-/** Adds the defaults of a delay topic, if the configs describe one. */
-export function withDelayDefaults(configs: readonly Config[]): readonly Config[] {
-  if (!hasDelayTargets(configs)) return configs;
+/** Returns the defaults of a delay topic that the configs lack, if they describe one. */
+export function delayDefaultsFor(configs: readonly Config[]): Config[] {
+  if (!hasDelayTargets(configs)) return [];
   const missing = Object.entries(DEFAULTS).filter(([name]) => !configs.some((own) => own.name === name));
-  return [...configs, ...missing.map(([name, value]) => ({ name, value }))];
+  return missing.map(([name, value]) => ({ name, value }));
 }
 
 /**

@@ -11,7 +11,7 @@ import { COMPRESSION_IGNORED, COMPRESSION_TYPE } from '../metadata/ignored-compr
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
-import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
+import { isOverride, mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import {
   canonicalTopicConfig,
   MIN_INSYNC_REPLICAS,
@@ -22,14 +22,14 @@ import {
 import { itemsOf } from '../metadata/topic-config-definition.ts';
 import { alterBroker, replaceBroker } from './broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
-import { checkDelayConfigs, withDelayDefaults } from './delay-topics.ts';
+import { checkDelayConfigs, delayDefaultsFor } from './delay-topics.ts';
 import { type Decision, Draft } from './draft.ts';
 import { alterGroup, replaceGroup } from './group-configs.ts';
 import { applyTopicConfig } from './partitions.ts';
 import { checkTieringConfigs, dropRemoteLogsIfDisabled } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
 import { checkStatusConfigs } from './status-topics.ts';
-import { configsAfter, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
+import { configsAfter, markImplied, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
 import { checkTopicConfigs, minIsrFloorOf, type TopicPolicy } from './topic-policy.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
@@ -39,6 +39,8 @@ interface TopicChanges {
   readonly changes: readonly ConfigChange[];
   /** Set if the cluster chose the `min.insync.replicas` among the changes. */
   readonly initialMinIsr?: number | undefined;
+  /** The other configs among the changes that the cluster chose. */
+  readonly implied?: readonly NewConfig[];
 }
 
 const TOPIC_RESOURCE = 2;
@@ -61,12 +63,8 @@ export function initialMinIsrOf(
   return minIsr === 1 || configs.some(({ name }) => name === MIN_INSYNC_REPLICAS) ? undefined : minIsr;
 }
 
-/** Adds the configs that a topic gets unless it sets them. */
-export function withDefaults(configs: readonly NewConfig[], initialMinIsr: number | undefined): NewConfig[] {
-  const initial =
-    initialMinIsr === undefined ? [] : [{ name: MIN_INSYNC_REPLICAS, value: `${initialMinIsr}` }];
-  return [...withDelayDefaults(configs), ...initial];
-}
+export const minIsrConfigs = (value: number | undefined): NewConfig[] =>
+  value === undefined ? [] : [{ name: MIN_INSYNC_REPLICAS, value: `${value}` }];
 
 const canonical = (name: string, value: string | null | undefined): string | null =>
   typeof value === 'string' ? canonicalTopicConfig(name, value) : null;
@@ -109,7 +107,13 @@ export function alterConfigs(
     image,
     config,
     request,
-    (_, changes: readonly ConfigChange[]) => ({ changes }),
+    (topic, changes: readonly ConfigChange[]) => {
+      const deleted = changes.filter(
+        ({ name, configOperation }) => configOperation === OPERATION.delete && topic.configs.has(name),
+      );
+      const isDeleted = (name: string) => deleted.some((each) => each.name === name);
+      return withDefaults(topic, changes, isDeleted, config);
+    },
     alterBroker,
     (draft, groupId, changes) => alterGroup(draft, groupId, changes, config),
   );
@@ -125,27 +129,55 @@ export function replaceConfigs(
   config: ControllerConfig,
 ): Decision<AlterConfigsResponse> {
   const changesOf = (topic: TopicImage, configs: readonly NewConfig[]) => {
-    // The fallback never raises the value, so a topic that was created without it keeps accepting the same writes.
-    const [first] = topic.partitions;
-    const fallback = Math.min(
-      topic.initialMinIsr ?? Number(topic.configs.get(MIN_INSYNC_REPLICAS) ?? 1),
-      Math.max(
-        minIsrForReplicas(first ? replicationFactorOf(first) : 1),
-        minIsrFloorOf(config.topicPolicy, topic.name),
-      ),
+    const isOmitted = (name: string) => !configs.some((each) => each.name === name);
+    // The client sees an implied config as a default, so its request does not mean to remove that protection.
+    const removed = [...topic.configs.keys()].filter(
+      (name) => isOmitted(name) && (name === MIN_INSYNC_REPLICAS || isOverride(topic, name)),
     );
-    const initialMinIsr = initialMinIsrOf(configs, config, fallback);
-    const wanted = withDefaults(configs, initialMinIsr);
-    const removed = [...topic.configs.keys()].filter((own) => !wanted.some(({ name }) => name === own));
     const changes = [
       ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),
-      ...wanted.map((each) => ({ ...each, configOperation: OPERATION.set })),
+      ...configs.map((each) => ({ ...each, configOperation: OPERATION.set })),
     ];
-    return { changes, initialMinIsr };
+    return withDefaults(topic, changes, isOmitted, config);
   };
   return alterTopics(image, config, request, changesOf, replaceBroker, (draft, groupId, configs) =>
     replaceGroup(draft, groupId, configs, config),
   );
+}
+
+/** Gives each config that a request resets the value that a new topic would get. */
+function withDefaults(
+  topic: TopicImage,
+  changes: readonly ConfigChange[],
+  isReset: (name: string) => boolean,
+  config: ControllerConfig,
+): TopicChanges {
+  const targets = { name: 'delay.targets', value: topic.configs.get('delay.targets') ?? null };
+  const implied = delayDefaultsFor([targets]).filter(({ name }) => isReset(name));
+  const initialMinIsr = isReset(MIN_INSYNC_REPLICAS)
+    ? initialMinIsrOf([], config, unconfiguredMinIsrOf(topic, config.topicPolicy))
+    : undefined;
+  const defaults = [...implied, ...minIsrConfigs(initialMinIsr)];
+  return {
+    changes: [
+      ...changes.filter(({ name }) => !defaults.some((each) => each.name === name)),
+      ...defaults.map((each) => ({ ...each, configOperation: OPERATION.set })),
+    ],
+    initialMinIsr,
+    implied,
+  };
+}
+
+/**
+ * Returns the `min.insync.replicas` of a topic after a reset, if the node config has none. It is never higher than
+ * before, so that the topic keeps accepting the same writes.
+ */
+function unconfiguredMinIsrOf(topic: TopicImage, policy: TopicPolicy): number {
+  const current = topic.initialMinIsr ?? Number(topic.configs.get(MIN_INSYNC_REPLICAS) ?? 1);
+  if (!isOverride(topic, MIN_INSYNC_REPLICAS)) return current;
+  const [first] = topic.partitions;
+  const usual = minIsrForReplicas(first ? replicationFactorOf(first) : 1);
+  return Math.min(current, Math.max(usual, minIsrFloorOf(policy, topic.name)));
 }
 
 interface Resource<Config> {
@@ -236,14 +268,18 @@ export function setConfigs(
 function alterOne(
   draft: Draft,
   topic: TopicImage,
-  { changes, initialMinIsr }: TopicChanges,
+  { changes, initialMinIsr, implied = [] }: TopicChanges,
   config: ControllerConfig,
 ): void {
   const { id, name } = topic;
   const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
   const changed = { id, name, configs: configsAfter(records, topic.configs), initialMinIsr };
   const protective = protectiveConfigs(draft.image, changed, topic);
-  const all = [...records, ...markInitialMinIsr(draft.image, id, initialMinIsr), ...protective];
+  const marks = markImplied(draft.image, [
+    ...implied.map((each) => ({ ...each, topicId: id })),
+    ...protective,
+  ]);
+  const all = [...records, ...markInitialMinIsr(draft.image, id, initialMinIsr), ...protective, ...marks];
   if (topic.configs.has(COMPRESSION_IGNORED) && records.some((each) => each.name === COMPRESSION_TYPE))
     all.push({ type: 'Config', topicId: id, name: COMPRESSION_IGNORED, value: null });
   checkFlush(draft.image, topic, records);

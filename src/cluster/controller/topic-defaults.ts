@@ -1,6 +1,6 @@
 /**
  * Decides which topics follow the cluster-wide defaults. A topic that a default would endanger gets its safe value as
- * a topic config, so that DescribeConfigs, backups and mirrors need no rules of their own.
+ * a topic config, so that backups and mirrors need no rules of their own.
  */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -48,6 +48,15 @@ export function markInitialMinIsr(
   const isMarked = value !== undefined && featureLevel >= FEATURE_LEVEL.clusterDefaults;
   return isMarked ? [{ type: 'InitialMinIsr', topicId, value }] : [];
 }
+
+/** Returns the records that mark configs as set by no client. They must follow the records that set the configs. */
+export const markImplied = (
+  { featureLevel }: MetadataImage,
+  configs: readonly Pick<RecordOf<'Config'>, 'topicId' | 'name'>[],
+): RecordOf<'ImpliedConfig'>[] =>
+  featureLevel < FEATURE_LEVEL.impliedConfigs
+    ? []
+    : configs.map(({ topicId, name }) => ({ type: 'ImpliedConfig', topicId, name }));
 
 /**
  * Returns the configs that protect a topic from the defaults in `image`.

@@ -14,15 +14,19 @@ import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metada
 import { retireOffsets, skipLostOffsets, skipUsedOffsets } from '../metadata/job-offsets.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
-import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
+import { describedConfigsOf, mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import {
   type EffectiveTopicConfig,
-  effectiveTopicConfigs,
   MIN_INSYNC_REPLICAS,
   minIsrForReplicas,
 } from '../metadata/topic-config.ts';
 import type { ControllerConfig } from './config.ts';
-import { checkDelayConfigs, checkDelayPartitions, hasDelayTargets } from './delay-topics.ts';
+import {
+  checkDelayConfigs,
+  checkDelayPartitions,
+  delayDefaultsFor,
+  hasDelayTargets,
+} from './delay-topics.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-partitions.ts';
 import { applyTopicConfig } from './partitions.ts';
@@ -31,8 +35,8 @@ import { checkTieringConfigs } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
 import { checkNotReserved } from './standbys/reserved-names.ts';
 import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
-import { configRecord, initialMinIsrOf, withDefaults } from './topic-configs.ts';
-import { configsAfter, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
+import { configRecord, initialMinIsrOf, minIsrConfigs } from './topic-configs.ts';
+import { configsAfter, markImplied, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
 import {
   checkPartitionCount,
   checkReplicationFactor,
@@ -43,6 +47,8 @@ import {
 /** A topic to create. With a `restoreId`, it is staged for a restore. */
 type NewTopic = CreateTopicsRequest['topics'][number] & {
   readonly restoreId?: string;
+  /** The `configs` that no client had set on the original of a restored topic. */
+  readonly impliedConfigs?: readonly string[] | undefined;
   readonly isMirrored?: boolean;
   /** The id of an empty topic of this name, which gets the configs and the missing partitions. */
   readonly adoptedId?: string;
@@ -153,7 +159,9 @@ export class Topics {
       minIsrFloorOf(this.#config.topicPolicy, name),
     );
     const initialMinIsr = initialMinIsrOf(topic.configs, this.#config, fallback);
-    const own = withDefaults(topic.configs, initialMinIsr).map((config) =>
+    const defaults = delayDefaultsFor(topic.configs);
+    const implied = new Set([...defaults.map((each) => each.name), ...(topic.impliedConfigs ?? [])]);
+    const own = [...topic.configs, ...defaults, ...minIsrConfigs(initialMinIsr)].map((config) =>
       configRecord(draft.image, topicId, config),
     );
     const protective = protectiveConfigs(draft.image, {
@@ -169,7 +177,12 @@ export class Topics {
     checkTieringConfigs(draft.image, this.#config, configs);
     return {
       configs,
-      records: [...own, ...markInitialMinIsr(draft.image, topicId, initialMinIsr), ...protective],
+      records: [
+        ...own,
+        ...markInitialMinIsr(draft.image, topicId, initialMinIsr),
+        ...protective,
+        ...markImplied(draft.image, [...own.filter((each) => implied.has(each.name)), ...protective]),
+      ],
     };
   }
 
@@ -441,7 +454,7 @@ function created({ topicDefaults }: MetadataImage, topic: TopicImage | undefined
     topicId: topic && !validateOnly ? topic.id : ZERO_UUID,
     numPartitions: topic?.partitions.length ?? -1,
     replicationFactor: topic?.partitions[0]?.replicas.length ?? -1,
-    configs: topic ? effectiveTopicConfigs(topic.configs, topicDefaults).map(describeConfig) : null,
+    configs: topic ? describedConfigsOf(topic, topicDefaults).map(describeConfig) : null,
   };
 }
 
@@ -457,7 +470,8 @@ function describeConfig({ definition: { name }, value, source }: EffectiveTopicC
 function protectDeletions(draft: Draft, { id, name, config }: TopicImage): void {
   if (config.keepsTombstones) return;
   if (config.hasKeyIndex) {
-    draft.push({ type: 'Config', topicId: id, name: 'keep.tombstones', value: 'true' });
+    const record = { type: 'Config', topicId: id, name: 'keep.tombstones', value: 'true' } as const;
+    draft.push(record, ...markImplied(draft.image, [record]));
     draft.note({ topic: name }, 'Set keep.tombstones, because added partitions move keys');
   } else if (config.isCompacted)
     draft.note(

@@ -123,7 +123,7 @@ const TABLE = {
     default: '1',
     min: 1,
     max: INT_MAX,
-    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. A topic that is created with three or more replicas stores 2 as its own config, unless `topicDefaults.minInsyncReplicas` is set. A cluster-wide default overrides that value. Without one, deleting the topic config gives 1.',
+    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. The default is the cluster-wide one, or else `topicDefaults.minInsyncReplicas`, or else 2 for a topic that is created with three or more replicas.',
     brokerConfig: 'min.insync.replicas',
   },
   flush: {
@@ -445,8 +445,8 @@ export const CONFIG_SOURCE = {
 export interface EffectiveTopicConfig {
   readonly definition: TopicConfigDefinition;
   readonly value: string;
-  /** The origin of the value: a topic override, a dynamic cluster-wide default, or the built-in default. */
-  readonly source: (typeof CONFIG_SOURCE)['topic' | 'dynamicDefault' | 'default'];
+  /** The origin of the value: a topic override, a dynamic cluster-wide default, the cluster's choice, or the built-in default. */
+  readonly source: (typeof CONFIG_SOURCE)['topic' | 'dynamicDefault' | 'staticBroker' | 'default'];
 }
 
 /** A read-only lookup of config values by config name. */

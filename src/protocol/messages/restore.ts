@@ -47,6 +47,8 @@ export const BeginRestore = api({
         numPartitions: int32(),
         replicationFactor: int16(),
         configs: array(struct({ name: string(), value: string() })),
+        /** The `configs` that no client had set on the original topic. */
+        impliedConfigs: array(string()).sinceProtocol(24, { ignorable: true }).optional(),
       }),
     ),
     /** Whether topics of the same names may exist. They stay available until EndRestore replaces them. */

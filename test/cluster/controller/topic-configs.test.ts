@@ -113,7 +113,7 @@ describe('AlterConfigs', () => {
     ['3', '2'],
     ['2', '2'],
     ['1', undefined],
-    [null, undefined],
+    [null, '2'],
   ])('without a configured default, resets a min.insync.replicas of %s to %s', async (before, after) => {
     const { h, own } = await withTopic({ defaultMinInsyncReplicas: undefined });
     await h.alterConfig('t', 'min.insync.replicas', before);

@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { describedConfigsOf } from '../../../src/cluster/metadata/sections/topics.ts';
+import { CONFIG_SOURCE } from '../../../src/cluster/metadata/topic-config.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
+import { CreatePartitions } from '../../../src/protocol/messages/create-partitions.ts';
 import { Harness, type TestBroker } from './support/harness.ts';
 
 const MIN_ISR = 'min.insync.replicas';
@@ -22,6 +25,17 @@ async function cluster(catalogueVersion?: number) {
       const configs = Object.entries(own).map(([key, value]) => ({ name: key, value }));
       return (await h.createTopic(name, { configs })).errorMessage;
     },
+    replace: async (resourceName: string, own: Record<string, string>) => {
+      const configs = Object.entries(own).map(([name, value]) => ({ name, value }));
+      const resources = [{ resourceType: 2, resourceName, configs }];
+      return (await h.call(AlterConfigs, { resources, validateOnly: false })).responses[0]?.errorMessage;
+    },
+    overridesOf: (name: string) =>
+      Object.fromEntries(
+        describedConfigsOf(h.image.topicByName(name) ?? expect.unreachable(), h.image.topicDefaults)
+          .filter(({ source }) => source === CONFIG_SOURCE.topic)
+          .map(({ definition, value }) => [definition.name, value]),
+      ),
     configOf: (name: string) => h.image.topicByName(name)?.config,
   };
 }
@@ -165,4 +179,48 @@ test('without autoLeaderRebalance, leadership stays where it is', async () => {
     h.commit();
     expect(h.partition().leader).toBe(autoLeaderRebalance ? 1 : 2);
   }
+});
+
+describe('a config that the cluster chose', () => {
+  test.each([
+    ['log.cleanup.policy', 'compact'],
+    [UNCLEAN, 'true'],
+    [MIN_ISR, '1'],
+  ])('is no override, and survives AlterConfigs, under the default %s=%s', async (name, value) => {
+    const { h, setDefault, create, replace, overridesOf, configOf } = await cluster();
+    const declared = {
+      plain: {},
+      'early.dead-letters': {},
+      delayed: { 'delay.targets': 'plain', 'segment.ms': '60000' },
+      table: { 'cleanup.policy': 'compact', 'key.index.enable': 'true' },
+    };
+    for (const [topic, configs] of Object.entries(declared)) await create(topic, configs);
+    await setDefault(name, value);
+    await create('late.dead-letters');
+    const topics = [{ name: 'table', count: 20, assignments: null }];
+    await h.call(CreatePartitions, { topics, timeoutMs: 1000, validateOnly: false });
+    expect(configOf('table')?.keepsTombstones).toBe(true);
+    for (const [topic, configs] of Object.entries({ ...declared, 'late.dead-letters': {} })) {
+      const before = configOf(topic);
+      expect(overridesOf(topic), topic).toEqual(configs);
+      expect(await replace(topic, configs)).toBeNull();
+      expect([overridesOf(topic), configOf(topic)], topic).toEqual([configs, before]);
+    }
+  });
+
+  test.each([19, 23, 24])('returns when an override is deleted, at feature level %i', async (level) => {
+    const { h, create, overridesOf, configOf } = await cluster(level);
+    await create('t', { 'delay.targets': 'other' });
+    const before = configOf('t');
+    for (const [name, value, since] of [
+      [MIN_ISR, '3', FEATURE_LEVEL.clusterDefaults],
+      ['segment.ms', '5000', FEATURE_LEVEL.impliedConfigs],
+    ] as const) {
+      await h.alterConfig('t', name, value);
+      expect(overridesOf('t')[name]).toBe(value);
+      await h.alterConfig('t', name, null);
+      expect(configOf('t')).toEqual(before);
+      expect(name in overridesOf('t')).toBe(level < since);
+    }
+  });
 });

@@ -17,6 +17,7 @@ export const START_TIMEOUT_MS = 300_000;
 
 interface BrokerOptions {
   readonly nodes?: 1 | 3;
+  readonly edition?: number;
   /** The same settings in the terms of each system. */
   readonly odradek?: ClusterOptions['config'];
   readonly kafka?: Settings;
@@ -31,6 +32,7 @@ export interface Brokers {
 
 export async function startBrokers({
   nodes = 1,
+  edition,
   odradek = {},
   kafka = {},
 }: BrokerOptions = {}): Promise<Brokers> {
@@ -43,7 +45,7 @@ export async function startBrokers({
   try {
     const cluster = IS_KAFKA
       ? await ApacheKafka.start({ parent, jvm, nodes, java: QUICK_JVM, settings: kafka })
-      : await startCluster({ nodes, dataDir: parent, config: odradek });
+      : await startCluster({ nodes, edition, dataDir: parent, config: odradek });
     const bootstrap = cluster instanceof ApacheKafka ? cluster.bootstrap : cluster.kafkaBootstrap;
     return { bootstrap, tools: new KafkaTools(bootstrap, jvm), stop: () => cluster.stop().finally(release) };
   } catch (error) {

@@ -97,7 +97,7 @@ describe.skipIf(IS_KAFKA)('a topic policy', () => {
   test.each([
     ['--topic t --add-config retention.ms=-1', 'retentionMsMax=60000'],
     ['--topic t --delete-config retention.bytes', 'retentionBytesMax=60000'],
-    ['--topic t --delete-config min.insync.replicas', 'minInsyncReplicasMin=2'],
+    ['--topic t --add-config min.insync.replicas=1', 'minInsyncReplicasMin=2'],
     ['--broker-defaults --add-config min.insync.replicas=1', 'minInsyncReplicasMin=2'],
     ['--broker-defaults --add-config log.retention.ms=-1', 'retentionMsMax=60000'],
   ])('applies to kafka-configs %s', async (args, key) => {

@@ -5,7 +5,15 @@ import { array, bool, int32, int64, string, struct, uuid } from '../../../protoc
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
-import { MIN_INSYNC_REPLICAS, TOPIC_DEFAULTS, type TopicConfig, topicConfigOf } from '../topic-config.ts';
+import {
+  CONFIG_SOURCE,
+  type EffectiveTopicConfig,
+  effectiveTopicConfigs,
+  MIN_INSYNC_REPLICAS,
+  TOPIC_DEFAULTS,
+  type TopicConfig,
+  topicConfigOf,
+} from '../topic-config.ts';
 import { ALL_BROKERS, brokerConfigs } from './broker-configs.ts';
 
 /** The value of a partition's `leader` field while the partition has no leader. */
@@ -101,6 +109,12 @@ const records = {
     since: FEATURE_LEVEL.clusterDefaults,
     fields: struct({ topicId: uuid(), value: int32() }),
   },
+  /** Marks a stored config as one that no client has set. A `Config` record of that name removes the mark. */
+  ImpliedConfig: {
+    id: 245,
+    since: FEATURE_LEVEL.impliedConfigs,
+    fields: struct({ topicId: uuid(), name: string() }),
+  },
 };
 
 export type PartitionImage = FieldsOf<typeof records, 'Partition'>;
@@ -115,6 +129,8 @@ export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'top
   readonly config: TopicConfig;
   /** The `min.insync.replicas` that the cluster chose. It is among `configs` unless there is a cluster-wide default. */
   readonly initialMinIsr?: number;
+  /** The other `configs` that no client has set. Unlike `initialMinIsr`, they do not yield to a cluster-wide default. */
+  readonly impliedConfigs?: readonly string[];
   /** Identifies the restore that is filling this topic. It is set only while the topic is staged. */
   readonly restoreId?: string;
   /** Set while only a mirror may write to this topic. */
@@ -223,7 +239,7 @@ export const topics = section({
     },
     Config({ topics, topicDefaults }, record) {
       const { name, value } = record;
-      const before = topicIn(topics, record);
+      const before = withoutMark(topicIn(topics, record), name);
       const { initialMinIsr, ...unmarked } = before;
       const topic = name === MIN_INSYNC_REPLICAS ? unmarked : before;
       const configs = value === null ? topic.configs.delete(name) : topic.configs.set(name, value);
@@ -232,6 +248,11 @@ export const topics = section({
     InitialMinIsr({ topics, topicDefaults }, record) {
       const topic = { ...topicIn(topics, record), initialMinIsr: record.value };
       return { topics: topics.set(topic.id, configured(topic, topicDefaults)) };
+    },
+    ImpliedConfig({ topics }, record) {
+      const topic = withoutMark(topicIn(topics, record), record.name);
+      const impliedConfigs = [...(topic.impliedConfigs ?? []), record.name];
+      return { topics: topics.set(topic.id, { ...topic, impliedConfigs }) };
     },
     BrokerConfig({ topics, topicDefaults }, { brokerId, name, value }) {
       const changed = brokerId === ALL_BROKERS ? TOPIC_DEFAULTS.get(name)?.name : undefined;
@@ -255,6 +276,7 @@ export const topics = section({
       for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
       if (topic.initialMinIsr !== undefined)
         yield { type: 'InitialMinIsr', topicId, value: topic.initialMinIsr };
+      for (const name of topic.impliedConfigs ?? []) yield { type: 'ImpliedConfig', topicId, name };
     }
   },
 });
@@ -276,6 +298,31 @@ function overridesOf(
     ? configs.delete(MIN_INSYNC_REPLICAS)
     : configs.set(MIN_INSYNC_REPLICAS, String(initialMinIsr));
 }
+
+function withoutMark({ impliedConfigs = [], ...topic }: TopicImage, name: string): TopicImage {
+  const others = impliedConfigs.filter((each) => each !== name);
+  return others.length > 0 ? { ...topic, impliedConfigs: others } : topic;
+}
+
+/** True if a client has set this config on the topic, or may have, because it was stored without a mark. */
+export const isOverride = ({ configs, initialMinIsr, impliedConfigs }: TopicImage, name: string): boolean =>
+  configs.has(name) &&
+  !impliedConfigs?.includes(name) &&
+  (name !== MIN_INSYNC_REPLICAS || initialMinIsr === undefined);
+
+/**
+ * Returns a topic's configs as clients see them. A value that the cluster chose looks like one from Kafka's
+ * `server.properties`, because declarative tools try to delete every topic config that they did not declare.
+ */
+export const describedConfigsOf = (
+  topic: TopicImage,
+  defaults: TopicImage['configs'],
+): EffectiveTopicConfig[] =>
+  effectiveTopicConfigs(topic.configs, defaults).map((config) =>
+    config.source === CONFIG_SOURCE.topic && !isOverride(topic, config.definition.name)
+      ? { ...config, source: CONFIG_SOURCE.staticBroker }
+      : config,
+  );
 
 /** Returns the offset at which the log of a partition starts, if that is not 0. */
 export const firstOffsetOf = (topic: TopicImage, partition: number): number | undefined =>

@@ -135,11 +135,12 @@ export async function stageTopics(
   { topics: planned, overwrite }: RestorePlan,
   { validateWith }: { readonly validateWith?: ReadonlyMap<string, string> } = {},
 ): Promise<Map<string, StagedTopic>> {
-  const all = planned.map(({ name, restoreId, partitions, replicationFactor, configs }) => ({
+  const all = planned.map(({ name, restoreId, partitions, replicationFactor, configs, impliedConfigs }) => ({
     name,
     restoreId,
     numPartitions: partitions.length,
     replicationFactor,
+    impliedConfigs: [...impliedConfigs],
     configs: Array.from(new Map([...(validateWith ?? []), ...configs]), ([key, value]) => ({
       name: key,
       value,

@@ -7,6 +7,7 @@ import {
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { queueOf } from '../../../cluster/metadata/queue-topics.ts';
+import { isOverride } from '../../../cluster/metadata/sections/topics.ts';
 import {
   canonicalTopicConfig,
   type TopicConfig,
@@ -35,6 +36,8 @@ export interface TopicSettings {
   readonly queue: string | undefined;
   readonly replicationFactor: number;
   readonly configs: ReadonlyMap<string, string>;
+  /** The `configs` that were defaults for the original topic. */
+  readonly impliedConfigs: readonly string[];
   /** The effective configs after the restore. */
   readonly config: TopicConfig;
   /** True if the restore replaces an existing topic. */
@@ -85,6 +88,7 @@ export function planSettings(
     )
       configs.set(CLEANUP, image.topicDefaults.get(CLEANUP) ?? 'delete');
     adaptConfigs({ name, source, configs, replicationFactor }, target, warnOfTopic);
+    const inherited = [...configs.keys()].filter((key) => !isOverride(source, key));
     if (options.pauseSchedules && configs.has('delay.targets')) configs.set('delay.schedules.paused', 'true');
     const requested = requestedConfigs(name, options);
     const wasPlaced = configs.get(PARTITIONER) === 'murmur2';
@@ -101,6 +105,7 @@ export function planSettings(
       queue: name === oldName ? queueOf(image, source) : undefined,
       replicationFactor,
       configs,
+      impliedConfigs: inherited.filter((key) => !requested.has(key)),
       config: topicConfigOf(configs, defaults),
       replaces: target.topics.has(name),
     };

@@ -6,7 +6,8 @@ import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../cluster/metadata/persistent-map.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
-import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../../cluster/metadata/topic-config.ts';
+import { describedConfigsOf } from '../../../cluster/metadata/sections/topics.ts';
+import { CONFIG_SOURCE } from '../../../cluster/metadata/topic-config.ts';
 import { addressText } from '../../../platform/text/address.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
 import {
@@ -121,7 +122,7 @@ function describe(
 }
 
 function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults']): Entry[] {
-  return effectiveTopicConfigs(topic.configs, defaults).map(({ definition, value, source }) => {
+  return describedConfigsOf(topic, defaults).map(({ definition, value, source }) => {
     const { name, default: fallback, brokerConfig = name } = definition;
     const common = defaults.get(name);
     return {
@@ -134,6 +135,7 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
       // is listed under the name of the broker config that sets it.
       synonyms: [
         ...(source === CONFIG_SOURCE.topic ? [{ name, value, source }] : []),
+        ...(source === CONFIG_SOURCE.staticBroker ? [{ name: brokerConfig, value, source }] : []),
         ...(common === undefined
           ? []
           : [{ name: brokerConfig, value: common, source: CONFIG_SOURCE.dynamicDefault }]),
