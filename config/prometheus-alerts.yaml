@@ -163,6 +163,11 @@ groups:
         for: 10m
         annotations:
           summary: 'The topic {{ $labels.topic }} no longer follows its table; "odradek connectors list" shows the cause and the repair'
+      - alert: OdradekSinkPaused
+        expr: max by (job, topic) (odradek_sink_paused_partitions) > 0
+        for: 5m
+        annotations:
+          summary: 'A sink cannot write the topic {{ $labels.topic }}; its log has the reason'
       - alert: OdradekSourceAheadOfStandby
         expr: max by (source) (odradek_source_standby_released) == 1
         annotations:

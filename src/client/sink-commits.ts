@@ -22,3 +22,24 @@ export const isSinkCommit = (metadata: string): boolean =>
 /** Returns the number of deferred records that this metadata shows. */
 export const deferredOf = (metadata: string | null | undefined): number =>
   (metadata?.startsWith(DEFERRED_PREFIX) && Number(metadata.slice(DEFERRED_PREFIX.length))) || 0;
+
+/** Why a running sink has paused a partition, and since when. */
+export interface ShownPause {
+  readonly code: string;
+  readonly sinceMs: number;
+}
+
+/** It starts with `FAILURE_PREFIX`, so that earlier releases recognize the group of a sink. */
+const PAUSE = /^sink failed: paused by (\w+) since (\d{1,15})\n/;
+
+/** Puts a pause before the metadata, which must stay because it can name a file or dead letters. */
+export const withPause = (metadata: string | null, pause: ShownPause | undefined): string | null =>
+  pause ? `${FAILURE_PREFIX}paused by ${pause.code} since ${pause.sinceMs}\n${metadata ?? ''}` : metadata;
+
+export const withoutPause = (metadata: string | null | undefined): string | null =>
+  metadata?.replace(PAUSE, '') ?? null;
+
+export function pauseOf(metadata: string | null | undefined): ShownPause | undefined {
+  const [, code, sinceMs] = PAUSE.exec(metadata ?? '') ?? [];
+  return code === undefined ? undefined : { code, sinceMs: Number(sinceMs) };
+}

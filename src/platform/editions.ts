@@ -22,6 +22,7 @@ const DEFAULTS = {
   nest: { inbox: true, failFast: true },
   outbox: { requireTransaction: true, requireSource: true },
   capture: { guard: true, jsonNull: 'allow' },
+  sinks: { onFailure: 'pause' },
   restore: { uniqueJobIds: true },
   mirror: { standby: true },
 } as const;

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { SINK_METRICS } from '../../src/connectors/sinks/metrics.ts';
 import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
 import type { Metric } from '../../src/platform/ports.ts';
 import { allMetrics } from '../../src/server/metrics.ts';
@@ -55,8 +56,10 @@ test('the alert rules are valid and query only declared metrics', () => {
   const file = join(import.meta.dirname, '../../config/prometheus-alerts.yaml');
   const names = readFileSync(file, 'utf8').match(/\bodradek_[a-z_]+/g) ?? [];
   expect(names.length).toBeGreaterThan(4);
-  const ofSources = new Map(Object.values(SOURCE_METRICS).map((metric) => [metric.name, metric]));
-  for (const name of names) expect(metricOf(name) ?? ofSources.get(name), name).toBeDefined();
+  const ofConnectors = new Map(
+    [...Object.values(SOURCE_METRICS), ...Object.values(SINK_METRICS)].map((metric) => [metric.name, metric]),
+  );
+  for (const name of names) expect(metricOf(name) ?? ofConnectors.get(name), name).toBeDefined();
   if (hasPrometheus) expect(spawnSync('promtool', ['check', 'rules', file]).status).toBe(0);
 });
 

@@ -29,13 +29,18 @@ export class Database {
   readonly #factory: ClientFactory;
   readonly #logger: Logger;
   readonly #name: string | undefined;
+  readonly #preamble: string;
   readonly #closing = new AbortController();
   /** The idle clients, each with the function that removes it from here. */
   readonly #idle = new Map<Client, () => void>();
   readonly #waiting: (() => void)[] = [];
   #inUse = 0;
 
-  constructor(factory: ClientFactory, logger: Logger) {
+  /** `lockTimeoutMs` applies unless the role or the database has a `lock_timeout`. */
+  constructor(factory: ClientFactory, logger: Logger, lockTimeoutMs?: number) {
+    const withLockTimeout = `SELECT pg_catalog.set_config('lock_timeout', '${lockTimeoutMs}', true)
+      WHERE pg_catalog.current_setting('lock_timeout') ${EQUALS} '0';`;
+    this.#preamble = WITH_TEMPORARY_LAST + (lockTimeoutMs === undefined ? '' : withLockTimeout);
     this.#factory = factory;
     this.#logger = logger;
     this.#name = factory.applicationName('odradek sink');
@@ -44,7 +49,7 @@ export class Database {
   /** Runs statements in one message, which is one transaction, and returns the rows of the last. */
   query<Row>(text: string): Promise<Row[]> {
     return this.#using(
-      async (client) => [await client.query(`${WITH_TEMPORARY_LAST} ${text}`)].flat().at(-1)?.rows ?? [],
+      async (client) => [await client.query(`${this.#preamble} ${text}`)].flat().at(-1)?.rows ?? [],
     );
   }
 
@@ -57,7 +62,7 @@ export class Database {
   runBlock(block: string, setting: string, value: string, result?: string): Promise<string | undefined> {
     return this.#using(async (client) => {
       const naming = this.#name ? `; SET LOCAL application_name = '${this.#name}'` : '';
-      await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED${naming}; ${WITH_TEMPORARY_LAST}`);
+      await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED${naming}; ${this.#preamble}`);
       try {
         await client.query('SELECT pg_catalog.set_config($1, $2, true) IS NULL', [setting, value]);
         // Send the `DO` block and COMMIT in one message. If they were separate and the sink process froze

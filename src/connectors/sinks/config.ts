@@ -20,8 +20,10 @@ export type SinkConfig = {
   registry?: string | undefined;
   /** The position at which a new group starts to read. Default: `earliest`. */
   from?: 'earliest' | 'latest' | undefined;
-  /** The topic for records that can never be stored; without it, the first such record stops the sink. Unset by default. */
+  /** The topic for records that can never be stored; without it, `onFailure` applies to the first such record. Unset by default. */
   deadLetterTopic?: string | undefined;
+  /** `pause` retries a failing partition while the others continue, and `stop` fails the sink; defaults to `pause` with the edition and several topics or a pattern, and otherwise to `stop`. */
+  onFailure?: 'stop' | 'pause' | undefined;
   /** The maximum number of records per batch. Default: `5000`. */
   batchRecords?: number | undefined;
   /** The time for which the sink retries an unavailable store before it fails, in milliseconds. Default: `240000`. */

@@ -6,6 +6,7 @@
 import type { Odradek } from '../../client/node.ts';
 import { bounded, type CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
+import { warnOfDefault, withEdition } from '../../platform/editions.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
 import { logFailure } from '../runtime/errors.ts';
@@ -16,7 +17,7 @@ import type { SinkKind } from './kind.ts';
 import { kinds } from './kinds.ts';
 import { previewOf } from './preview.ts';
 import { retrying } from './retrying.ts';
-import { checkedSettings } from './settings.ts';
+import { type CommonSettings, checkedSettings } from './settings.ts';
 import { Sink } from './sink.ts';
 
 export type { SinkConfig } from './config.ts';
@@ -26,7 +27,8 @@ export { SINK_ADVICE, SinkError, type SinkErrorCode } from './errors.ts';
 export interface RunningSink {
   /**
    * Resolves after a graceful shutdown. Rejects if the sink fails, for example when the store is unavailable
-   * for longer than `retryMs`, or a record is rejected and no `deadLetterTopic` is set.
+   * for longer than `retryMs`, or a record is rejected and no `deadLetterTopic` is set. With `onFailure: 'pause'`,
+   * the failure of a record, table or index only pauses its partition.
    */
   readonly done: Promise<void>;
   /**
@@ -76,6 +78,17 @@ export async function sink(
   endpoint.isReady = true;
   const done = running.run().finally(endpoint.close);
   logFailure(done, logger, { group: settings.group }, 'The sink has stopped');
+  done.catch((error: unknown) => {
+    const mayBeOfOneTopic =
+      error instanceof SinkError && ['RECORD_REJECTED', 'STORE_REFUSES'].includes(error.code);
+    if (mayBeOfOneTopic && !settings.onFailure && hasSeveralTopics(settings))
+      warnOfDefault(
+        logger,
+        { group: settings.group },
+        'A failure in one topic stops all topics of the sink',
+        'onFailure',
+      );
+  });
   return {
     done,
     stop(limit) {
@@ -109,6 +122,11 @@ async function parsed(client: Odradek, config: SinkConfig) {
       `kind must be one of ${Object.keys(kinds).join(', ')}, not ${name}`,
     );
   const settings = checkedSettings(kind.keys, keys);
-  if (settings.edition ?? client.edition) checkChoices(config);
-  return { kind, settings };
+  const edition = settings.edition ?? client.edition;
+  if (edition) checkChoices(config);
+  // A sink of one topic has no other table to continue with, so its failure stays that of the process.
+  return { kind, settings: hasSeveralTopics(settings) ? withEdition(edition, 'sinks', settings) : settings };
 }
+
+const hasSeveralTopics = ({ topics }: CommonSettings): boolean =>
+  topics instanceof RegExp || topics.length > 1;

@@ -68,6 +68,13 @@ export const SINK_METRICS = {
     help: 'Records of a PostgreSQL source that wait in `odradek_deferred` until they fit their table',
     worry: 'it stays above 0 although the lag is 0 and no snapshot is running',
   },
+  paused: {
+    name: 'odradek_sink_paused_partitions',
+    type: 'gauge',
+    labels: ['topic', 'partition'],
+    help: '1 while a partition is paused after a failure, and otherwise 0',
+    worry: 'it stays 1: the log has the reason',
+  },
   lag: {
     name: 'odradek_sink_lag_records',
     type: 'gauge',

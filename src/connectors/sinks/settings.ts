@@ -51,7 +51,13 @@ export const commonKeys = {
   deadLetterTopic: name
     .optional()
     .describe(
-      'The topic for records that can never be stored; without it, the first such record stops the sink',
+      'The topic for records that can never be stored; without it, `onFailure` applies to the first such record',
+    ),
+  onFailure: z
+    .enum(['stop', 'pause'])
+    .optional()
+    .describe(
+      '`pause` retries a failing partition while the others continue, and `stop` fails the sink; defaults to `pause` with the edition and several topics or a pattern, and otherwise to `stop`',
     ),
   batchRecords: z
     .int()

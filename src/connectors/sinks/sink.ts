@@ -7,12 +7,13 @@ import { lineageOf } from '../../client/cluster/lineage.ts';
 import { isRetriable } from '../../client/errors.ts';
 import { ClientError, type Consumer, type Odradek, type TopicPartition } from '../../client/node.ts';
 import {
-  DEFERRED_PREFIX,
   deferredOf,
   FAILURE_PREFIX,
   isSinkCommit,
   NEXT_FILE_PREFIX,
   SINK_COMMIT,
+  withoutPause,
+  withPause,
 } from '../../client/sink-commits.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -22,14 +23,16 @@ import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import { shortened } from '../runtime/records.ts';
+import { type AssignedPartition, type GroupOffset, groupOffsetOf } from './assigned-partition.ts';
 import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
+import { isolated, PATIENCE_MS, PartitionFailure, pauseAfter } from './pauses.ts';
 import { GenerationStore } from './restored-topics.ts';
 import { hasLostMembership, retrying } from './retrying.ts';
 import type { CommonSettings } from './settings.ts';
-import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from './store.ts';
+import type { RejectedRecord, SinkRecord, Store, Written } from './store.ts';
 
 const POLL_MS = 1_000;
 const COMMIT_INTERVAL_MS = 1_000;
@@ -49,24 +52,6 @@ const SESSION_TIMEOUT_MS = 6_000;
 const RECORD_FAILURE_MS = 3_000;
 
 type BytesConsumer = Consumer<Uint8Array, Uint8Array>;
-
-/** A partition currently assigned to this process. */
-interface AssignedPartition extends SinkPartition {
-  /** The offset after the last record read. */
-  read: number;
-  /** Every record before this offset is durably stored or rejected. */
-  stored: number;
-  committed: number;
-  /** The number of deferred records that the metadata of the committed offset shows. */
-  committedDeferred: number;
-  /**
-   * The offset metadata to commit after records went to the dead-letter topic. It signals that the group's
-   * offset is ahead of the offset kept in the destination (see `markOf`).
-   */
-  mark: string | null;
-  /** The destination has the records before this offset, so they are read only for their dead letters. */
-  readonly recheckEnd: number;
-}
 
 export interface SinkPorts {
   readonly client: Odradek;
@@ -117,6 +102,7 @@ export class Sink {
           (owned.stored < owned.read ? this.#consumer.lag(owned, owned.stored) : this.#consumer.lag(owned)) ??
           0;
         sample(SINK_METRICS.lag, lag, owned.topic, String(owned.partition));
+        sample(SINK_METRICS.paused, owned.pause ? 1 : 0, owned.topic, String(owned.partition));
       }
     });
   }
@@ -126,7 +112,7 @@ export class Sink {
     this.#stop.abort();
   }
 
-  /** @throws SinkError after a fatal store error, or for a rejected record if there is no dead-letter topic */
+  /** @throws SinkError after a failure that `onFailure` does not confine to its partition */
   async run(): Promise<void> {
     const { signal } = this.#stop;
     try {
@@ -143,7 +129,7 @@ export class Sink {
       });
       await this.#loop.run(
         {
-          prepare: () => POLL_MS,
+          prepare: () => this.#restartDue().then(() => POLL_MS),
           process: (polled) => this.#processBatch(polled, decoder),
           commit: () => this.#commit(),
           onPollError: (error) => this.#onPollError(error),
@@ -193,58 +179,99 @@ export class Sink {
     this.#consumer.pause(assigned.filter(isDeadLetters));
     const partitions = assigned.filter((partition) => !isDeadLetters(partition));
     const committed = await this.#retrying(() => this.#consumer.committed(partitions));
-    const sinkPartitions = partitions.map((partition, index): SinkPartition => {
-      const topicId = this.#consumer.topicId(partition);
-      const metadata = committed[index]?.metadata ?? null;
-      return {
-        ...partition,
-        topicId,
-        metadata,
-        commit: (...offset) => this.#commitFor(partition, ...offset),
-      };
-    });
     const cluster = client.internalCluster();
     const lineages = new Map<string, TopicLineage>();
-    for (const [topic, topicId] of new Map(sinkPartitions.map(({ topic, topicId }) => [topic, topicId]))) {
-      const lineage = await this.#retrying(() => lineageOf(cluster, topic, topicId));
-      lineages.set(topicId, lineage);
-      for (const [index, at] of sinkPartitions.entries())
-        if (at.topicId === topicId) this.#store.assign(at, lineage, committed[index]?.offset);
-    }
-    const positions = await this.#retrying(() =>
-      Promise.all(sinkPartitions.map((at) => this.#store.position(at))),
-    );
-    for (const [index, at] of sinkPartitions.entries()) {
+    const starts: (() => Promise<void>)[] = [];
+    for (const [index, at] of partitions.entries()) {
       const { topic, partition } = at;
-      const own = positions[index];
-      const group = committed[index];
-      const mark = markOf(own);
-      const isAfterDeadLetters = mark !== null && group?.metadata === mark;
-      const recheck = await this.#recheckOf(partition, lineages.get(at.topicId), own, group);
+      const topicId = this.#consumer.topicId(at);
+      const lineage =
+        lineages.get(topicId) ?? (await this.#retrying(() => lineageOf(cluster, topic, topicId)));
+      lineages.set(topicId, lineage);
+      const found = committed[index];
+      const group = found && { offset: found.offset, metadata: withoutPause(found.metadata) };
+      const published = found?.metadata ?? null;
+      starts.push(async () => {
+        const offset = await this.#start({ ...at, topicId, lineage, published, pause: undefined }, group);
+        logger.info({ topic, partition, offset }, 'The sink was assigned a partition');
+      });
+    }
+    await all(starts.map((start) => start()));
+    for (const { topic } of partitions) this.#topics.add(topic);
+  }
+
+  /** Starts to read a partition where the destination or the group has stopped, and returns that offset. */
+  async #start(
+    at: Pick<AssignedPartition, 'topic' | 'partition' | 'topicId' | 'lineage' | 'published' | 'pause'>,
+    group: GroupOffset | undefined,
+  ): Promise<number | undefined> {
+    const { topic, partition, lineage } = at;
+    const owned: AssignedPartition = {
+      ...at,
+      metadata: group?.metadata ?? null,
+      commit: (...offset) => this.#commitFor({ topic, partition }, ...offset),
+      read: 0,
+      stored: 0,
+      // An offset without metadata is committed again, so that a restore can tell that it belongs to a sink.
+      // So is one with a failure, which is over now.
+      committed: group?.metadata && !group.metadata.startsWith(FAILURE_PREFIX) ? group : undefined,
+      mark: null,
+      recheckEnd: 0,
+    };
+    this.#store.assign(owned, lineage, group?.offset);
+    let offset = group?.offset;
+    await this.#pausingOnFailure(owned, async () => {
+      const own = await this.#callStore(owned, () => this.#store.position(owned));
+      if (group?.metadata === markOf(own)) owned.mark = group.metadata;
+      const recheck = await this.#recheckOf(partition, lineage, own, group);
       if (recheck)
-        logger.info(
+        this.#ports.logger.info(
           { topic, partition, ...recheck },
           'The destination is ahead of the restored topic; reading these offsets again for their dead letters',
         );
-      const offset = recheck?.start ?? (isAfterDeadLetters ? group?.offset : (own ?? group?.offset));
-      if (offset !== undefined) this.#consumer.seek({ topic, partition, offset });
-      // `from: latest` applies only to a topic's first assignment. Added partitions and recreated topics are
-      // read from the start.
-      else if (this.#settings.from === 'latest' && !this.#topics.has(topic)) this.#consumer.seekToEnd([at]);
-      this.#loop.add({
-        ...at,
-        read: offset ?? 0,
-        stored: offset ?? 0,
-        // An offset without metadata is committed again, so that a restore can tell that it belongs to a sink.
-        // So is one with a failure, which is over now.
-        committed: group?.metadata && !group.metadata.startsWith(FAILURE_PREFIX) ? group.offset : -1,
-        committedDeferred: deferredOf(group?.metadata),
-        mark: isAfterDeadLetters ? mark : null,
-        recheckEnd: recheck?.end ?? 0,
-      });
-      logger.info({ topic, partition, offset }, 'The sink was assigned a partition');
+      owned.recheckEnd = recheck?.end ?? 0;
+      offset = recheck?.start ?? (owned.mark === null ? (own ?? offset) : offset);
+    });
+    if (offset !== undefined) this.#consumer.seek({ topic, partition, offset });
+    // `from: latest` applies only to a topic's first assignment. Added partitions and recreated topics are
+    // read from the start.
+    else if (this.#settings.from === 'latest' && !this.#topics.has(topic)) this.#consumer.seekToEnd([at]);
+    this.#loop.add(Object.assign(owned, { read: offset ?? 0, stored: offset ?? 0 }));
+    return offset;
+  }
+
+  async #pausingOnFailure(owned: AssignedPartition, work: () => Promise<unknown>): Promise<void> {
+    const startMs = nodeClock.monotonicMs();
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof PartitionFailure)) throw error;
+      const { topic, partition, pause } = owned;
+      this.#ports.logger[pause ? 'warn' : 'error'](
+        { group: this.#settings.group, topic, partition, code: error.code, reason: error.message },
+        'The sink has paused a partition, and resumes it once the cause is corrected',
+      );
+      owned.pause = pauseAfter(pause, error, startMs);
+      this.#consumer.pause([owned]);
+      await this.#store.drop(owned);
     }
-    for (const { topic } of partitions) this.#topics.add(topic);
+  }
+
+  /** Starts paused partitions again as a new owner would, because a failed write may have taken effect. */
+  async #restartDue(): Promise<void> {
+    const nowMs = nodeClock.monotonicMs();
+    const due = this.#loop.partitions.filter(
+      ({ pause }) => pause?.dueMs !== undefined && pause.dueMs <= nowMs,
+    );
+    if (due.length === 0) return;
+    const assigned = new Set(this.#consumer.assignment().map(keyOf));
+    await all(
+      this.#groupOffsetsOf(due.filter((owned) => assigned.has(keyOf(owned)))).map(([owned, group]) => {
+        this.#consumer.resume([owned]);
+        const pause = owned.pause && { ...owned.pause, dueMs: undefined };
+        return this.#start({ ...owned, published: null, pause }, group);
+      }),
+    );
   }
 
   /**
@@ -253,13 +280,13 @@ export class Sink {
    */
   async #recheckOf(
     partition: number,
-    lineage: TopicLineage | undefined,
+    lineage: TopicLineage,
     end: number | undefined,
-    group: { readonly offset: number; readonly metadata?: string | null } | null | undefined,
+    group: GroupOffset | undefined,
   ): Promise<{ start: number; end: number } | undefined> {
     const start = group?.offset ?? 0;
-    const restoredEnd = lineage?.origins.at(-1)?.endOffsets[partition] ?? 0;
-    if (!lineage || end === undefined || start >= end || end > restoredEnd) return undefined;
+    const restoredEnd = lineage.origins.at(-1)?.endOffsets[partition] ?? 0;
+    if (end === undefined || start >= end || end > restoredEnd) return undefined;
     // An operator has chosen any other offset. A file ends before a rejected record, so it never hides one.
     const metadata = group?.metadata ?? '';
     const isOwnStart = group
@@ -270,11 +297,17 @@ export class Sink {
   }
 
   async #onRevoked(partitions: readonly TopicPartition[]): Promise<void> {
+    const revoked = this.#ownedOf(partitions);
+    // A shutdown that cannot flush has failed. After a rebalance, the next owner meets the failure.
+    const flush = (owned: AssignedPartition): Promise<unknown> =>
+      this.#stop.signal.aborted
+        ? this.#finish(owned)
+        : this.#pausingOnFailure(owned, () => this.#finish(owned));
     try {
       // After a failure, do not flush. The buffered records will be read again.
-      if (!this.#failure) await all(this.#ownedOf(partitions).map((owned) => this.#finish(owned)));
+      if (!this.#failure) await all(revoked.filter(({ pause }) => !pause).map(flush));
     } finally {
-      await this.#commit().finally(() => this.#drop(partitions));
+      await this.#commit(new Set(revoked)).finally(() => this.#drop(partitions));
     }
     const failure = this.#failure;
     if (!(failure instanceof SinkError)) return;
@@ -300,7 +333,7 @@ export class Sink {
   }
 
   async #finish(owned: AssignedPartition): Promise<Written | undefined> {
-    const written = this.#ports.store.finish && (await this.#timed(() => this.#store.finish(owned)));
+    const written = this.#ports.store.finish && (await this.#timed(owned, () => this.#store.finish(owned)));
     if (written) owned.stored = Math.max(owned.stored, written.stored);
     return written;
   }
@@ -315,26 +348,43 @@ export class Sink {
     polled: ReadonlyMap<AssignedPartition, PolledRecord[]>,
     decoder: Decoder,
   ): Promise<void> {
-    const { store, inspect } = this.#ports;
+    const active = this.#loop.partitions.filter(({ pause }) => pause?.dueMs === undefined);
     await all(
-      this.#loop.partitions.map(async (owned) => {
-        const sources = polled.get(owned) ?? [];
-        if (inspect) sources.forEach(inspect);
-        const last = sources.at(-1);
-        if (last) owned.read = last.offset + 1;
-        if (store.retryDeferred) await this.#retrying(async () => store.retryDeferred?.(owned));
-        // If the store has buffered records, call it even without new ones, so that it can flush on time.
-        if (sources.length === 0 && owned.stored === owned.read) return;
-        try {
-          const records = await this.#retrying(() => decoder.decode(sources));
-          await this.#write(owned, await this.#recheck(owned, records));
-        } catch (error) {
-          if (!hasLostMembership(error)) throw error;
-          this.#warn(error, 'The group rebalanced without this process, rejoining');
-          await this.#resumeAt(owned, owned.stored);
-        }
-      }),
+      active.map((owned) =>
+        this.#pausingOnFailure(owned, () => this.#process(owned, polled.get(owned) ?? [], decoder)),
+      ),
     );
+  }
+
+  async #process(owned: AssignedPartition, sources: PolledRecord[], decoder: Decoder): Promise<void> {
+    const { store, inspect } = this.#ports;
+    if (inspect) sources.forEach(inspect);
+    // With `from: latest`, a failure in the first batch must not lead back to offset 0.
+    if (owned.read === 0) owned.stored = sources[0]?.offset ?? 0;
+    const last = sources.at(-1);
+    if (last) owned.read = last.offset + 1;
+    if (store.retryDeferred) await this.#callStore(owned, async () => store.retryDeferred?.(owned));
+    try {
+      // If the store has buffered records, call it even without new ones, so that it can flush on time.
+      if (last || owned.stored !== owned.read) {
+        const records = await this.#retrying(() => decoder.decode(sources));
+        await this.#write(owned, await this.#recheck(owned, records));
+      }
+      if (owned.pause && (last || this.#consumer.lag(owned) === 0)) await this.#endPause(owned);
+    } catch (error) {
+      if (!hasLostMembership(error)) throw error;
+      this.#warn(error, 'The group rebalanced without this process, rejoining');
+      await this.#resumeAt(owned, owned.stored);
+    }
+  }
+
+  /** Flushes first, because records that the store only buffers do not show that it works again. */
+  async #endPause(owned: AssignedPartition): Promise<void> {
+    const written = await this.#finish(owned);
+    if (written?.isOvertaken) await this.#onOvertaken(owned, written.stored);
+    owned.pause = undefined;
+    const { topic, partition } = owned;
+    this.#ports.logger.info({ topic, partition }, 'The sink has resumed a paused partition');
   }
 
   /** Sends the dead letters of the records that the destination has passed, and returns the other records. */
@@ -355,7 +405,7 @@ export class Sink {
     for (let rest = records; ; ) {
       const unreadable = rest.findIndex(isRejected);
       const good = (unreadable < 0 ? rest : rest.slice(0, unreadable)) as readonly SinkRecord[];
-      let written = await this.#timed(() => this.#store.write(owned, good));
+      let written = await this.#timed(owned, () => this.#store.write(owned, good));
       if (!written.isOvertaken) this.#count(owned, good, written);
       if (unreadable >= 0 && !written.isOvertaken && !written.rejected?.length) {
         // A record could not be decoded, and sending it to the dead-letter topic commits an offset beyond it.
@@ -399,21 +449,26 @@ export class Sink {
     const { offset } = first.source;
     const reason = shortened(first.reason);
     if (!this.#deadLetters) {
+      const message = `${topic}-${partition} at offset ${offset}: ${reason}`;
+      if (this.#settings.onFailure === 'pause') throw new PartitionFailure('RECORD_REJECTED', message);
       this.#rejectedIn = { topic, partition };
-      throw new SinkError('RECORD_REJECTED', `${topic}-${partition} at offset ${offset}: ${reason}`);
+      throw new SinkError('RECORD_REJECTED', message);
     }
     const { deadLetterTopic } = this.#settings;
     const log = { topic, partition, offset, records: rejected.length, reason, deadLetterTopic };
     logger.warn(log, 'Records were rejected');
     // A mark would make the next owner resume before the destination's position.
     const isBehind = stored <= owned.recheckEnd;
-    const mark = isBehind ? null : markOf(await this.#retrying(() => this.#store.position(owned)));
+    const mark = isBehind ? null : markOf(await this.#callStore(owned, () => this.#store.position(owned)));
     await this.#retrying(async () => this.#deadLetters?.send(owned, rejected, stored, mark));
     meter.counter(SINK_METRICS.rejected, topic).add(rejected.length);
-    Object.assign(owned, { mark, stored, committed: stored, committedDeferred: 0 });
+    const metadata = mark ?? SINK_COMMIT;
+    Object.assign(owned, { mark, stored, committed: { offset: stored, metadata }, published: metadata });
   }
 
   #count(owned: AssignedPartition, records: readonly SinkRecord[], { stored, rejected }: Written): void {
+    // Each attempt at a rejected record can write the records after it again.
+    if (owned.pause && !this.#deadLetters && rejected?.[0]?.source.offset === owned.stored) return;
     const accepted = rejected?.length
       ? records.filter(({ offset }) => offset < stored).length - rejected.length
       : records.length;
@@ -430,7 +485,7 @@ export class Sink {
     const owned = this.#loop.get(at);
     // Mark the offset as committed. Otherwise the periodic commit would commit the same offset again and
     // overwrite the metadata set here.
-    if (owned) owned.committed = offset;
+    if (owned) Object.assign(owned, { committed: { offset, metadata }, published: metadata });
     return this.#consumer.commitSync([{ ...at, offset, metadata }]);
   }
 
@@ -438,24 +493,20 @@ export class Sink {
    * Commits the consumer group's offsets. They show the sink's progress, and are the resume point for
    * destinations that do not store offsets themselves.
    */
-  async #commit(): Promise<void> {
+  async #commit(revoked?: ReadonlySet<AssignedPartition>): Promise<void> {
     try {
-      const consumed = new Map(
-        this.#consumer.consumed().commits.map((commit) => [keyOf(commit), commit.offset]),
-      );
-      const advanced = this.#loop.partitions.flatMap((owned) => {
-        const { topic, partition, read, stored, mark } = owned;
-        // If everything is stored, commit the consumer's position, which also skips trailing transaction
-        // markers.
-        const offset = read === stored ? Math.max(stored, consumed.get(keyOf(owned)) ?? 0) : stored;
-        const deferred = mark === null ? (this.#ports.store.deferredCount?.(owned) ?? 0) : 0;
-        const metadata = mark ?? (deferred > 0 ? DEFERRED_PREFIX + deferred : SINK_COMMIT);
-        const isNew = offset > owned.committed || deferred !== owned.committedDeferred;
-        return isNew ? [{ owned, topic, partition, offset, metadata, deferred }] : [];
+      const changed = this.#groupOffsetsOf(this.#loop.partitions).flatMap(([owned, group]) => {
+        if (!group) return [];
+        const { topic, partition } = owned;
+        // The next owner may be of a release that cannot read the metadata behind a pause.
+        const metadata = withPause(group.metadata, revoked?.has(owned) ? undefined : owned.pause);
+        const isNew = group !== owned.committed || metadata !== owned.published;
+        return isNew ? [{ owned, group, topic, partition, offset: group.offset, metadata }] : [];
       });
-      if (advanced.length > 0) await this.#consumer.commitSync(advanced);
-      for (const { owned, offset, deferred } of advanced)
-        Object.assign(owned, { committed: offset, committedDeferred: deferred });
+      // The outcome of a failed commit is unknown, so the next one repeats it.
+      for (const { owned, group } of changed) Object.assign(owned, { committed: group, published: null });
+      if (changed.length > 0) await this.#consumer.commitSync(changed);
+      for (const { owned, metadata } of changed) owned.published ??= metadata;
     } catch (error) {
       // A rebalance or a retriable error is not fatal here, because a later commit, by this process or the
       // partition's new owner, covers these offsets.
@@ -464,16 +515,32 @@ export class Sink {
     }
   }
 
+  #groupOffsetsOf(partitions: readonly AssignedPartition[]): [AssignedPartition, GroupOffset | undefined][] {
+    const positions = new Map(
+      this.#consumer.consumed().commits.map((commit) => [keyOf(commit), commit.offset]),
+    );
+    return partitions.map((owned) => [
+      owned,
+      groupOffsetOf(owned, positions.get(keyOf(owned)), this.#ports.store.deferredCount?.(owned) ?? 0),
+    ]);
+  }
+
   #ownedOf(partitions: readonly TopicPartition[]): AssignedPartition[] {
     return partitions.flatMap((partition) => this.#loop.get(partition) ?? []);
   }
 
-  async #timed<T>(work: () => Promise<T>): Promise<T> {
+  async #timed<T>(owned: AssignedPartition, work: () => Promise<T>): Promise<T> {
     const startMs = nodeClock.monotonicMs();
-    const done = await this.#retrying(work);
+    const done = await this.#callStore(owned, work);
     const seconds = (nodeClock.monotonicMs() - startMs) / 1000;
     this.#ports.meter.histogram(SINK_METRICS.writeSeconds).observe(seconds);
     return done;
+  }
+
+  #callStore<T>({ pause }: AssignedPartition, call: () => Promise<T>): Promise<T> {
+    const { onFailure, retryMs } = this.#settings;
+    const patienceMs = pause ? 0 : Math.min(PATIENCE_MS, retryMs / 2);
+    return this.#retrying(onFailure === 'pause' ? isolated(this.#ports.store, patienceMs, call) : call);
   }
 
   #retrying<T>(work: () => Promise<T>): Promise<T> {

@@ -83,7 +83,8 @@ export interface Written {
 
 /**
  * The destination of a sink. Calls are sequential within a partition and concurrent across partitions. A call
- * that throws is retried with the same records, unless the error is a `SinkError`, which stops the sink.
+ * that throws is retried with the same records, unless the error is a `SinkError`, which stops the sink or
+ * pauses the partition. After a pause, the sink calls `drop`, and starts again with `position`.
  */
 export interface Store {
   /**
@@ -96,6 +97,8 @@ export interface Store {
    * @throws SinkError if the store cannot keep them apart
    */
   checkTopics?(topics: readonly string[]): void;
+  /** Throws if the destination as a whole is unusable, so that a failure is not that of one partition. */
+  checkAvailable?(): Promise<void>;
   /**
    * Returns the offset to resume at, for stores that keep it with their data. If undefined, the group's
    * committed offset is used.

@@ -47,16 +47,17 @@ type Step =
 const nthValue = (n: number): string => (n % 7 === 6 ? `no JSON ${n}` : String(n % 5 === 4 ? -n : n));
 
 test('each record is stored or rejected exactly once despite failures, rebalances and restarts', {
-  timeout: 120_000,
+  timeout: 240_000,
 }, async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 3, maxLength: 12 }), async (steps) => {
+      const onFailure = runs % 2 === 0 ? 'stop' : 'pause';
       const topic = `faults-${runs++}`;
       await client.admin().createTopic({ name: topic, partitions: PARTITIONS });
       const data = new SharedData();
       const settings = checkedSettings(
         {},
-        { topics: topic, group: topic, deadLetterTopic: `${topic}-dead`, batchRecords: 5 },
+        { topics: topic, group: topic, deadLetterTopic: `${topic}-dead`, batchRecords: 5, onFailure },
       );
       const sinks: { readonly sink: Sink; readonly done: Promise<void> }[] = [];
       const start = () => {
@@ -84,7 +85,7 @@ test('each record is stored or rejected exactly once despite failures, rebalance
           await producer.sendMany(records);
         }
       }
-      data.failures = data.failures.filter((failure) => failure !== 'end');
+      if (onFailure === 'stop') data.failures = data.failures.filter((failure) => failure !== 'end');
       start();
       const isGood = (value: string) => /^\d+$/.test(value);
       const good = sent.filter(isGood).map(Number);
@@ -92,7 +93,7 @@ test('each record is stored or rejected exactly once despite failures, rebalance
       data.holds = 1;
       const letters = () => (bad.length > 0 ? read(`${topic}-dead`) : []);
       await expect
-        .poll(async () => data.values.length + (await letters()).length, { timeout: 20_000 })
+        .poll(async () => data.values.length + (await letters()).length, { timeout: 60_000 })
         .toBeGreaterThanOrEqual(sent.length);
       while (sinks.length > 0) await stop();
       expect([...data.values].map(Number).sort(ascending)).toEqual(good.sort(ascending));

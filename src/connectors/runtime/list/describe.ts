@@ -2,7 +2,7 @@
 
 import type { MirrorStatus } from '../../../client/admin/operation-types.ts';
 import type { CommittedOffset } from '../../../client/admin/types.ts';
-import { deferredOf, FAILURE_PREFIX } from '../../../client/sink-commits.ts';
+import { deferredOf, FAILURE_PREFIX, pauseOf, withoutPause } from '../../../client/sink-commits.ts';
 import {
   type Gap,
   type OutboxStatus,
@@ -103,12 +103,27 @@ export const unknownSource = (name: string, problem: Problem): Connector => ({
   problems: [problem],
 });
 
+function pauseProblems({ topic, partition, offset, metadata }: CommittedOffset): Problem[] {
+  const pause = pauseOf(metadata);
+  if (!pause) return [];
+  const other = pause.code === 'RECORD_REJECTED' ? ' To divert the record instead, set deadLetterTopic.' : '';
+  return [
+    problemOf(pause.code, `The partition is paused at offset ${offset}. The sink's log has the reason.`, {
+      subject: `${topic}-${partition}`,
+      repair: `Correct the cause, and the sink resumes by itself.${other}`,
+      sinceMs: pause.sinceMs,
+    }),
+  ];
+}
+
 export function sinkOf(
   name: string,
   processes: number,
-  offsets: readonly CommittedOffset[],
+  committed: readonly CommittedOffset[],
   lag: number | null,
 ): Connector {
+  const paused = committed.flatMap(pauseProblems);
+  const offsets = committed.map((each) => ({ ...each, metadata: withoutPause(each.metadata) }));
   // The process that takes over a partition removes its failure.
   const failed = processes > 0 ? [] : offsets.filter(({ metadata }) => metadata?.startsWith(FAILURE_PREFIX));
   const problems = failed.slice(0, STATUS_ENTRIES_MAX).map(({ topic, partition, offset, metadata }) => {
@@ -128,7 +143,9 @@ export function sinkOf(
       }),
     );
   const deferring = offsets.filter(({ metadata }) => deferredOf(metadata) > 0);
-  const staleCount = deferring.length + problems.filter(({ subject }) => subject !== null).length;
+  const staleCount =
+    paused.length + deferring.length + problems.filter(({ subject }) => subject !== null).length;
+  problems.push(...paused.slice(0, STATUS_ENTRIES_MAX));
   for (const { topic, partition, metadata } of deferring.slice(0, STATUS_ENTRIES_MAX))
     problems.push(
       problemOf(

@@ -13,7 +13,7 @@ import { AccessDenied, type Metadata, type WriteOnceStore } from './write-once-s
  * The name of the probe file that tests the object store. Hive, Spark and pyarrow skip names with a leading
  * underscore. Other readers do not, so the file is removed after the test.
  */
-const PROBE = '_odradek-write-check';
+export const PROBE = '_odradek-write-check';
 const KEY = 'odradek-check';
 /**
  * The maximum number of attempts to create the probe file. A store that prevents overwrites normally rejects

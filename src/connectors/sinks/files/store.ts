@@ -6,11 +6,12 @@
 import type { Logger } from '../../../platform/ports.ts';
 import type { SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { directoryOf, parquetLibrary } from './directory.ts';
-import { checkExclusiveCreate } from './exclusive-create.ts';
+import { checkExclusiveCreate, PROBE } from './exclusive-create.ts';
 import type { Directory } from './format.ts';
+import { pathIn } from './names.ts';
 import { PartitionFiles } from './partition-files.ts';
 import type { FileSinkSettings } from './settings.ts';
-import type { WriteOnceStore } from './write-once-store.ts';
+import { AccessDenied, type WriteOnceStore } from './write-once-store.ts';
 
 export class FileStore implements Store {
   readonly forwardsJson: boolean;
@@ -36,6 +37,13 @@ export class FileStore implements Store {
     if (settings.format === 'parquet') await parquetLibrary();
     await checkExclusiveCreate(objectStore, settings.folder, logger);
     return new FileStore(objectStore, settings, logger);
+  }
+
+  async checkAvailable(): Promise<void> {
+    await this.#objectStore.metadata(pathIn(this.#settings.folder, PROBE)).catch((error: unknown) => {
+      // An access policy may cover only the directories of the topics.
+      if (!(error instanceof AccessDenied)) throw error;
+    });
   }
 
   async position(partition: SinkPartition): Promise<number | undefined> {

@@ -27,11 +27,14 @@ interface Waiting {
 /** Coalesces the operations of all partitions into bulk requests, and limits the number in flight. */
 export class Bulk {
   readonly #client: Client;
+  readonly #timeout: { readonly timeout?: string };
   readonly #waiting: Waiting[] = [];
   #requests = 0;
   #bytesMax = REQUEST_BYTES;
 
-  constructor(client: Client) {
+  /** `shardWaitMs` replaces the minute for which OpenSearch waits for an unavailable shard. */
+  constructor(client: Client, shardWaitMs?: number) {
+    this.#timeout = shardWaitMs === undefined ? {} : { timeout: `${shardWaitMs}ms` };
     this.#client = client;
   }
 
@@ -76,7 +79,7 @@ export class Bulk {
       const { body } = await this.#client.transport.request({
         method: 'POST',
         path: '/_bulk',
-        querystring: { filter_path: 'items.*.status,items.*.error' },
+        querystring: { filter_path: 'items.*.status,items.*.error', ...this.#timeout },
         bulkBody: waiting.map(({ operation }) => operation.lines).join(''),
       });
       items = (body as { readonly items?: typeof items }).items ?? [];

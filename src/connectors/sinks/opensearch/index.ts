@@ -5,9 +5,9 @@ import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import { loadPeerDependency } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';
+import { STORE_WAIT_MS } from '../pauses.ts';
 import { Documents } from './documents.ts';
 import { HAS_TIME, INDEX_NAME, operationOf } from './operations.ts';
-import { failureOf, statusOf } from './responses.ts';
 import { OpenSearchStore } from './store.ts';
 
 /** The request timeout. It is longer than the minute that OpenSearch itself waits for an unavailable shard. */
@@ -94,20 +94,19 @@ export const openSearch = kindOf({
       ...(apiKey === undefined ? {} : { headers: { authorization: `ApiKey ${apiKey}` } }),
       ...(caFile === undefined ? {} : { ssl: { ca: fileOf(caFile) } }),
     });
-    try {
-      await client.info();
-    } catch (error) {
-      // Ignore 403 and 404: a write-only user may not read cluster info, and OpenSearch Serverless lacks this
-      // endpoint.
-      if (![403, 404].includes(statusOf(error) ?? 0)) {
-        await client.close();
-        throw failureOf(error);
-      }
-    }
-    return new OpenSearchStore(
+    // OpenSearch Serverless manages its shards itself.
+    const shardWaitMs = settings.onFailure === 'pause' && service !== 'aoss' ? STORE_WAIT_MS : undefined;
+    const store = new OpenSearchStore(
       { client, logger, meter },
-      { ...settings, documents: await Documents.create(settings) },
+      { ...settings, shardWaitMs, documents: await Documents.create(settings) },
     );
+    try {
+      await store.checkAvailable();
+      return store;
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
   },
   async preview(settings, records) {
     const target = { ...settings, documents: await Documents.create(settings) };

@@ -7,10 +7,15 @@ import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '
 import { UnmatchedDeletes } from '../unmatched-deletes.ts';
 import { Bulk } from './bulk.ts';
 import { type Operation, operationOf, type Target } from './operations.ts';
-import { failureOf, isConflict, verdictOf } from './responses.ts';
+import { failureOf, isConflict, statusOf, verdictOf } from './responses.ts';
 
 /** The maximum number of hits that one search returns. */
 const FOUND_MAX = 10_000;
+
+interface Settings extends Target {
+  readonly batchRecords: number;
+  readonly shardWaitMs?: number | undefined;
+}
 
 interface Ports {
   readonly client: Client;
@@ -37,9 +42,9 @@ export class OpenSearchStore implements Store {
    */
   readonly #new = new Map<string, number>();
 
-  constructor(ports: Ports, { batchRecords, ...target }: Target & { readonly batchRecords: number }) {
+  constructor(ports: Ports, { batchRecords, shardWaitMs, ...target }: Settings) {
     this.#ports = ports;
-    this.#bulk = new Bulk(ports.client);
+    this.#bulk = new Bulk(ports.client, shardWaitMs);
     this.#unmatched = new UnmatchedDeletes(
       ports.logger,
       ports.meter,
@@ -47,6 +52,16 @@ export class OpenSearchStore implements Store {
     );
     this.#target = target;
     this.#batchRecords = batchRecords;
+  }
+
+  async checkAvailable(): Promise<void> {
+    try {
+      await this.#ports.client.info();
+    } catch (error) {
+      // Ignore 403 and 404: a write-only user may not read cluster info, and OpenSearch Serverless lacks this
+      // endpoint.
+      if (![403, 404].includes(statusOf(error) ?? 0)) throw failureOf(error);
+    }
   }
 
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {

@@ -9,6 +9,7 @@ import { passwordKeys } from '../../postgres/password.ts';
 import { loadPeerDependency } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';
+import { STORE_WAIT_MS } from '../pauses.ts';
 import { isSourceDelete, streamKeyOf } from '../source-keys.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { RecordFields, VALUE_COLUMN } from './fields.ts';
@@ -69,7 +70,8 @@ export const postgres = kindOf({
     if (settings.keyColumn !== undefined && mode !== 'upsert')
       throw new SinkError('INVALID_CONFIG', 'keyColumn requires mode: upsert');
     const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
-    const database = new Database(new ClientFactory(pg.Client, settings), logger);
+    const lockTimeoutMs = settings.onFailure === 'pause' ? STORE_WAIT_MS : undefined;
+    const database = new Database(new ClientFactory(pg.Client, settings), logger, lockTimeoutMs);
     const store = new PostgresStore(database, settings, logger, meter);
     try {
       await store.open();

@@ -81,6 +81,12 @@ export class PostgresStore implements Store {
     await createMissingTable(this.#database, this.#positionsTable, columns);
   }
 
+  async checkAvailable(): Promise<void> {
+    await this.#database
+      .query(`SELECT FROM ${this.#positionsTable} LIMIT 0`)
+      .catch((error: unknown) => this.#rethrow(error));
+  }
+
   checkTopics(topics: readonly string[]): void {
     this.#tables.checkDistinct(topics);
   }
@@ -135,6 +141,8 @@ export class PostgresStore implements Store {
 
   async drop(partition: SinkPartition): Promise<void> {
     this.#deferred.drop(partition);
+    // An operator may repair the table before the partition starts again.
+    this.#tables.forget(partition.topic);
   }
 
   close(): Promise<void> {

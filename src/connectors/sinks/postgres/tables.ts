@@ -105,6 +105,10 @@ export class Tables {
     return this.#known.get(this.#settings.table ?? topic) ?? this.reload(topic);
   }
 
+  forget(topic: string): void {
+    this.#known.delete(this.#settings.table ?? topic);
+  }
+
   /**
    * Reads the definition of a topic's table from PostgreSQL, and caches it.
    * @throws SinkError if the table does not match the sink's settings
