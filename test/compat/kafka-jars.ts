@@ -37,6 +37,7 @@ const samza = productOf('samza', 'test/compat/samza/pom.xml');
 const debezium = productOf('debezium', 'test/compat/debezium/pom.xml');
 const debeziumEngine = productOf('debezium', 'test/compat/debezium-engine/pom.xml');
 const openSearch = productOf('opensearch', 'test/counterparts/opensearch/pom.xml');
+const elasticsearch = productOf('elasticsearch', 'test/counterparts/elasticsearch/pom.xml');
 const hadoop = productOf('hadoop', 'test/counterparts/hdfs/pom.xml');
 const spark = productOf('spark', 'test/compat/spark/pom.xml');
 
@@ -69,6 +70,9 @@ export const hadoopClassPath = (): string => join(jarsOf(hadoop), '*');
 
 /** A class path with OpenSearch's server. @throws Error when it cannot be fetched */
 export const openSearchClassPath = (): string => join(jarsOf(openSearch), '*');
+
+/** A class path with Elasticsearch's server. @throws Error when it cannot be fetched */
+export const elasticsearchClassPath = (): string => join(jarsOf(elasticsearch), '*');
 
 /** A class path with Apache Spark and its source and sink for Kafka. @throws Error when they cannot be fetched */
 export const sparkClassPath = (): string => join(jarsOf(spark), '*');

@@ -1,5 +1,5 @@
-/** A temporary single-node OpenSearch server on a free local port. */
-import { hasJava, openSearchClassPath } from '../compat/kafka-jars.ts';
+/** A temporary single-node OpenSearch or Elasticsearch server on a free local port. */
+import { elasticsearchClassPath, hasJava, openSearchClassPath } from '../compat/kafka-jars.ts';
 import { JavaServer } from './java.ts';
 
 /** Whether OpenSearch can be run: its jars come from Maven Central. */
@@ -17,6 +17,14 @@ export class OpenSearch extends JavaServer {
     const args = Object.entries(settings).flat();
     const program = 'test/counterparts/opensearch/Server.java';
     return new OpenSearch(await JavaServer.launch(openSearchClassPath(), program, args, java));
+  }
+
+  /** Starts Elasticsearch 7.17 instead. Its jars in Maven Central have no data streams. */
+  static async startElasticsearch(settings: Readonly<Record<string, string>>): Promise<OpenSearch> {
+    const program = 'test/counterparts/elasticsearch/Server.java';
+    return new OpenSearch(
+      await JavaServer.launch(elasticsearchClassPath(), program, Object.entries(settings).flat()),
+    );
   }
 
   /**

@@ -22,6 +22,11 @@ export class Servers {
     return this.#servers.flatMap(({ child }) => child.pid ?? []);
   }
 
+  /** The end of the first server's output. */
+  protected get log(): string {
+    return this.#servers[0]?.log ?? '';
+  }
+
   /** Kills the servers and removes their data. */
   async stop(): Promise<void> {
     const running = this.#servers.filter(({ child }) => isRunning(child));

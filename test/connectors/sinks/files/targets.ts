@@ -1,7 +1,8 @@
 /** Starts the servers that the file sink tests write to. */
+
+import { GCS_ENV, Gcs, hasGcs } from '../../../counterparts/gcs.ts';
 import { Hdfs, hasHdfs } from '../../../counterparts/hdfs.ts';
 import { hasS3, S3 } from '../../../counterparts/s3.ts';
-import { GcsServer } from './gcs-server.ts';
 
 export interface StoredFile {
   readonly name: string;
@@ -32,13 +33,12 @@ async function s3(): Promise<Target> {
 }
 
 async function gcs(): Promise<Target> {
-  const server = new GcsServer();
-  const endpoint = await server.start();
+  const server = await Gcs.start();
   return {
-    config: { bucket: server.bucket, endpoint },
-    env: {},
-    files: async () => Array.from(server.objects, ([name, { bytes }]) => ({ name, bytes })),
-    stop: async () => server.stop(),
+    config: { bucket: server.bucket, endpoint: server.endpoint },
+    env: GCS_ENV,
+    files: () => server.objects(),
+    stop: () => server.stop(),
   };
 }
 
@@ -52,15 +52,12 @@ async function hdfs(): Promise<Target> {
   };
 }
 
-/**
- * GCS and HDFS are opt-in: they differ from S3 only by a small adapter, and HDFS needs half a minute to
- * start.
- */
+/** HDFS is opt-in: it differs from S3 only by a small adapter, and needs half a minute to start. */
 const includesAll = process.env.PLACES === 'all';
 
-/** The stores to test. `PLACES=all` adds GCS and HDFS. */
+/** The stores to test. `PLACES=all` adds HDFS. */
 export const targets = [
   { kind: 's3', isAvailable: hasS3, start: s3 },
-  { kind: 'gcs', isAvailable: includesAll, start: gcs },
+  { kind: 'gcs', isAvailable: hasGcs, start: gcs },
   { kind: 'hdfs', isAvailable: includesAll && hasHdfs, start: hdfs },
 ].filter(({ isAvailable }) => isAvailable);
