@@ -10,6 +10,7 @@
 import { compileKafka, type KafkaCode } from './kafka-compiler.ts';
 import { KafkaReader } from './kafka-reader.ts';
 import { KafkaWriter } from './kafka-writer.ts';
+import { ProtocolError } from './protocol-error.ts';
 import { array, bytes, type Infer, int32, type Schema, string, struct } from './schema.ts';
 
 /** The `protocolType` of classic consumer groups. */
@@ -40,11 +41,28 @@ const subscriptionCodes = codes(subscription, 'consumer subscription');
 const assignmentCodes = codes(assignment, 'consumer assignment');
 
 /**
- * Decodes the subscription that a member sent in JoinGroup.
+ * Decodes the subscription that a member sent in JoinGroup. Like Kafka's coordinator, it requires only the fields of
+ * version 0: kafka-go and NestJS send those, and label them as version 1.
  * @throws ProtocolError
  */
 export function readSubscription(metadata: Uint8Array): ConsumerSubscription {
-  return read(subscriptionCodes, metadata) as ConsumerSubscription;
+  for (let version = versionOf(new KafkaReader(metadata)); ; version--) {
+    try {
+      return read(subscriptionCodes, metadata, version) as ConsumerSubscription;
+    } catch (error) {
+      if (version === 0 || !(error instanceof ProtocolError)) throw error;
+    }
+  }
+}
+
+/** Returns the topics of a subscription, or undefined if the metadata is not one. Kafka accepts any bytes. */
+export function topicsInSubscription(metadata: Uint8Array): string[] | undefined {
+  try {
+    return (read(subscriptionCodes, metadata, 0) as ConsumerSubscription).topics;
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined;
+    throw error;
+  }
 }
 
 /**
@@ -67,9 +85,9 @@ export function writeSubscription(value: ConsumerSubscription, version = VERSION
   return write(subscriptionCodes, value, version);
 }
 
-function read(versions: readonly KafkaCode[], metadata: Uint8Array): unknown {
+function read(versions: readonly KafkaCode[], metadata: Uint8Array, versionMax = VERSION_MAX): unknown {
   const reader = new KafkaReader(metadata);
-  return codeOf(versions, versionOf(reader)).read(reader);
+  return codeOf(versions, Math.min(versionOf(reader), versionMax)).read(reader);
 }
 
 function write(versions: readonly KafkaCode[], value: unknown, version: number): Uint8Array {

@@ -140,7 +140,8 @@ function sized(shape: Sized, { nullable }: Marks, path: string, dialect: Dialect
       const count = length.read(reader);
       if (count === 0 && emptyIsNull) return null;
       if (count >= 0) return content.read(reader, count);
-      if (count === -1 && isNullable) return null;
+      // Kafka reads every negative length as null.
+      if (isNullable) return null;
       // The Java client may send null instead of empty records.
       if (count === -1 && shape.kind === 'records') return [];
       throw new ProtocolError(`${path} has the length ${count}`);

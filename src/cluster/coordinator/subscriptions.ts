@@ -2,7 +2,7 @@
  * Determines whether a group has members and which topics they subscribe to, so that offsets in use are kept.
  */
 
-import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/consumer-protocol.ts';
+import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../protocol/consumer-protocol.ts';
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { TopicPatterns } from './consumer/topic-patterns.ts';
@@ -36,12 +36,8 @@ export function subscribedTopics(
   among: ReadonlySet<string>,
 ): ReadonlySet<string> | 'unknown' {
   if (group.members.size === 0) return new Set();
+  if (!rulesOf(group).isServerAssigned) return subscribedByClassic(group, among);
   const members = [...group.members.values()];
-  const isKnown =
-    rulesOf(group).isServerAssigned ||
-    (group.classic?.protocolType === CONSUMER_PROTOCOL_TYPE &&
-      members.every(({ subscribedTopicNames }) => subscribedTopicNames.length > 0));
-  if (!isKnown) return 'unknown';
   const patterns = new TopicPatterns();
   const subscribed = members.flatMap(({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>
     pattern === null ? names : [...names, ...patterns.matches(pattern, among)],
@@ -49,4 +45,17 @@ export function subscribedTopics(
   if (members.some(({ subscribedTopicRegex: pattern }) => pattern !== null && patterns.problemOf(pattern)))
     return 'unknown';
   return new Set(subscribed.filter((name) => among.has(name)));
+}
+
+function subscribedByClassic(group: GroupImage, among: ReadonlySet<string>): ReadonlySet<string> | 'unknown' {
+  if (group.classic?.protocolType !== CONSUMER_PROTOCOL_TYPE) return 'unknown';
+  const subscribed = new Set<string>();
+  for (const { subscribedTopicNames: stored, classic } of group.members.values()) {
+    // No stored names can also mean that the release that stored the member could not decode its metadata.
+    const metadata = classic?.protocols[0]?.metadata;
+    const names = stored.length > 0 ? stored : metadata && topicsInSubscription(metadata);
+    if (!names) return 'unknown';
+    for (const name of names) if (among.has(name)) subscribed.add(name);
+  }
+  return subscribed;
 }

@@ -1,7 +1,6 @@
-import { CONSUMER_PROTOCOL_TYPE, readSubscription } from '../../../protocol/consumer-protocol.ts';
+import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../../protocol/consumer-protocol.ts';
 import type { JoinGroupRequest } from '../../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest } from '../../../protocol/messages/sync-group.ts';
-import { ProtocolError } from '../../../protocol/protocol-error.ts';
 
 /** A protocol that a member supports, such as an assignor, with the member's metadata for it. */
 export interface MemberProtocol {
@@ -95,12 +94,7 @@ export function sameTopics(
 
 /** Returns a member's subscribed topics, or an empty list if its metadata is not a consumer subscription. */
 export function topicsOf([preferred]: readonly MemberProtocol[]): string[] {
-  try {
-    return preferred ? readSubscription(preferred.metadata).topics.sort() : [];
-  } catch (error) {
-    if (error instanceof ProtocolError) return [];
-    throw error;
-  }
+  return (preferred && topicsInSubscription(preferred.metadata)?.sort()) ?? [];
 }
 
 const sameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
