@@ -3,6 +3,7 @@
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
+import { BUILD_TIMEOUT_MS, hasGo, kafkaGo, readWithKafkaGo } from './kafka-go/program.ts';
 import { hasKcat, run } from './support.ts';
 
 const POLL = { timeout: 20_000, interval: 200 };
@@ -12,6 +13,8 @@ const BATCHES = [['a', 'gone'], ['gone'], ['gone', 'b', 'gone'], ['gone', 'gone'
 const TOPICS = ['table', 'shop.dead-letters'];
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
+// The build blocks this process, so it must precede the cluster.
+beforeAll(() => void (hasGo && kafkaGo()), BUILD_TIMEOUT_MS);
 beforeAll(async () => {
   cluster = await startCluster({
     config: { erasureDeadlineMs: 4_000 },
@@ -62,6 +65,14 @@ test.each(TOPICS)('kafkajs commits the end of %s', { timeout: 60_000 }, async (t
   }
   expect(keys).toEqual(['a', 'b']);
 });
+
+test.skipIf(!hasGo).each(TOPICS)(
+  'kafka-go reaches the end of %s (needs go)',
+  { timeout: 60_000 },
+  async (topic) => {
+    expect(await readWithKafkaGo(cluster.kafkaBootstrap, topic)).toEqual(['0 a', '4 b']);
+  },
+);
 
 test.skipIf(!hasKcat).each(TOPICS)('kcat reaches the end of %s (needs kcat)', async (topic) => {
   const { stdout } = await run('kcat', [

@@ -5,14 +5,14 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
-import { readInt32, readInt64 } from '../../protocol/bytes.ts';
+import { readInt64 } from '../../protocol/bytes.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { fillerMarker, isEmptyBatch, isFiller } from '../../protocol/filler.ts';
 import type { FetchRequest } from '../../protocol/messages/fetch.ts';
 import type { ListOffsetsResponse } from '../../protocol/messages/list-offsets.ts';
 import type { OffsetForLeaderEpochResponse } from '../../protocol/messages/offset-for-leader-epoch.ts';
 import { WITH_ERASED } from '../../protocol/read-requests.ts';
-import { FIELD, readBatchHeader, stampBatch } from '../../protocol/record-batch.ts';
-import { encodeMarker } from '../../protocol/transaction-marker.ts';
+import { FIELD, readBatchHeader } from '../../protocol/record-batch.ts';
 import { isErased } from '../log/compaction/batch-packer.ts';
 import { restOfBatch } from '../log/compaction/rest-of-batch.ts';
 import type { AbortedTransaction } from '../log/transactions.ts';
@@ -91,19 +91,24 @@ export class PartitionReader {
    * still in memory.
    */
   read(entry: FetchEntry, reader: Reader, bytesMax: number): FetchedPartition | Promise<FetchedPartition> {
-    const { fetchOffset } = entry;
+    return this.#readFrom(entry.fetchOffset, entry, reader, bytesMax);
+  }
+
+  /** A consumer's read continues after a result that is only filler. A marker stands in for filler at the end. */
+  #readFrom(
+    fetchOffset: number,
+    entry: FetchEntry,
+    reader: Reader,
+    bytesMax: number,
+  ): FetchedPartition | Promise<FetchedPartition> {
     const endOffset = this.#endFor(reader);
     const response = (found: FetchedRecords): FetchedPartition | Promise<FetchedPartition> => {
-      if (reader === 'follower') return this.#responseFor(reader, entry, beginningAt(fetchOffset, found));
-      if (!hasNoRecords(found)) return this.#responseFor(reader, entry, found);
-      if (
-        entry.logStartOffset === WITH_ERASED &&
-        (found.nextOffset >= endOffset || found.records.some((batch) => isErased(readBatchHeader(batch))))
-      )
-        return this.#responseFor(reader, entry, found);
-      return found.nextOffset < endOffset
-        ? this.read({ ...entry, fetchOffset: found.nextOffset }, reader, bytesMax)
-        : this.#responseFor(reader, entry, markerBefore(endOffset, this.#log.epochAt(endOffset - 1)));
+      if (reader === 'follower')
+        return this.#responseFor(reader, entry, fetchOffset, beginningAt(fetchOffset, found));
+      if (!isSkipped(found, entry, endOffset)) return this.#responseFor(reader, entry, fetchOffset, found);
+      if (found.nextOffset < endOffset) return this.#readFrom(found.nextOffset, entry, reader, bytesMax);
+      const records = [fillerMarker(endOffset - 1, this.#log.epochAt(endOffset - 1))];
+      return this.#responseFor(reader, entry, fetchOffset, { records, nextOffset: endOffset });
     };
     if (fetchOffset >= endOffset || bytesMax <= 0)
       return response({ records: NO_RECORDS, nextOffset: fetchOffset });
@@ -143,6 +148,7 @@ export class PartitionReader {
   #responseFor(
     reader: Reader,
     { fetchOffset, logStartOffset }: FetchEntry,
+    readOffset: number,
     { records, nextOffset }: FetchedRecords,
   ): FetchedPartition | Promise<FetchedPartition> {
     const fetched = this.#fetched(ERROR_CODE.NONE, records);
@@ -154,7 +160,7 @@ export class PartitionReader {
       const abortedTransactions = aborted.map(({ producerId, firstOffset }) => ({ producerId, firstOffset }));
       return { ...fetched, abortedTransactions };
     };
-    const aborted = records.length > 0 ? this.#log.abortedBetween(fetchOffset, nextOffset) : [];
+    const aborted = records.length > 0 ? this.#log.abortedBetween(readOffset, nextOffset) : [];
     return aborted instanceof Promise ? aborted.then(response) : response(aborted);
   }
 
@@ -345,17 +351,14 @@ function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
   return { ...found, records: [restOfBatch(first, offset), ...found.records.slice(1)] };
 }
 
-/**
- * Returns whether compaction removed all records from these batches. Consumer fetches skip past such batches,
- * because kafkajs does not advance after a response without records and would fetch the same offset forever.
- */
-function hasNoRecords({ records }: FetchedRecords): boolean {
-  return records.length > 0 && records.every((batch) => readInt32(batch, FIELD.recordCount) === 0);
-}
-
-/** Stands in for empty batches at the end of a log. A marker without a producer has no effect, but kafkajs passes it. */
-function markerBefore(nextOffset: number, leaderEpoch: number): FetchedRecords {
-  const marker = encodeMarker({ producerId: -1, producerEpoch: -1, isCommit: true, coordinatorEpoch: 0 }, 0);
-  stampBatch(marker, 0, nextOffset - 1, leaderEpoch);
-  return { records: [marker], nextOffset };
+/** Returns whether these batches hold nothing for a consumer. A mirror copies markers, erased batches and the end. */
+function isSkipped({ records, nextOffset }: FetchedRecords, entry: FetchEntry, endOffset: number): boolean {
+  if (records.length === 0) return false;
+  // Filler at the end that has its own marker needs no other.
+  if (entry.logStartOffset !== WITH_ERASED)
+    return records.every(nextOffset < endOffset ? isFiller : isEmptyBatch);
+  return (
+    nextOffset < endOffset &&
+    records.every((batch) => isEmptyBatch(batch) && !isErased(readBatchHeader(batch)))
+  );
 }

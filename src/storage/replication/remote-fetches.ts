@@ -6,6 +6,7 @@
 
 import type { Clock, Sample, Timers } from '../../platform/ports.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
+import { WITH_ERASED } from '../../protocol/read-requests.ts';
 import { readBatchHeader } from '../../protocol/record-batch.ts';
 import { REPLICATION_METRICS } from './metrics.ts';
 import type { Partition } from './partition.ts';
@@ -69,7 +70,8 @@ export class RemoteFetches {
   take(fetch: RemoteFetch, bytesMax: number): FetchedPartition | undefined {
     if (bytesMax <= 0) return undefined;
     const { partition, source, entry, reader } = fetch;
-    const key = `${partition.topicId} ${entry.partition} ${entry.fetchOffset} ${reader}`;
+    const isMirror = entry.logStartOffset === WITH_ERASED;
+    const key = `${partition.topicId} ${entry.partition} ${entry.fetchOffset} ${reader} ${isMirror}`;
     const read = this.#reads.get(key);
     if (!read) this.#start(key, fetch, Math.min(bytesMax, READ_BYTES_MAX));
     if (!read?.result) return undefined;

@@ -2,6 +2,7 @@
 
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { fillerMarker } from '../../protocol/filler.ts';
 import { RESTORE_OFFSETS_MAX } from '../../protocol/messages/restore.ts';
 import { isMirroredProducerId, mirroredProducerId } from '../../protocol/producer-id-ranges.ts';
 import {
@@ -14,7 +15,7 @@ import {
   stampProducer,
   verifyBatch,
 } from '../../protocol/record-batch.ts';
-import { encodeMarker, readMarker } from '../../protocol/transaction-marker.ts';
+import { readMarker } from '../../protocol/transaction-marker.ts';
 import { emptyBatch } from '../log/gaps.ts';
 import type { ReplicaLog } from './types.ts';
 
@@ -45,8 +46,7 @@ export function appendRestored(log: ReplicaLog, runs: readonly Uint8Array[], lea
 export function skippingBatches(baseOffset: number, endOffset: number): Uint8Array[] {
   if (endOffset <= baseOffset) return [];
   // kafkajs would fetch a final empty batch in a tight loop, but it does advance past a marker.
-  const marker = encodeMarker({ producerId: -1, producerEpoch: -1, isCommit: true, coordinatorEpoch: 0 }, 0);
-  stampBatch(marker, 0, endOffset - 1, -1);
+  const marker = fillerMarker(endOffset - 1, -1);
   return [emptyBatch({ baseOffset, endOffset: endOffset - 1 }, -1), marker].filter(
     ({ length }) => length > 0,
   );

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { appendRestored, skippingBatches } from '../../../src/storage/replication/restored-records.ts';
 import { valuesIn } from '../log/support.ts';
 import { batch, errorOf, fetchRequest, partitionIn, SimCluster, TOPIC } from './support/sim-cluster.ts';
 
@@ -35,6 +36,16 @@ describe('fetch', () => {
     expect(respondedMs - start).toBeCloseTo(700);
     await cluster.world.settle(cluster.fetch(1, { offset: 0, maxWaitMs: 0 }));
     expect(cluster.world.nowMs).toBe(respondedMs);
+  });
+
+  test('a consumer with a small limit gets the record after skipped offsets, not their marker', async () => {
+    const cluster = await SimCluster.start();
+    await cluster.world.settle(cluster.produce(1));
+    const { log } = cluster.partition(1);
+    if (log) appendRestored(log, skippingBatches(1, 100), log.latestEpoch);
+    await cluster.world.settle(cluster.produce(1));
+    const { records } = partitionIn(await cluster.world.settle(cluster.fetch(1, { offset: 1 }, () => 1)));
+    expect(valuesIn(records ?? [])).toEqual([[100, '1']]);
   });
 
   test('waits for minBytes', async () => {

@@ -10,6 +10,7 @@ import { addTo } from '../../../client/grouping.ts';
 import { assert } from '../../../platform/assert.ts';
 import { firstIndex } from '../../../platform/binary-search.ts';
 import { writeInt16 } from '../../../protocol/bytes.ts';
+import { fillerMarker, NO_PRODUCER } from '../../../protocol/filler.ts';
 import {
   ATTRIBUTE,
   compressionOf,
@@ -19,15 +20,12 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   splitBatches,
-  stampBatch,
   stampProducer,
 } from '../../../protocol/record-batch.ts';
 import { RecordCursor } from '../../../protocol/record-cursor.ts';
-import { encodeMarker } from '../../../protocol/transaction-marker.ts';
 import { BatchPacker, isErased } from '../../../storage/log/compaction/batch-packer.ts';
 import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
 
-const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 const REPACKED_BYTES_MAX = 64 * 1024;
 
 /** The part of a partition's backup that is restored. Invariant: `startOffset <= plainEndOffset <= endOffset`. */
@@ -105,8 +103,7 @@ export class BatchRewriter {
     this.#packer.coverTo(lastOffset);
     if (this.#nextOffset > lastOffset) return;
     // kafkajs would fetch a final empty batch in a tight loop, but it does advance past a marker.
-    const marker = encodeMarker({ ...NO_PRODUCER, isCommit: true, coordinatorEpoch: 0 }, 0);
-    stampBatch(marker, 0, lastOffset, -1);
+    const marker = fillerMarker(lastOffset, -1);
     this.#packer.copy(marker, {
       baseOffset: lastOffset,
       lastOffset,

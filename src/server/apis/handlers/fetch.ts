@@ -14,6 +14,7 @@ import { principalText } from '../../../security/principal.ts';
 import { fetchRejection } from '../../../storage/replication/rejections.ts';
 import { denialOf, guarded } from '../auth/access-control.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
+import { forKafkaConsumer } from '../kafka-batches.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
 import { type Handler, isApplication, isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
@@ -105,7 +106,9 @@ async function read(
   const delivered = mayWithhold
     ? await withoutWithheld(context, fetched.responses, request.maxWaitMs, arriving)
     : fetched.responses;
-  const found = isAtLeast(from, ZSTD_SINCE) ? delivered : delivered.map(upToZstd);
+  const shown =
+    from.caller.encoding === 'kafka' ? forKafkaConsumer(delivered, request, from.apiVersion) : delivered;
+  const found = isAtLeast(from, ZSTD_SINCE) ? shown : shown.map(upToZstd);
   const leaders = new Set<number>();
   const explained = found.map((topic): TopicResponse => {
     const name = names?.get(topic.topicId);

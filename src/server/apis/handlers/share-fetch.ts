@@ -21,6 +21,7 @@ import { principalText } from '../../../security/principal.ts';
 import { guarded, type Revocation, revocationOf } from '../auth/access-control.ts';
 import { transactionHolderError } from '../auth/producer-access.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
+import { withoutErasedAttribute } from '../kafka-batches.ts';
 import { closeCallbacks, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
@@ -98,6 +99,9 @@ async function fetchInSession(context: BrokerContext, request: Request, from: Re
     context.audit.denied(ShareFetch.name, from, revocation.actions);
     addErrors(response, revocation);
   }
+  if (response && from.caller.encoding === 'kafka')
+    for (const { partitions } of response.responses)
+      for (const partition of partitions) partition.records = partition.records.map(withoutErasedAttribute);
   return response && withLeaders(context, from, response);
 }
 

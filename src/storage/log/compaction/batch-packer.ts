@@ -7,6 +7,7 @@
 
 import { writeInt16, writeInt32, writeInt64 } from '../../../protocol/bytes.ts';
 import { codecOf } from '../../../protocol/compression.ts';
+import { NO_PRODUCER } from '../../../protocol/filler.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -27,7 +28,6 @@ const OFFSET_DELTA_MAX = 0x7fff_ffff;
 const NO_TIME = 0;
 /** Above this length, `Uint8Array.set` copies faster than a loop. */
 const SHORT_BYTES = 64;
-const NO_PRODUCER: ProducerStamp = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 
 /** Header fields that records must have in common to share a batch. */
 interface Shape {

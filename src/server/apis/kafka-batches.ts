@@ -1,0 +1,80 @@
+/**
+ * Removes from a Kafka consumer's fetch what only Odradek's logs contain: filler, and the attribute of erased batches.
+ * The protocol allows both, but clients depend on what Kafka sends. kafka-go, for example, panics on adjacent empty
+ * batches. The log keeps its empty batches, because replicas recover producer state from them.
+ */
+
+import { readInt16, writeInt16, writeInt32 } from '../../protocol/bytes.ts';
+import { fillerMarker, isFiller, NO_PRODUCER } from '../../protocol/filler.ts';
+import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
+import { WITH_ERASED } from '../../protocol/read-requests.ts';
+import {
+  ATTRIBUTE,
+  FIELD,
+  lastOffsetOf,
+  readBatchHeader,
+  stampProducer,
+} from '../../protocol/record-batch.ts';
+
+type Responses = FetchResponse['responses'];
+type Request = Pick<FetchRequest, 'topics' | 'maxBytes'>;
+
+/** The version of Fetch that kafka-go uses. A client id would not identify it: applications set their own. */
+const KAFKA_GO_VERSION = 10;
+const OFFSET_DELTA_MAX = 0x7fff_ffff;
+
+/** Returns the responses as a Kafka consumer receives them. It does not modify the batches, which readers share. */
+export function forKafkaConsumer(responses: Responses, request: Request, version: number): Responses {
+  // A mirror copies the log as it is.
+  if (request.topics[0]?.partitions[0]?.logStartOffset === WITH_ERASED) return responses;
+  return responses.map((topic) => {
+    if (!topic.partitions.some(({ records }) => records.some(isUnlikeKafka))) return topic;
+    const partitions = topic.partitions.map((partition) => {
+      const last = partition.records.at(-1);
+      if (!last) return partition;
+      const kept = partition.records.filter((batch) => !isFiller(batch)).map(withoutErasedAttribute);
+      return { ...partition, records: kept.length > 0 ? kept : [advancingPast(last, request, version)] };
+    });
+    return { ...topic, partitions };
+  });
+}
+
+const hasErasedAttribute = (batch: Uint8Array): boolean =>
+  (readInt16(batch, FIELD.attributes) & ATTRIBUTE.erased) !== 0;
+
+const isUnlikeKafka = (batch: Uint8Array): boolean => isFiller(batch) || hasErasedAttribute(batch);
+
+export function withoutErasedAttribute(batch: Uint8Array): Uint8Array {
+  if (!hasErasedAttribute(batch)) return batch;
+  const header = readBatchHeader(batch);
+  const copy = new Uint8Array(batch);
+  writeInt16(copy, FIELD.attributes, header.attributes & ~ATTRIBUTE.erased);
+  stampProducer(copy, 0, header); // Also recomputes the checksum.
+  return copy;
+}
+
+/**
+ * Returns a batch that moves a consumer past filler that no record follows. It is a marker, as at the end of a
+ * transaction. kafkajs would fetch an empty batch in a tight loop, librdkafka's position would stay before it, and
+ * kafka-python 2.0 would throw.
+ */
+function advancingPast(filler: Uint8Array, request: Request, version: number): Uint8Array {
+  const header = readBatchHeader(filler);
+  const [lastOffset, leaderEpoch] = [lastOffsetOf(header), header.partitionLeaderEpoch];
+  const fetchOffset = kafkaGoOffset(request, version);
+  if (fetchOffset === undefined) return fillerMarker(lastOffset, leaderEpoch);
+  // kafka-go would rewind to offset 1 after an empty batch, and deliver a marker as a message. It does skip a record
+  // below its position, and then continues after the last offset of that record's batch.
+  const batch = fillerMarker(fetchOffset - 1, leaderEpoch);
+  writeInt32(batch, FIELD.lastOffsetDelta, Math.min(lastOffset - fetchOffset + 1, OFFSET_DELTA_MAX));
+  stampProducer(batch, 0, NO_PRODUCER);
+  return batch;
+}
+
+/** Returns the fetch offset if the request has the form that kafka-go's `Reader` and `Conn` send. */
+function kafkaGoOffset({ topics, maxBytes }: Request, version: number): number | undefined {
+  const partitions = topics[0]?.partitions;
+  if (version !== KAFKA_GO_VERSION || topics.length !== 1 || partitions?.length !== 1) return undefined;
+  const [entry] = partitions;
+  return entry?.logStartOffset === 0 && entry.partitionMaxBytes === maxBytes ? entry.fetchOffset : undefined;
+}
