@@ -140,6 +140,8 @@ export const FEATURE_LEVEL = {
   sessions: 24,
   /** The topic configs that no client has set are marked, and described as defaults. */
   impliedConfigs: 24,
+  /** `__consumer_offsets` has tombstones for deleted groups and offsets. */
+  offsetTombstones: 24,
 };
 
 /** The start of a message, such as "backups require". */

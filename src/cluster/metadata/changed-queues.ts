@@ -20,6 +20,8 @@ const UNRELATED: ReadonlySet<Field> = new Set([
   'topicIds',
   'groupIdsByTopic',
   'groupShares',
+  'offsetsLogEnds',
+  'offsetTombstones',
   'sharePartitionCount',
   'shareRangeCount',
   'nextProducerId',

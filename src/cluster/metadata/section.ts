@@ -41,7 +41,12 @@ export type RecordIn<R extends RecordDeclarations> = {
  */
 type Apply<State, Record> = (state: State, record: Record, entry: Entry) => Partial<State>;
 
-export interface Section<State, Own extends RecordDeclarations, Others extends RecordDeclarations> {
+export interface Section<
+  State,
+  Own extends RecordDeclarations,
+  Others extends RecordDeclarations,
+  OtherState = unknown,
+> {
   /**
    * The state of this part of the metadata in an empty cluster. Each property becomes a property of
    * `MetadataImage`.
@@ -53,8 +58,16 @@ export interface Section<State, Own extends RecordDeclarations, Others extends R
    * RemoveTopic also removes the committed offsets of groups.
    */
   readonly otherRecords?: Others;
+  /**
+   * The empty state of the other sections that `apply` uses, which only provides its type. The sections apply a record
+   * in the order of `SECTIONS`.
+   */
+  readonly otherState?: OtherState;
   readonly apply: {
-    readonly [K in keyof (Own & Others)]: Apply<State, { readonly type: K } & FieldsOf<Own & Others, K>>;
+    readonly [K in keyof (Own & Others)]: Apply<
+      State & NoInfer<OtherState>,
+      { readonly type: K } & FieldsOf<Own & Others, K>
+    >;
   };
   /**
    * Returns the records that rebuild this state from a snapshot, in a deterministic order. Extra properties
@@ -71,7 +84,8 @@ export function section<
   State extends object,
   Own extends RecordDeclarations,
   Others extends RecordDeclarations = Record<never, never>,
->(declared: Section<State, Own, Others>): Section<State, Own, Others> {
+  OtherState = unknown,
+>(declared: Section<State, Own, Others, OtherState>): Section<State, Own, Others, OtherState> {
   return declared;
 }
 

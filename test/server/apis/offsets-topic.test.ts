@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
 import { ListOffsets } from '../../../src/protocol/messages/list-offsets.ts';
@@ -25,6 +26,13 @@ beforeEach(() => {
 
 function apply(...records: MetadataRecord[]): void {
   world.image = world.image.apply(records, world.image.index + 1);
+}
+
+/** Replaces the image as a restart from a snapshot would. */
+function restart(): void {
+  const { image } = world;
+  world.image = decodeSnapshot(new Uint8Array(Buffer.concat([...encodeSnapshot(image)])), image.index);
+  expect(world.image.offsetTombstones.toJS()).toEqual(image.offsetTombstones.toJS());
 }
 
 function commit(groupId: string, partition: number, offset: number): void {
@@ -64,14 +72,14 @@ async function readFrom(position: number, maxBytes?: number) {
   for (const batch of records) {
     const header = verifyBatch(batch);
     for (const { offset, key, value } of decodeRecords(batch)) {
-      if (!(header.attributes & ATTRIBUTE.control))
-        seen.push({
-          offset,
-          key: Buffer.from(key ?? []).toString('hex'),
-          value: Buffer.from(value ?? []).toString('hex'),
-        });
+      seen.push({
+        offset,
+        key: Buffer.from(key ?? []).toString('hex'),
+        value: Buffer.from(value ?? []).toString('hex'),
+      });
       next = offset + 1;
     }
+    expect(header.attributes & ATTRIBUTE.control).toBe(0);
     expect(header.baseOffset).toBeGreaterThanOrEqual(position);
   }
   return { seen, next, highWatermark };
@@ -182,11 +190,85 @@ describe('__consumer_offsets', () => {
         while (position < (await read()));
         const whole = new Map((await readFrom(0)).seen.map(({ key, value }) => [key, value]));
         // The consumer's view may also contain commits that have since been deleted.
-        for (const [key, value] of whole) expect(view.get(key)).toBe(value);
+        for (const [key, value] of whole) if (value !== '') expect(view.get(key)).toBe(value);
         expect(position).toBe(committed);
       }),
       { numRuns: 200 },
     );
+  });
+
+  it('shows a reader every deletion from feature level 24 on', async () => {
+    const kinds = fc.constantFrom('commit', 'commit', 'join', 'read', 'offset', 'group', 'restart');
+    const steps = fc.array(fc.tuple(kinds, fc.constantFrom(...GROUPS), fc.nat(2)), {
+      maxLength: 50,
+      size: 'max',
+    });
+    await fc.assert(
+      fc.asyncProperty(steps, fc.boolean(), async (steps, removesTopic) => {
+        resetWorld();
+        apply({ type: 'CatalogueLevel', level: 24 });
+        const commits = new Set<string>();
+        let position = 0;
+        const read = async (maxBytes?: number) => {
+          world.time.nowMs += REFRESH_MS;
+          const { seen, highWatermark } = await readFrom(position, maxBytes);
+          for (const { offset, key, value } of seen) {
+            expect(offset).toBeGreaterThanOrEqual(position);
+            position = offset + 1;
+            if (value === '') commits.delete(key);
+            else if (key.startsWith('0001')) commits.add(key);
+          }
+          return position < highWatermark;
+        };
+        const joined = {
+          groupEpoch: 1,
+          assignmentEpoch: 1,
+          assignorName: '',
+          emptySinceMs: -1,
+          classic: null,
+        };
+        for (const [kind, groupId, partition] of steps) {
+          if (kind === 'commit') commit(groupId, partition, 1);
+          else if (kind === 'join') apply({ type: 'Group', groupId, ...joined });
+          else if (kind === 'read') await read(1 + 200 * partition);
+          else if (kind === 'offset')
+            apply({ type: 'RemoveGroupOffsets', groupId, topicId: TOPIC, partition });
+          else if (kind === 'group') apply({ type: 'RemoveGroup', groupId });
+          else restart();
+        }
+        if (removesTopic) apply({ type: 'RemoveTopic', topicId: TOPIC });
+        while (await read());
+        const stored = GROUPS.flatMap((id) => [...(world.image.groups.get(id)?.offsets.get(TOPIC) ?? [])]);
+        expect(commits.size).toBe(stored.length);
+      }),
+      { numRuns: 50 },
+    );
+  });
+
+  it('retains the tombstones of a large group, but not those of all time', async () => {
+    apply({ type: 'CatalogueLevel', level: 24 });
+    const read = async () => {
+      restart();
+      world.time.nowMs += REFRESH_MS;
+      return (await readFrom(0, 2 ** 20)).seen;
+    };
+    const partitions = Array.from({ length: 3_000 }, (_, partition) => partition);
+    for (const partition of partitions) commit('', partition, 1);
+    for (const partition of partitions)
+      apply({ type: 'RemoveGroupOffsets', groupId: '', topicId: TOPIC, partition });
+    expect(await read()).toHaveLength(3_000);
+    for (let i = 0; i < 1_500; i++) {
+      commit('', 0, 1);
+      apply({ type: 'RemoveGroup', groupId: '' });
+    }
+    expect((await read()).length).toBeLessThan(2_000);
+  });
+
+  it('ends with a record after a deletion below feature level 24', async () => {
+    apply({ type: 'CatalogueLevel', level: 23 });
+    for (const offset of [1, 2]) commit('', 0, offset);
+    apply({ type: 'RemoveGroup', groupId: '' });
+    expect(await readFrom(0)).toMatchObject({ seen: [{ offset: 1, value: '' }], highWatermark: 2 });
   });
 
   it('lists its start and end offsets, and finds a commit by timestamp', async () => {

@@ -11,6 +11,7 @@ import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
 import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
+import { offsetTombstones } from './offset-tombstones.ts';
 import { producerIds } from './producer-ids.ts';
 import { queueLimiters } from './queue-limiters.ts';
 import { remoteLogs } from './remote-logs.ts';
@@ -32,6 +33,7 @@ export const SECTIONS = [
   brokers,
   brokerConfigs,
   clientQuotas,
+  offsetTombstones,
   topics,
   remoteLogs,
   topicOrigins,

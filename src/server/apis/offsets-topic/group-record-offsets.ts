@@ -1,5 +1,5 @@
 /**
- * Assigns offsets in `__consumer_offsets` to group metadata records. Only offset commits have a stored
+ * Assigns offsets in `__consumer_offsets` to group metadata records. Only commits and tombstones have a stored
  * position in that log, so a group's record is placed in a gap between them, such as one left by a superseded
  * commit. After each membership change, the coordinator leaves a gap before the next commit, so that a
  * consumer at the end of the log also receives the updated group record.
@@ -23,6 +23,7 @@ export function groupRecordOffsets(
   commits: readonly Commit[],
   from: number,
   hasRecord: (groupId: string) => boolean,
+  tombstoneOffsets: ReadonlySet<number> = new Set(),
 ): GroupRecordOffset[] {
   const seen = new Set<string>();
   const waiting = new Map<string, Commit>();
@@ -35,6 +36,7 @@ export function groupRecordOffsets(
     for (let logOffset = next.committed.logOffset - 1; logOffset > below; logOffset--) {
       const newest = waiting.get(next.groupId) ?? waiting.values().next().value;
       if (!newest) break;
+      if (tombstoneOffsets.has(logOffset)) continue;
       waiting.delete(newest.groupId);
       assigned.push({ logOffset, newest });
     }

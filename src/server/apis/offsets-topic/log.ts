@@ -1,12 +1,13 @@
 /**
  * The virtual log of `__consumer_offsets`, generated from the metadata image. Like a compacted log, it holds
- * each group's newest commit per partition and the group's state. A consumer at the end of the log sees each
- * later commit once.
+ * each group's newest commit per partition, the group's state, and recent tombstones. A consumer at the end of
+ * the log sees each later commit once.
  */
 
 import type { GroupImage, MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { offsetsPartitionOf } from '../../../cluster/metadata/sections/groups.ts';
+import { endOfRun } from '../../../cluster/metadata/sections/offset-tombstones.ts';
 import type { Clock } from '../../../platform/ports.ts';
 import { ERROR_CODE } from '../../../protocol/errors.ts';
 import { stampBatch } from '../../../protocol/record-batch.ts';
@@ -14,17 +15,17 @@ import { RecordBatchBuilder, type RecordInput } from '../../../protocol/record-b
 import type { ListedOffset } from '../../../storage/replication/partition-reader.ts';
 import type { VirtualRead, VirtualTopic } from '../virtual-topics.ts';
 import { groupRecordOffsets } from './group-record-offsets.ts';
-import { type Commit, commitRecord, groupRecord } from './records.ts';
+import { type Commit, commitRecord, commitTombstone, groupRecord, groupTombstone } from './records.ts';
 
 /**
  * The maximum delay until consumers see a new commit. A refresh scans every group, which is too expensive to
  * do for each commit.
  */
 export const REFRESH_MS = 100;
-/** The control record that `markerAt` uses as filler: an abort marker that belongs to no transaction. */
-const MARKER = { key: new Uint8Array(4), value: new Uint8Array(6) };
-const MARKER_BATCH_BYTES = 100;
+/** The group whose tombstone fills the last offset if its record is gone. */
+const PLACEHOLDER_GROUP = '__deleted_group';
 const NO_LEADER_EPOCH = -1;
+const OFFSET_DELTA_MAX = 0x7fff_ffff;
 
 /** The special negative timestamps with which ListOffsets requests a position in the log. */
 const LATEST_TIMESTAMP = -1;
@@ -66,12 +67,15 @@ export class OffsetsLog implements VirtualTopic {
     if (endOffset === undefined) return undefined;
     // An offset past the end is not an error: the consumer may have read from a broker with newer metadata.
     if (offset >= endOffset || bytesMax <= 0) return { endOffset, records: [] };
-    const entries = withGroups(image, this.#commitsFrom(image, partition, offset), offset);
-    const { count, records } = batchOf(entries, bytesMax);
-    // If the last commits were superseded or deleted, the records stop short of the end offset. Add a control
-    // batch in that case, so that the consumer's position still reaches the end.
-    const isShort = count === entries.length && entries.at(-1)?.logOffset !== endOffset - 1;
-    return { endOffset, records: isShort ? [...records, markerAt(endOffset - 1)] : records };
+    // The metadata does not record the time of a deletion.
+    const nowMs = this.#clock.wallMs();
+    const tombstones = tombstonesFrom(image, partition, offset, nowMs);
+    const entries = withGroups(image, this.#commitsFrom(image, partition, offset), tombstones, offset);
+    // Monitors such as kminion are ready once they have received the record at the last offset. It is missing if, for
+    // example, it was deleted before the feature level had tombstones.
+    if (entries.at(-1)?.logOffset !== endOffset - 1)
+      entries.push({ logOffset: endOffset - 1, record: () => groupTombstone(PLACEHOLDER_GROUP, nowMs) });
+    return { endOffset, records: [batchOf(entries, bytesMax)] };
   }
 
   listOffset(partitionIndex: number, timestamp: number): ListedOffset {
@@ -132,11 +136,40 @@ function byPartition({ groups, offsetsLogEnds }: MetadataImage): GroupImage[][] 
   return partitions;
 }
 
-/** Merges the groups' metadata records with their commits from offset `from` onwards. */
-function withGroups(image: MetadataImage, commits: readonly Commit[], from: number): Entry[] {
+/** Returns the tombstones from offset `from` onwards, except for keys that exist again. */
+function tombstonesFrom(image: MetadataImage, partition: number, from: number, timestamp: number): Entry[] {
+  const entries: Entry[] = [];
+  for (const run of image.offsetTombstones.get(partition)?.runs ?? []) {
+    if (endOfRun(run) <= from) continue;
+    const { groupId, topic, partitions, logOffset } = run;
+    const group = image.groups.get(groupId);
+    if (topic === null) {
+      if (!group?.offsets.size) entries.push({ logOffset, record: () => groupTombstone(groupId, timestamp) });
+      continue;
+    }
+    const committed = group?.offsets.get(image.topicIds.get(topic) ?? '');
+    for (const [i, index] of partitions.entries())
+      if (logOffset + i >= from && !committed?.has(index))
+        entries.push({
+          logOffset: logOffset + i,
+          record: () => commitTombstone(groupId, topic, index, timestamp),
+        });
+  }
+  return entries;
+}
+
+/** Merges the groups' metadata records with the commits and tombstones from offset `from` onwards. */
+function withGroups(
+  image: MetadataImage,
+  commits: readonly Commit[],
+  tombstones: readonly Entry[],
+  from: number,
+): Entry[] {
   const { groups } = image;
   // A group that never had members gets no group metadata record.
-  const assigned = groupRecordOffsets(commits, from, (groupId) => (groups.get(groupId)?.groupEpoch ?? 0) > 0);
+  const hasRecord = (groupId: string): boolean => (groups.get(groupId)?.groupEpoch ?? 0) > 0;
+  const taken = new Set(tombstones.map(({ logOffset }) => logOffset));
+  const assigned = groupRecordOffsets(commits, from, hasRecord, taken);
   const entries = commits.map((commit): Entry => {
     return { logOffset: commit.committed.logOffset, record: () => commitRecord(commit) };
   });
@@ -145,26 +178,17 @@ function withGroups(image: MetadataImage, commits: readonly Commit[], from: numb
     const { commitTimestampMs } = newest.committed;
     if (group) entries.push({ logOffset, record: () => groupRecord(group, image, commitTimestampMs) });
   }
-  return entries.sort((a, b) => a.logOffset - b.logOffset);
+  return entries.concat(tombstones).sort((a, b) => a.logOffset - b.logOffset);
 }
 
-function batchOf(entries: readonly Entry[], bytesMax: number): { count: number; records: Uint8Array[] } {
-  const baseOffset = entries[0]?.logOffset;
-  if (baseOffset === undefined) return { count: 0, records: [] };
+function batchOf(entries: readonly Entry[], bytesMax: number): Uint8Array {
+  const baseOffset = entries[0]?.logOffset ?? 0;
   const batch = new RecordBatchBuilder({ sizeBytesMax: bytesMax });
-  for (const { logOffset, record } of entries) if (!batch.tryAppend(record(), logOffset - baseOffset)) break;
-  return { count: batch.count, records: [stamped(batch, baseOffset)] };
-}
-
-function stamped(batch: RecordBatchBuilder, baseOffset: number): Uint8Array {
+  for (const { logOffset, record } of entries) {
+    const delta = logOffset - baseOffset;
+    if (delta > OFFSET_DELTA_MAX || !batch.tryAppend(record(), delta)) break;
+  }
   const bytes = batch.build();
   stampBatch(bytes, 0, baseOffset, NO_LEADER_EPOCH);
   return bytes;
-}
-
-/** Builds a control batch, which advances a consumer's position without delivering a record. */
-function markerAt(offset: number): Uint8Array {
-  const batch = new RecordBatchBuilder({ sizeBytesMax: MARKER_BATCH_BYTES, control: true });
-  batch.tryAppend({ timestamp: 0, ...MARKER });
-  return stamped(batch, offset);
 }

@@ -69,6 +69,19 @@ export function commitRecord({ groupId, topicId, topic, partition, committed }: 
   };
 }
 
+export function commitTombstone(
+  group: string,
+  topic: string,
+  partition: number,
+  timestamp: number,
+): RecordInput {
+  return { timestamp, key: commitKey({ group, topic, partition }), value: null };
+}
+
+export function groupTombstone(group: string, timestamp: number): RecordInput {
+  return { timestamp, key: groupKey({ group }), value: null };
+}
+
 /** Encodes a group in the classic group metadata format, regardless of the protocol that its members use. */
 export function groupRecord(group: GroupImage, image: MetadataImage, timestamp: number): RecordInput {
   const { classic, assignmentEpoch: generation, emptySinceMs, members } = group;

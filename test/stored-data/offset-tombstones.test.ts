@@ -1,0 +1,18 @@
+/** The tombstones of `__consumer_offsets` in a metadata snapshot. A later release must read them as they are. */
+
+import { expect, test } from 'vitest';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
+import { offsetTombstones } from '../../src/cluster/metadata/sections/offset-tombstones.ts';
+
+const RECORDS = [
+  { type: 'OffsetTombstones', groupId: 'g', topic: 't', partitions: [0, 2], logOffset: 5 },
+  { type: 'OffsetTombstones', groupId: 'g', topic: null, partitions: [], logOffset: 7 },
+] as const;
+const STORED = '9292ccf894a167a1749200020592ccf894a167c09007';
+
+test('the records have a fixed encoding, and are part of a snapshot', () => {
+  expect(Buffer.from(encodeRecords(RECORDS, 24)).toString('hex')).toBe(STORED);
+  const image = MetadataImage.EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(STORED, 'hex'))), 1);
+  expect([...offsetTombstones.recordsOf(image)]).toEqual(RECORDS);
+});
