@@ -31,7 +31,7 @@ async function expectStored(cluster: TestCluster, values: readonly string[]) {
   await consumer.seekToBeginning();
   const stored: unknown[] = [];
   const read = async () => stored.push(...(await consumer.poll(100)).map(({ value }) => value));
-  await expect.poll(read, { timeout: 15_000, interval: 1 }).toBe(values.length);
+  await expect.poll(read, { interval: 1 }).toBe(values.length);
   expect(stored).toEqual(values);
 }
 
