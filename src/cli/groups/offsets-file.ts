@@ -45,16 +45,19 @@ export function offsetsFile(path: string, group: string, options: CellOptions): 
 
 /** Returns the offsets for `group`, each partition once. @throws Error naming the line */
 export function parseOffsets(text: string, group: string, options: CellOptions = {}): FileOffset[] {
-  const rows = rowsOf(text);
+  const { rows, separator } = rowsOf(text);
   const headerAt = rows.findIndex(({ cells }) =>
     WITHOUT_GROUP.every((name) => columnsOf(cells).includes(name)),
   );
-  const columns = headerAt < 0 ? undefined : columnsOf(rows[headerAt]?.cells ?? []);
+  const header = headerAt < 0 ? undefined : rows[headerAt].cells;
   const found = new Map<string, FileOffset>();
   let others = 0;
   // Skip leading lines that hold a title or Excel's separator hint (`sep=;`).
   const firstAt = headerAt < 0 ? rows.findIndex(({ cells }) => !isTitle(cells)) : headerAt + 1;
-  for (const { line, cells } of rows.slice(Math.max(firstAt, 0))) {
+  for (const { line, cells: written } of rows.slice(Math.max(firstAt, 0))) {
+    const isAligned = separator === '\t' && hasAligningTabs(written, header);
+    const cells = isAligned ? nonEmpty(written) : written;
+    const columns = header && columnsOf(isAligned ? nonEmpty(header) : header);
     const names =
       columns ?? (cells.length > WITHOUT_GROUP.length ? ['group', ...WITHOUT_GROUP] : WITHOUT_GROUP);
     const cell = (name: string): string => cells[names.indexOf(name)] ?? '';
@@ -76,6 +79,13 @@ export function parseOffsets(text: string, group: string, options: CellOptions =
   throw new Error(others > 0 ? `it has offsets for other groups, none for "${group}"` : 'it has no offsets');
 }
 
+const nonEmpty = (cells: readonly string[]): string[] => cells.filter((cell) => cell !== '');
+
+/** True if a row fits the header only when repeated tabs count as one, as in a file that was aligned in an editor. */
+const hasAligningTabs = (cells: readonly string[], header: readonly string[] | undefined): boolean =>
+  !header ||
+  (nonEmpty(cells).length <= nonEmpty(header).length && cells.some((cell, at) => cell !== '' && !header[at]));
+
 /** Returns true if a CSV row is a title: a single cell that is not a valid topic name. */
 const isTitle = ([first = '', ...others]: readonly string[]): boolean =>
   others.length === 0 && !/^[\w.-]+$/.test(first);
@@ -87,15 +97,18 @@ const columnsOf = (cells: readonly string[]): string[] =>
  * Splits CSV text into non-empty rows. It tries each supported separator, and uses the one for which the most
  * rows have enough cells for a topic, partition and offset.
  */
-function rowsOf(text: string): Row[] {
+function rowsOf(text: string): { rows: Row[]; separator: string } {
   const lines = text.split(/\r\n|\n|\r/);
-  const candidates = SEPARATORS.map((separator) => lines.map((line) => cellsOfLine(line, separator)));
+  // Each candidate costs a pass over the file, and a wrong one also an exception for each quoted line.
+  const separators = SEPARATORS.filter((each) => each === ',' || text.includes(each));
+  const candidates = separators.map((separator) => lines.map((line) => cellsOfLine(line, separator)));
   const filled = candidates.map(
     (rows) => rows.filter((cells) => cells.length >= WITHOUT_GROUP.length).length,
   );
   // The comma loses a tie, because it also groups digits.
-  const best = candidates[filled.lastIndexOf(Math.max(...filled))] ?? [];
-  return best.map((cells, index) => ({ cells, line: index + 1 })).filter(({ cells }) => cells.length > 0);
+  const best = filled.lastIndexOf(Math.max(...filled));
+  const rows = candidates[best].map((cells, index) => ({ cells, line: index + 1 }));
+  return { rows: rows.filter(({ cells }) => cells.length > 0), separator: separators[best] };
 }
 
 function wholeNumber(text: string, what: string, line: number, options: CellOptions): number {

@@ -50,3 +50,13 @@ test('an empty cell between tabs keeps its place', () => {
     OFFSETS.slice(0, 1),
   );
 });
+
+test.each([
+  'orders\t0\t5\norders\t\t1\t1234567',
+  'g\torders\t0\t5\n\tg\torders\t1\t1234567',
+  'topic\tpartition\toffset\norders\t0\t\t5\norders\t1\t\t1234567',
+  'topic\t\tpartition\toffset\tlag\tnote\norders\t0\t5\t9\norders\t\t1\t1234567\t9\tx',
+  '\ttopic\tpartition\toffset\n7\torders\t0\t5\n8\torders\t1\t1234567',
+])('tabs that only align the columns of %j separate no cells', (text) => {
+  expect(parseOffsets(text, 'g')).toEqual(OFFSETS);
+});
