@@ -67,7 +67,7 @@ export class CellReader {
     if (isNull && !(isKnown && isNullable(type)))
       throw invalid(text, `is not a value of this field; ${remedy}`);
     if (!isKnown) return false;
-    const choice = `${remedy}, or --null-marker '' if it is text`;
+    const choice = `${remedy}, or --null-marker '' if only empty cells do`;
     if (this.#meansNull.get(text) === !isNull || (!isNull && this.#options.isStrict))
       throw new ValueError('', `${text} is ambiguous in a column of text; ${choice}`);
     if (!isNull) this.#warn(`${text} is read as text; ${choice}`);
@@ -249,7 +249,8 @@ export function columnType(row: Type, name: string): Type | undefined {
   };
 }
 
-function holdsText(type: Type, text: string): boolean {
+/** True if a field of this type can store the cell as it is written. */
+export function holdsText(type: Type, text: string): boolean {
   if (type.kind === 'union') return type.branches.some((branch) => holdsText(branch.type, text));
   if (type.kind === 'enum') return type.symbols.includes(text);
   if (type.kind === 'string') return !isDateFormat(type.format);

@@ -5,7 +5,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { asError } from '../../platform/as-error.ts';
-import { type CellOptions, CellReader, columnType } from '../../values/cell-reader.ts';
+import { type CellOptions, CellReader, columnType, holdsText } from '../../values/cell-reader.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { unescapeCell } from '../../values/csv-cells.ts';
 import { excerpt } from '../../values/json.ts';
@@ -97,9 +97,11 @@ function cellValues(
   let [hasNull, hasEscape] = [false, false];
   return (cell, { type, empty }) => {
     if (backslashEscapes && cell === '\\N') return null;
-    // A file that has another marker for null does not quote its empty strings.
-    if (cell === '')
-      return nullMarker === '' && type === ANY ? null : (nullMarker ?? backslashEscapes) ? '' : empty;
+    if (cell === '') {
+      if (nullMarker === '' && type === ANY) return null;
+      // A file that has another marker for null does not quote its empty strings.
+      return (nullMarker ?? backslashEscapes) && holdsText(type ?? ANY, '') ? '' : empty;
+    }
     const isNull = type ? reader.isNull(cell, type) : cell === nullMarker;
     if (backslashEscapes) return isNull ? null : withoutBackslashes(cell);
     hasNull ||= isNull;

@@ -232,3 +232,13 @@ test('what consume prints is read back', async () => {
       expect((await read(text.toString(), { spreadsheet: true, isStrict, decimalMark })).rows).toEqual(rows);
     }
 });
+
+test('an empty date of JSON Schema is absent with any null marker, as an empty number is', async () => {
+  const { rows } = await read('qty,ratio,at,note\n1,,,', { schema: 'JSON', nullMarker: 'NULL' });
+  expect(rows).toEqual([{ qty: 1, note: '' }]);
+});
+
+test('the advice for the text NULL says that it makes empty cells null', async () => {
+  const { warnings } = await produced('a,b\nNULL,', { input: 'csv' });
+  expect(warnings).toEqual([expect.stringContaining("--null-marker '' if only empty cells do")]);
+});
