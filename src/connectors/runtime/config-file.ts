@@ -1,8 +1,9 @@
 /** Parses the config file of a source, a sink or a mirror. */
 
-import { type Document, isScalar, visit } from 'yaml';
+import { isScalar, visit } from 'yaml';
 import {
   ConfigTextError,
+  type ConfigYaml,
   type Environment,
   parseYaml,
   withVariables,
@@ -14,16 +15,19 @@ import { SetupError } from './errors.ts';
 const SELECTIONS: readonly unknown[] = ['columns', 'primaryKey', 'topic', 'group'];
 
 /** Omits the keys without a value, and keeps the text of numbers such as `007`, whose key may expect a string. */
-function contentsOf(document: Document): unknown {
+function contentsOf({ document, text }: ConfigYaml): unknown {
   visit(document, {
     Pair(_, { key, value }) {
       if (!isScalar(key) || !isScalar(value) || value.value !== null || value.anchor) return undefined;
       // In `password: #secret`, YAML takes the value for a comment.
-      return SELECTIONS.includes(key.value) || /^\S/.test(value.comment ?? '') ? undefined : visit.REMOVE;
+      const isComment = /^[ \t]*:[ \t]+#\S/.test(text.slice(key.range?.[1]));
+      return SELECTIONS.includes(key.value) || isComment ? undefined : visit.REMOVE;
     },
     Scalar(_, scalar) {
-      const text = writtenText(scalar);
-      if (text !== undefined && text !== String(scalar.value)) scalar.value = text;
+      const written = writtenText(scalar);
+      // After `%YAML 1.1`, the text of `010` or `1_000` could not be converted back to its number.
+      if (document.directives?.yaml.version === '1.1' && Number(written) !== scalar.value) return;
+      if (written !== undefined && written !== String(scalar.value)) scalar.value = written;
     },
   });
   return document.toJS();
@@ -32,7 +36,7 @@ function contentsOf(document: Document): unknown {
 /** Parses YAML and substitutes environment variables. @throws SetupError */
 export function parseConfig(text: string, env: Environment): object {
   try {
-    const config: unknown = contentsOf(parseYaml(text).document) ?? {};
+    const config: unknown = contentsOf(parseYaml(text)) ?? {};
     if (typeof config !== 'object' || Array.isArray(config))
       throw new SetupError('INVALID_CONFIG', 'the config must be a map of keys and values');
     return withVariables({ ...config }, env);

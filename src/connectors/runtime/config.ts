@@ -69,8 +69,7 @@ function converted(given: unknown, schema: z.ZodType): unknown {
     if (NUMBER.test(given) && isOfType(schema, 0)) return Number(given);
     return isOfType(schema, true) ? (booleanOf(given) ?? given) : given;
   }
-  const textOf = (each: unknown): unknown =>
-    typeof each === 'number' || typeof each === 'boolean' ? String(each) : each;
+  const textOf = (each: unknown): unknown => (Number.isFinite(each) ? String(each) : each);
   const text = Array.isArray(given) ? given.map(textOf) : textOf(given);
   return schema.safeParse(text).success ? text : given;
 }

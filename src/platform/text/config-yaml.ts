@@ -19,6 +19,8 @@ export class ConfigTextError extends Error {
 
 export interface ConfigYaml {
   readonly document: Document;
+  /** The text to which the positions in `document` refer. */
+  readonly text: string;
   /** Returns the number of the line that contains a position in the text. */
   lineAt(position: number): number;
 }
@@ -32,8 +34,9 @@ export function parseYaml(written: string): ConfigYaml {
   const lineAt = (position: number): number => lineCounter.linePos(position).line;
   const [error] = document.errors;
   if (error === undefined) {
-    checkQuotes({ document, lineAt }, text);
-    return { document, lineAt };
+    const yaml = { document, text, lineAt };
+    checkQuotes(yaml);
+    return yaml;
   }
   const [position] = error.pos;
   const hint = text.startsWith('${', position - 1)
@@ -44,9 +47,12 @@ export function parseYaml(written: string): ConfigYaml {
   throw new ConfigTextError(`invalid YAML: ${problemOf(error)}${hint}`, lineAt(position));
 }
 
-/** Returns the text of a scalar that YAML reads as a number or a boolean, such as the password `007`. */
+/**
+ * Returns the text of a scalar that YAML reads as a number, such as the password `007`. A boolean is never text,
+ * because `deadLetterTopic: false` does not mean a topic of that name.
+ */
 export function writtenText(node: unknown): string | undefined {
-  return isScalar(node) && ['number', 'boolean'].includes(typeof node.value) ? node.source : undefined;
+  return isScalar(node) && typeof node.value === 'number' ? node.source : undefined;
 }
 
 const QUOTE_IT = 'put a value with special characters in single quotes';
@@ -59,7 +65,7 @@ function problemOf({ code, message }: YAMLError): string {
 }
 
 /** Rejects the passwords that YAML takes for syntax, before a later error names them as an alias or an unknown key. */
-function checkQuotes({ document, lineAt }: ConfigYaml, text: string): void {
+function checkQuotes({ document, text, lineAt }: ConfigYaml): void {
   const invalid = (problem: string, position = 0) =>
     new ConfigTextError(`invalid YAML: ${problem}; ${QUOTE_IT}`, lineAt(position));
   visit(document, {

@@ -52,23 +52,14 @@ const { keys } = await kinds.opensearch();
 const sinkOf = (text: string) =>
   checkedSettings(keys, parseConfig(`topics: [2024]\ngroup: 7\nurl: http://search\nindex: a\n${text}`, {}));
 
-test.each([
-  '123456',
-  '007',
-  '1e3',
-  '0x1F',
-  '1.50',
-  '+1',
-  '-0',
-  '.inf',
-  '12345678901234567890',
-  'true',
-  'TRUE',
-])('a key that expects a string gets %s as it is written', (password) => {
-  expect(sinkOf(`password: ${password}`)).toMatchObject({ password, topics: ['2024'], group: '7' });
-  const text = `nodeId: 1\ndataDir: /data\nvoters: [1@localhost:7001]\nrack: ${password}`;
-  expect(resolveConfig({ file: { name: 'node.yaml', text } }).config.rack).toBe(password);
-});
+test.each(['123456', '007', '1e3', '0x1F', '1.50', '+1', '-0', '.inf', '12345678901234567890'])(
+  'a key that expects a string gets %s as it is written',
+  (password) => {
+    expect(sinkOf(`password: ${password}`)).toMatchObject({ password, topics: ['2024'], group: '7' });
+    const text = `nodeId: 1\ndataDir: /data\nvoters: [1@localhost:7001]\nrack: ${password}`;
+    expect(resolveConfig({ file: { name: 'node.yaml', text } }).config.rack).toBe(password);
+  },
+);
 
 test.each(['1000', '1e3', '0x3E8', '0o1750', '+1000', '1000.0', '01000', `\${MS:-1000}`])(
   '%s remains a number',
@@ -89,4 +80,21 @@ test('a key without a value is unset, unless that would select everything or dro
   expect(() => mirrorSettingsOf(parseConfig('topic:\n#  - a', {}))).toThrow('topic: the value is empty');
   expect(() => sinkOf('password: #secret')).toThrow(/^password: the value is empty.*in quotes/);
   expect(sinkOf(`password: \${PW:-dev}`)).toMatchObject({ password: 'dev' });
+});
+
+test.each(['false', 'False', 'true'])('%s is a switch, and names no topic or directory', (flag) => {
+  expect(() => sinkOf(`deadLetterTopic: ${flag}`)).toThrow('deadLetterTopic');
+  expect(() => sourceOf(`tables: [t]\nstandbyMirror: ${flag}`)).toThrow('standbyMirror');
+  expect(() => mirrorSettingsOf(parseConfig(`group: ${flag}`, {}))).toThrow('group');
+  const text = `nodeId: 1\ndataDir: ${flag}\nvoters: [1@localhost:7001]`;
+  expect(() => resolveConfig({ file: { name: 'node.yaml', text } })).toThrow('dataDir');
+  expect(sinkOf(`password: '${flag}'`)).toMatchObject({ password: flag });
+});
+
+test('a comment on a later line is not the value of an empty key', () => {
+  expect(sinkOf('deadLetterTopic:\n#retryMs: 5\nunwrap:\n  #debezium\n')).toEqual(sinkOf(''));
+});
+
+test('the numbers of YAML 1.1 keep their value', () => {
+  expect(parseConfig('%YAML 1.1\n---\na: 010\nb: 1_000', {})).toEqual({ a: 8, b: 1000 });
 });
