@@ -3,7 +3,7 @@
  * The backlog has a million uncompressed records of 1,000 bytes, and its first 30% warm the process up. The lag is
  * the time from the producer's timestamp until a consumer of the target has the record.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,6 +23,8 @@ const RECORDS = 1_000_000;
 const RECORD_BYTES = 1_000;
 const RATE = 5_000;
 const [PACED_SECONDS, WARM_UP_SECONDS] = [15, 3];
+/** A single stall of 120 ms decides the p99 of one window, so the table shows the spread of several. */
+const WINDOWS = 3;
 const TICKS_PER_SECOND = 100;
 
 const { cluster, dir } = await temporaryCluster([], 1);
@@ -73,6 +75,8 @@ async function usageAt(child: ChildProcess, wanted: number) {
 }
 
 async function lagsMs(): Promise<number[]> {
+  // Kafka does not sync its log. The kernel's writeback of that backlog would stall the target, which shares the disk.
+  execFileSync('sync', ['--file-system', dir]);
   await using consumer = client.consumer({ value: bytes, autoOffsetReset: 'latest' });
   await consumer.assign(PARTITIONS);
   await Promise.all(PARTITIONS.map((partition) => consumer.position(partition)));
@@ -84,23 +88,25 @@ async function lagsMs(): Promise<number[]> {
   return lags.slice(RATE * WARM_UP_SECONDS).sort((a, b) => a - b);
 }
 
-async function measure(command: string, args: readonly string[]): Promise<number[]> {
+async function measure(command: string, args: readonly string[]): Promise<(number | string)[]> {
   running = spawn(command, args, { stdio: 'ignore' });
   const tenth = await usageAt(running, 0.1 * RECORDS);
   const warm = await usageAt(running, 0.3 * RECORDS);
   const all = await usageAt(running, written);
-  const lags = await lagsMs();
+  const windows: number[][] = [];
+  while (windows.length < WINDOWS) windows.push(await lagsMs());
+  const lagsAt = (share: number) => windows.map((lags) => lags[Math.floor(share * lags.length)]).join(' / ');
   running.kill('SIGKILL');
   await once(running, 'exit');
   await admin.deleteTopics([TOPIC]);
   const megabytes = ((all.records - warm.records) * RECORD_BYTES) / 1e6;
-  return [
+  const usage = [
     megabytes / (all.cpuSeconds - warm.cpuSeconds),
     megabytes / (all.seconds - warm.seconds),
     tenth.peakMib,
     all.peakMib,
-    ...[0.5, 0.99].map((share) => lags[Math.floor(share * lags.length)] ?? Number.NaN),
-  ].map(Math.round);
+  ];
+  return [...usage.map(Math.round), lagsAt(0.5), lagsAt(0.99)];
 }
 
 await kafka.tools.run(

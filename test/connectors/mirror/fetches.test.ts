@@ -149,3 +149,25 @@ test(
     expect(listings).toBeLessThan(7);
   }),
 );
+
+test(
+  'no record of a steady flow waits for a long poll or a periodic task',
+  between(async ({ source, target, start, sleep, operator }) => {
+    const partitions = [0, 1, 2].map((partition) => ({ topic: 'flow', partition }));
+    await source.admin.createTopic({ name: 'flow', partitions: partitions.length });
+    await start();
+    const { clock } = operator.connect().target.runtime;
+    const consumer = target.client.consumer({ autoOffsetReset: 'earliest' });
+    await consumer.assign(partitions);
+    await consumer.poll(1_000);
+    const lagsMs: number[] = [];
+    for (let index = 0; index < 150; index++) {
+      await source.producer.send({ topic: 'flow', partition: index % partitions.length, value: 'a' });
+      const sentMs = clock.monotonicMs();
+      expect(await consumer.poll(1_000)).toHaveLength(1);
+      lagsMs.push(clock.monotonicMs() - sentMs);
+      await sleep(index % 30);
+    }
+    expect(Math.max(...lagsMs)).toBeLessThan(40);
+  }),
+);
