@@ -25,6 +25,7 @@ const DEFAULTS = {
   sinks: { onFailure: 'pause' },
   restore: { uniqueJobIds: true },
   mirror: { standby: true },
+  migration: { requireSchemas: true, dropDeletedOffsets: true, copyTransactions: true },
 } as const;
 
 /** The option that selects an edition. */

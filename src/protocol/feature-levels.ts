@@ -134,6 +134,8 @@ export const FEATURE_LEVEL = {
   committedJobs: 23, // An older leader would discard such a job.
   /** Roles are metadata records, and some permit only one action. */
   roles: 24,
+  /** A promotion copies the last commit of each transactional id. */
+  copiedCommits: 24,
   /** The cluster-wide configs `default.replication.factor` and `dead.broker.replacement.ms`. */
   scaling: 24, // An older controller would ignore them.
   /** Passwords have ids and can be rotated, and an operator can end sessions. */

@@ -207,6 +207,9 @@ class Mirrors implements Workload {
       ...(isForced && { source: undefined }),
       topics: [EVENTS, TABLE],
       timeoutMs: 40_000,
+      requireSchemas: true,
+      dropDeletedOffsets: true,
+      copyTransactions: true,
     });
   }
 

@@ -37,7 +37,7 @@ export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           (command: Argv<CommonOptions>) =>
             sourceOptions(command)
               .option('topic', patterns('Compare only these topics'))
-              .option('source-registry', sourceRegistry)
+              .options(schemaChecks)
               .option('strict', { type: 'boolean', describe: 'Exit with status 1 if there is a warning' })
               .example(
                 example('$0 mirror verify --from kafka-1:9092', 'Read every record from both clusters'),
@@ -116,6 +116,15 @@ const sourceRegistry = text(
   '--source-registry',
   "URL of the source's schema registry; it uses ODRADEK_SOURCE_REGISTRY_USER and ODRADEK_SOURCE_REGISTRY_PASSWORD",
 );
+
+const schemaChecks = {
+  'source-registry': sourceRegistry,
+  'require-schemas': {
+    type: 'boolean',
+    describe: 'Fail if records have schema ids that were not copied (default with an edition)',
+  },
+  'ignore-schema-ids': patterns('Do not check the schema ids in the records of these topics'),
+} as const;
 
 const copySchemasOptions = (command: Argv<CommonOptions>) =>
   command
@@ -235,7 +244,16 @@ const reverseOptions = (command: Argv<CommonOptions>) =>
 const promoteOptions = (command: Argv<CommonOptions>) =>
   saveOptions(sourceOptions(command))
     .option('topic', patterns('Promote only these topics'))
-    .option('source-registry', sourceRegistry)
+    .options(schemaChecks)
+    .option('drop-deleted-offsets', {
+      type: 'boolean',
+      describe: 'Remove copied group offsets that the source has deleted (default with an edition)',
+    })
+    .option('copy-transactions', {
+      type: 'boolean',
+      describe:
+        'Let producers such as Flink repeat their last commit on the target (default with an edition)',
+    })
     .option('strict', { type: 'boolean', describe: 'Promote nothing while there is a warning' })
     .option('timeout', {
       ...NUMERIC,

@@ -4,8 +4,10 @@ import { hostname } from 'node:os';
 import { mirrorStatusOf } from '../../client/admin/mirrors.ts';
 import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import type { PromotedTopic } from '../../connectors/mirror/choice.ts';
+import type { SchemaOptions } from '../../connectors/mirror/migration-checks.ts';
 import { describeMirrors, reportFailure, runMirror } from '../../connectors/mirror/mirror.ts';
 import { promote as promoteTopics } from '../../connectors/mirror/promote.ts';
+import { RecordSchemas } from '../../connectors/mirror/record-schemas.ts';
 import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
 import { RemoteRegistry } from '../../connectors/mirror/remote-registry.ts';
 import { readRegistry } from '../../connectors/mirror/schema-import.ts';
@@ -41,11 +43,15 @@ export interface Options extends SourceOptions {
   readonly name?: string | undefined;
   readonly topic?: string[] | undefined;
   readonly strict?: boolean | undefined;
+  readonly requireSchemas?: boolean | undefined;
+  readonly ignoreSchemaIds?: string[] | undefined;
 }
 
 interface PromoteOptions extends Options, SaveFlags {
   readonly timeout?: number | undefined;
   readonly force?: boolean | undefined;
+  readonly dropDeletedOffsets?: boolean | undefined;
+  readonly copyTransactions?: boolean | undefined;
   readonly cancel?: boolean | undefined;
   readonly drain?: number | undefined;
   readonly waitForJobs?: number | undefined;
@@ -56,7 +62,7 @@ const DEFAULT_NAME = 'default';
 const MIB = 1024 * 1024;
 const PROGRESS_MS = 10_000;
 const NEVER_COPIED =
-  'users, ACLs, quotas, broker configs, transactional ids, internal topics, and the topic configs for replication, flushing and tiered storage';
+  'users, ACLs, quotas, broker configs, transactional ids (see promote --copy-transactions), internal topics, and the topic configs for replication, flushing and tiered storage';
 
 /** Runs `odradek mirror run`. */
 export function run(options: Options): Promise<void> {
@@ -68,7 +74,7 @@ export function run(options: Options): Promise<void> {
 }
 
 /**
- * Runs a command with the name and the source from the config file. The file's `topic` does not apply, because the
+ * Runs a command with the name, source and edition from the config file. The file's `topic` does not apply, because the
  * command selects among the topics that the mirror has copied.
  */
 export const withConnectionKeys =
@@ -76,9 +82,10 @@ export const withConnectionKeys =
   (options: Given): Promise<void> =>
     withConfigFile('mirror', options.config, (keys) => {
       const names = Object.keys(connectionKeys);
+      const settings = mirrorSettingsOf(keys);
       return command({
-        ...options,
-        ...overridesOf(mirrorSettingsOf(keys), names),
+        ...withEdition(settings.edition, 'migration', options),
+        ...overridesOf(settings, names),
         ...overridesOf(options, names),
       });
     });
@@ -258,9 +265,14 @@ function statusText(mirror: MirrorStatus): string {
   ].join('\n');
 }
 
-function registryReaderOf(options: Options) {
+function schemaOptionsOf(options: Options): SchemaOptions {
+  const { requireSchemas, ignoreSchemaIds } = options;
   const url = sourceRegistryUrl(options);
-  return url === undefined ? undefined : () => readRegistry(new RemoteRegistry({ url }));
+  return {
+    requireSchemas,
+    ignoreSchemaIds,
+    readRegistry: url === undefined ? undefined : () => readRegistry(new RemoteRegistry({ url })),
+  };
 }
 
 async function compare(options: Options): Promise<void> {
@@ -273,7 +285,8 @@ async function compare(options: Options): Promise<void> {
   const choice = {
     name: options.name ?? DEFAULT_NAME,
     topics: options.topic,
-    readRegistry: registryReaderOf(options),
+    ...schemaOptionsOf(options),
+    recordSchemas: new RecordSchemas(),
   };
   const { results, warnings, errors } = await withClusters(options, async (clusters) => ({
     results: await verifyTopics({ ...clusters, ...choice, onRecords }),
@@ -328,14 +341,22 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
       jobWaitMs: (options.waitForJobs ?? 0) * 1000,
       onStep: note,
       isStrict: options.strict,
-      readRegistry: registryReaderOf(options),
+      ...schemaOptionsOf(options),
+      dropDeletedOffsets: options.dropDeletedOffsets,
+      copyTransactions: options.copyTransactions,
       onWaiting,
     });
   const result = await (force
     ? withTarget(options.bootstrap, work)
     : withClusters(options, ({ target, source }) => work(target, source)));
   if (options.json) sayJson({ forced: force, dryRun, ...result });
-  else if (result.topics.length === 0 && !result.switched) say('No topic is left to promote.');
+  else if (result.topics.length === 0 && !result.switched)
+    say(
+      [
+        'No topic is left to promote.',
+        ...result.notCopied.map((text) => printable(`Not copied: ${text}`)),
+      ].join('\n'),
+    );
   else if (force && result.failover)
     say(
       failoverLines(result, result.failover, dryRun)

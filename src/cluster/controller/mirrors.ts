@@ -6,6 +6,7 @@ import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import {
   FAILURE_NOTE,
   isLeased,
+  type LastCommit,
   MIRROR_NOTES_MAX,
   MIRROR_STATE,
   type MirroredOffsets,
@@ -23,12 +24,14 @@ import { inOrder } from '../metadata/in-order.ts';
 import { raiseFloor } from '../metadata/job-offsets.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
+import { nextProducerIdAt } from '../metadata/sections/producer-ids.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { endRedirect } from './freezes.ts';
 import { attempt, type Outcome, unknownPartition, unknownTopic } from './responses.ts';
 import { admitGroup, ORIGINS_MAX } from './restores.ts';
 import { afterPromotion, describeStandbyCuts, noteHeartbeat } from './standbys/cuts.ts';
+import { clearProgress } from './standbys/groups.ts';
 import { copiesOf } from './standbys/items.ts';
 import { freeName, hiddenCopies } from './standbys/topics.ts';
 import { setConfigs } from './topic-configs.ts';
@@ -36,6 +39,8 @@ import type { Entropy, Topics } from './topics.ts';
 
 /** An unchanged offset is committed again after this time, so that it does not expire on a standby. */
 const RECOMMIT_MS = 3_600_000;
+/** Kafka's default. The next producer of a copied transactional id sets its own. */
+const TRANSACTION_TIMEOUT_MS = 60_000;
 
 interface Writer {
   readonly mirror: string;
@@ -219,6 +224,11 @@ export function mirrorPositions(
   for (const offsets of request.offsets) {
     const topic = image.topics.get(offsets.topicId);
     if (!topic || !mayWrite(image, request, topic.id)) continue;
+    if (offsets.partitions.length === 0) {
+      if (dropOffsets(draft, topic, offsets.groupId))
+        groups.push({ name: offsets.groupId, errorCode: ERROR_CODE.NONE, errorMessage: null });
+      continue;
+    }
     const outcome = attempt(() => {
       const wrong = offsets.partitions.find(
         ({ partition, offset }) => !topic.partitions[partition] || offset < 0,
@@ -274,6 +284,23 @@ function copyOffsets(
   return partitions.every(({ partition, offset }) => committed?.get(partition)?.offset === offset);
 }
 
+/** Removes offsets that only the mirror has written. A group that has moved here may be deleted on the source. */
+function dropOffsets(draft: Draft, topic: TopicImage, groupId: string): boolean {
+  const group = draft.image.groups.get(groupId);
+  const own = group?.offsets.get(topic.id);
+  if (!group || !own || group.members.size > 0 || group.emptySinceMs >= 0 || group.pendingOffsets.size > 0)
+    return false;
+  const copied = draft.image.mirrorOffsets.get(topic.id)?.get(groupId) ?? [];
+  if (
+    [...own].some(([partition, { offset, leaderEpoch }]) => offset !== copied[partition] || leaderEpoch >= 0)
+  )
+    return false;
+  clearProgress(draft, topic, groupId);
+  if (group.offsets.size === 1) draft.push({ type: 'RemoveGroup', groupId });
+  draft.note({ groupId, topic: topic.name }, 'Removed offsets that the source of a mirror has deleted');
+  return true;
+}
+
 /** A member whose subscription is not a list of names may read any topic. */
 const isReading = (group: GroupImage | undefined, { name }: TopicImage): boolean =>
   group?.members.find(
@@ -315,7 +342,7 @@ function copyShareOffsets(
 /** Handles PromoteMirror. A topic that has already taken the requested step is skipped. */
 export function promoteMirror(
   image: MetadataImage,
-  { topics }: RequestOf<typeof PromoteMirror>,
+  { topics, lastCommits = [] }: RequestOf<typeof PromoteMirror>,
   wallMs: number,
 ): Decision<ResponseOf<typeof PromoteMirror>> {
   const draft = new Draft(image);
@@ -367,7 +394,35 @@ export function promoteMirror(
     endRedirect(draft, mirror);
     afterPromotion(draft, mirror);
   }
+  for (const commit of lastCommits) addCommit(draft, commit, Math.floor(wallMs));
   return { draft, reply: () => ({ throttleTimeMs: 0 }) };
+}
+
+/**
+ * Stores the source's producer as the predecessor of a new one, as after a commit that has exhausted the epochs
+ * (KIP-890). It can repeat that commit, but cannot write. An id that is in use here stays as it is.
+ */
+function addCommit(draft: Draft, { transactionalId, ...previous }: LastCommit, wallMs: number): void {
+  if (draft.image.transactions.has(transactionalId)) return;
+  const producerId = nextProducerIdAt(draft.image, wallMs);
+  draft.push(
+    { type: 'ProducerIds', nextProducerId: producerId + 1 },
+    {
+      type: 'Transaction',
+      transactionalId,
+      producerId,
+      producerEpoch: 0,
+      previous,
+      timeoutMs: TRANSACTION_TIMEOUT_MS,
+      state: 'CompleteCommit',
+      startedMs: -1,
+      changedMs: wallMs,
+      partitions: [],
+      groupIds: [],
+      transactionVersion: 2,
+      marker: null,
+    },
+  );
 }
 
 /** A group that had read everything continues after the gap, so that Kafka's tools do not count it as lag. */

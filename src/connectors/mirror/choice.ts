@@ -2,20 +2,19 @@
 
 import { isLeased, type MirrorDescription, type MirroredTopic } from '../../protocol/messages/mirror.ts';
 import type { SavedRecords } from './diverged-records.ts';
-import type { Migration } from './migration-checks.ts';
+import type { SchemaOptions } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
 import { matches } from './topics.ts';
 
 /** Names some topics of a mirror. */
-export interface TopicChoice {
+export interface TopicChoice extends SchemaOptions {
   readonly target: RemoteCluster;
   /** Without a source, a promotion is forced. */
   readonly source: RemoteCluster | undefined;
   readonly name: string;
   /** Patterns, each of which must match. The default is all topics. */
   readonly topics?: readonly string[] | undefined;
-  readonly readRegistry?: Migration['readRegistry'];
 }
 
 export interface PromotedTopic {

@@ -24,6 +24,8 @@ export interface GroupOffsets extends MirroredOffsets {
   readonly lags: ReadonlyMap<number, number>;
 }
 
+export type StaleOffsets = Pick<MirroredOffsets, 'groupId' | 'topicId'>;
+
 export interface SourceOffsets {
   readonly offsets: GroupOffsets[];
   /** Describes the groups that could not be read. */
@@ -190,6 +192,41 @@ export async function writeOffsets(
       (errorCode === ERROR_CODE.NONE ? notes : rejections).add(`group ${name}: ${errorMessage}`);
   }
   return { notes: [...rejections, ...notes], rejections: [...rejections] };
+}
+
+/**
+ * Has the target remove copied offsets that the source no longer has, and returns the groups that it has changed. An
+ * ACL or a moving coordinator also hides a group from listings, so its coordinator must confirm the absence.
+ */
+export async function dropOffsets(
+  { source, target, mirror, epoch }: Link,
+  stale: readonly StaleOffsets[],
+  topics: readonly MirroredTopic[],
+): Promise<string[]> {
+  const groups = [...new Set(stale.map(({ groupId }) => groupId))].map((groupId) => ({
+    groupId,
+    isShare: false,
+    isActive: false,
+  }));
+  /** The names or ids of the topics in which each group has offsets on the source. */
+  const kept = new Map<string, Set<string | undefined>>();
+  for (const nodeId of source.nodeIds)
+    for (const some of inRequests(groups, groupWeight))
+      for (const group of await fetchOffsets(source, nodeId, some, true))
+        if (group.errorCode === ERROR_CODE.NONE || group.errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND)
+          kept.set(group.groupId, new Set(group.topics.flatMap(({ name, topicId }) => [name, topicId])));
+  const byId = new Map(topics.map((topic) => [topic.topicId, topic]));
+  const absent = stale.flatMap(({ groupId, topicId }) => {
+    const [topic, ofGroup] = [byId.get(topicId), kept.get(groupId)];
+    const isAbsent = topic && ofGroup && !ofGroup.has(topic.name) && !ofGroup.has(topic.sourceTopicId);
+    return isAbsent ? { groupId, topicId, isShare: false, partitions: [] } : [];
+  });
+  const changed = new Set<string>();
+  for (const offsets of inRequests(absent)) {
+    const response = await target.sendAny(MirrorPositions, { mirror, epoch, sourceEpochs: [], offsets });
+    for (const { name, errorCode } of response.groups) if (errorCode === ERROR_CODE.NONE) changed.add(name);
+  }
+  return [...changed].sort();
 }
 
 /**

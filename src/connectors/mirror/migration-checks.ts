@@ -16,19 +16,30 @@ import { OffsetFetch } from '../../protocol/messages/offset-fetch.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
 import { inRequests } from '../backup/restore/target.ts';
-import { type GroupOffsets, readOffsets } from './groups.ts';
+import { type GroupOffsets, readOffsets, type StaleOffsets } from './groups.ts';
 import { describeMirrors } from './mirror.ts';
+import { type RecordSchemas, sampleSchemas } from './record-schemas.ts';
 import { type RemoteCluster, succeeded } from './remote-cluster.ts';
+import { checkUses } from './schema-checks.ts';
 import { compareSchemas, conflictText, idsOf, listOf, readSchemas, usableBy } from './schemas.ts';
 import { isSelected, isSelectedTopic, matches, SCHEMAS_TOPIC } from './topics.ts';
 
-export interface Migration {
+export interface SchemaOptions {
+  /** Reads the source's schemas from its registry, instead of from `_schemas`. */
+  readonly readRegistry?: (() => Promise<SchemaVersion[]>) | undefined;
+  /** Makes it an error if the target cannot resolve a schema id in the records. */
+  readonly requireSchemas?: boolean | undefined;
+  /** Patterns of the topics whose records are not checked. */
+  readonly ignoreSchemaIds?: readonly string[] | undefined;
+  /** The ids in all records, which `verify` collects. Without them, the records are sampled. */
+  readonly recordSchemas?: RecordSchemas | undefined;
+}
+
+export interface Migration extends SchemaOptions {
   readonly source: RemoteCluster;
   readonly target: RemoteCluster;
   /** The patterns with which the operator chose among the mirror's topics. */
   readonly topics?: readonly string[] | undefined;
-  /** Reads the source's schemas from its registry, instead of from `_schemas`. */
-  readonly readRegistry?: (() => Promise<SchemaVersion[]>) | undefined;
 }
 
 export interface Findings {
@@ -37,6 +48,8 @@ export interface Findings {
   readonly errors: string[];
   /** True if `_schemas` is among the topics, but must stay a copy for the topics that remain on the source. */
   readonly keepsSchemas: boolean;
+  /** The offsets of consumer groups that only the target seems to have. */
+  readonly staleOffsets: readonly StaleOffsets[];
 }
 
 interface Listed {
@@ -48,6 +61,9 @@ interface Listed {
 
 /** A name that no ACL is likely to mention. A broker checks the ACLs before it looks a name up. */
 const PROBE = 'odradek-mirror-probe';
+
+const ID_ADVICE =
+  'run "odradek mirror copy-schemas", and give this command --source-registry too. For other binary data, or consumers that keep their registry, add --ignore-schema-ids TOPIC';
 
 const probesOf = (patterns: readonly string[]) =>
   patterns.filter((pattern) => pattern.includes('*')).map((pattern) => pattern.replaceAll('*', PROBE));
@@ -64,11 +80,13 @@ export async function checkMigration(
   const { topics: copies, standbys } = await describeMirrors(target, null);
   // A standby follows groups and schemas by itself, and the applications are meant to run on its source.
   if (topics.length === 0 || standbys?.some((each) => each.mirror === mirror.name))
-    return { warnings, errors, keepsSchemas: false };
-  const attempt = <T>(subject: string, check: () => Promise<T>) =>
+    return { warnings, errors, keepsSchemas: false, staleOffsets: [] };
+  const attempt = <T>(subject: string, check: () => Promise<T>, failures = warnings) =>
     check().catch((error: unknown) => {
       if (error instanceof InvariantError) throw error;
-      return void warnings.push(`cannot check ${subject}: ${asError(error).message}`);
+      return void failures.push(
+        `cannot check ${subject}${failures === errors ? ', which --no-require-schemas allows' : ''}: ${asError(error).message}`,
+      );
     });
 
   await attempt('for hidden groups', async () => {
@@ -77,10 +95,8 @@ export async function checkMigration(
         "ACLs may hide groups of the source, whose offsets are then not copied; allow the mirror's principal DESCRIBE on the cluster, or name the groups with --group",
       );
   });
-  await attempt(
-    'the groups',
-    async () => void warnings.push(...(await checkGroups(migration, mirror, topics))),
-  );
+  const groups = await attempt('the groups', () => checkGroups(migration, mirror, topics));
+  warnings.push(...(groups?.warnings ?? []));
 
   const leftOut = uncopiedTopics(source, copies).filter(
     (name) => !mirror.topicPatterns.exclude.some((pattern) => matches(pattern, name)),
@@ -98,11 +114,15 @@ export async function checkMigration(
     });
   }
 
-  await attempt('the schemas', async () => {
-    const found = await checkSchemas(migration, copies, topics);
-    warnings.push(...found.warnings);
-    errors.push(...found.errors);
-  });
+  await attempt(
+    'the schemas',
+    async () => {
+      const found = await checkSchemas(migration, copies, topics);
+      warnings.push(...found.warnings);
+      errors.push(...found.errors);
+    },
+    migration.requireSchemas ? errors : warnings,
+  );
   let keepsSchemas = false;
   // A promotion that has begun cannot be undone.
   if (topics.some(({ name, state }) => name === SCHEMAS_TOPIC && state === MIRROR_STATE.mirroring)) {
@@ -118,7 +138,7 @@ export async function checkMigration(
         `once ${SCHEMAS_TOPIC} is promoted, the two registries give the same ids to different schemas; register none on the source if these topics are still to move: ${listOf(remaining)}`,
       );
   }
-  return { warnings, errors, keepsSchemas };
+  return { warnings, errors, keepsSchemas, staleOffsets: groups?.staleOffsets ?? [] };
 }
 
 function uncopiedTopics(source: RemoteCluster, copies: readonly MirroredTopic[]): string[] {
@@ -157,7 +177,7 @@ async function checkGroups(
   { source, target }: Migration,
   { groupPatterns }: MirrorDescription,
   topics: readonly MirroredTopic[],
-): Promise<string[]> {
+): Promise<Pick<Findings, 'warnings' | 'staleOffsets'>> {
   const ownTopics = topics.map((topic) => ({ ...topic, sourceTopicId: topic.topicId }));
   const [listed, original, ownListed, own] = await Promise.all([
     listGroups(source),
@@ -184,29 +204,28 @@ async function checkGroups(
     );
 
   // A group that could not be read looks like a deleted one.
-  if (original.problems.length > 0) return warnings;
+  if (original.problems.length > 0) return { warnings, staleOffsets: [] };
   const keyOf = ({ groupId, topicId }: GroupOffsets) => `${topicId} ${groupId}`;
   const kept = new Set(committed.map(keyOf));
-  const stale = new Set(
-    own.offsets
-      .filter((each) => hasOffsets(each) && !each.isActive && !kept.has(keyOf(each)))
-      .map(({ groupId }) => groupId),
+  const stale: (StaleOffsets & { isShare: boolean })[] = own.offsets.filter(
+    (each) => hasOffsets(each) && !each.isActive && !kept.has(keyOf(each)),
   );
   // Without DESCRIBE on the target's groups, only their names are known.
   const present = new Set(listed.map(({ groupId }) => groupId));
-  for (const { groupId, isActive } of ownListed)
+  for (const { groupId, type, isActive } of ownListed)
     if (
       !isActive &&
       !present.has(groupId) &&
       isSelected(groupPatterns, groupId) &&
       own.problems.some((problem) => problem.startsWith(`group ${groupId}: `))
     )
-      stale.add(groupId);
-  if (stale.size > 0)
+      for (const { topicId } of topics) stale.push({ groupId, topicId, isShare: type === 'share' });
+  const staleIds = new Set(stale.map(({ groupId }) => groupId));
+  if (staleIds.size > 0)
     warnings.push(
-      `these groups have offsets only on the target: ${listOf([...stale].sort())}; if one was deleted on the source in order to start again, run "odradek groups delete"`,
+      `these groups have offsets only on the target: ${listOf([...staleIds].sort())}; if one was deleted on the source in order to start again, run "odradek groups delete", or promote with --drop-deleted-offsets`,
     );
-  return warnings;
+  return { warnings, staleOffsets: stale.filter(({ isShare }) => !isShare) };
 }
 
 async function listGroups(cluster: RemoteCluster): Promise<Listed[]> {
@@ -256,14 +275,25 @@ async function subscriptionsOf(
 }
 
 async function checkSchemas(
-  { source, target, readRegistry }: Migration,
+  { source, target, readRegistry, requireSchemas, ignoreSchemaIds = [], recordSchemas }: Migration,
   copies: readonly MirroredTopic[],
   topics: readonly MirroredTopic[],
 ): Promise<Pick<Findings, 'warnings' | 'errors'>> {
   const names = new Set(topics.flatMap(({ name }) => (name === SCHEMAS_TOPIC ? [] : name)));
-  const originals = usableBy(await (readRegistry?.() ?? source.retry(() => readSchemas(source))), names);
-  if (originals.length === 0) return { warnings: [], errors: [] };
-  const { missing, conflicting } = compareSchemas(originals, await target.retry(() => readSchemas(target)));
+  const checked = topics.filter(
+    ({ name }) => names.has(name) && !ignoreSchemaIds.some((pattern) => matches(pattern, name)),
+  );
+  const partitions = checked.flatMap(({ name: topic, topicId, partitions: length }) =>
+    Array.from({ length }, (_, partition) => ({ topic, topicId, partition })),
+  );
+  // The registries are read later, so that they have the schemas of the newest records.
+  const found = recordSchemas ?? (await sampleSchemas(target, partitions));
+  const uses = checked.flatMap(({ name }) => found.usesIn(name));
+  const all = await (readRegistry?.() ?? source.retry(() => readSchemas(source)));
+  const originals = usableBy(all, names);
+  if (originals.length + uses.length === 0) return { warnings: [], errors: [] };
+  const own = await target.retry(() => readSchemas(target));
+  const { missing, conflicting } = compareSchemas(originals, own);
   const conflicts = conflicting.length > 0 ? [conflictText(conflicting)] : [];
   const gaps =
     missing.length > 0
@@ -275,7 +305,25 @@ async function checkSchemas(
   const isSameRegistry =
     readRegistry !== undefined ||
     copies.some(({ sourceTopicId }) => sourceTopicId === source.topics.get(SCHEMAS_TOPIC)?.topicId);
-  return isSameRegistry
-    ? { warnings: gaps, errors: conflicts }
-    : { warnings: [...gaps, ...conflicts], errors: [] };
+  const warnings = isSameRegistry ? gaps : [...gaps, ...conflicts];
+  const errors = isSameRegistry
+    ? conflicts.map(
+        (text) =>
+          `${text}. Promote only other topics, or add --force if the consumers keep the source's registry`,
+      )
+    : [];
+  const { wrong, doubts } = checkUses(uses, {
+    source: all,
+    target: own,
+    isSourceKnown: readRegistry !== undefined,
+  });
+  if (wrong.length > 0)
+    (requireSchemas ? errors : warnings).push(
+      `records have schema ids that the target's registry lacks or uses otherwise, so they can decode wrongly: ${listOf(wrong)}; before any schema is registered there, ${ID_ADVICE}`,
+    );
+  if (doubts.length > 0)
+    warnings.push(
+      `records begin with what may be schema ids that were not copied: ${listOf(doubts)}; ${ID_ADVICE}`,
+    );
+  return { warnings, errors };
 }

@@ -5,6 +5,7 @@
 
 import { isRetriable } from '../../client/errors.ts';
 import { asError } from '../../platform/as-error.ts';
+import { InvariantError } from '../../platform/assert.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import {
@@ -20,11 +21,20 @@ import { Diverged } from './batches.ts';
 import { chosenTopics, isChosen, type Promotion, pairsOf, type TopicChoice } from './choice.ts';
 import type { SaveOptions } from './diverged-records.ts';
 import { isStandby, promoteStandby } from './failover.ts';
-import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOffsets } from './groups.ts';
+import {
+  copyGroupConfigs,
+  dropOffsets,
+  type GroupOffsets,
+  readOffsets,
+  skipFinished,
+  writeOffsets,
+} from './groups.ts';
+import { copyLastCommits } from './last-commits.ts';
 import { checkMigration, type Findings } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
 import { MirrorError, type RemoteCluster } from './remote-cluster.ts';
+import { listOf } from './schemas.ts';
 import { describeHeldCut } from './standby/held-cut.ts';
 import { isSwitch, type SwitchOptions, switchOver } from './switch.ts';
 import { isSelectedTopic, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
@@ -34,6 +44,10 @@ export interface PromoteOptions extends TopicChoice, SaveOptions, SwitchOptions 
   readonly isDryRun?: boolean;
   /** Makes a warning hold up the promotion. */
   readonly isStrict?: boolean | undefined;
+  /** Removes the copied offsets that the source has since deleted. */
+  readonly dropDeletedOffsets?: boolean | undefined;
+  /** Lets producers repeat the commit of their last transaction on the source. */
+  readonly copyTransactions?: boolean | undefined;
   readonly onWaiting?: (reasons: readonly string[]) => void;
 }
 
@@ -116,6 +130,8 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
       (missing.get(to.topicId) ?? 0) + Math.max(0, (sourceEnd ?? 0) - endOf(to.topicId, to.partition)),
     );
   });
+  if (source && options.copyTransactions && !isDryRun)
+    notCopied.push(...(await copyTransactions(source, options)));
   return {
     notCopied,
     warnings: survey?.warnings ?? [],
@@ -134,6 +150,21 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
   };
 }
 
+/** Includes the topics that were promoted earlier, so that repeating the command makes up for a failure. */
+async function copyTransactions(source: RemoteCluster, options: PromoteOptions): Promise<string[]> {
+  try {
+    const { count, notes } = await source.retry(async () => {
+      const promoted = (await chosenTopics(options)).topics.filter((topic) => !isReadOnly(topic));
+      return copyLastCommits(source, options.target, promoted);
+    }, LATE_WRITES_RETRY_MS);
+    if (count > 0) options.onStep?.(`sent the last commits of ${count} transactional ids`);
+    return notes;
+  } catch (error) {
+    if (error instanceof InvariantError) throw error;
+    return [`the last commits of transactional ids: ${asError(error).message}`];
+  }
+}
+
 const isReadOnly = ({ state }: MirroredTopic) => state !== MIRROR_STATE.promoted;
 
 /** Waits until the copies are complete, and the source has been unchanged for `QUIET_MS`. Returns undefined for a standby. */
@@ -143,6 +174,13 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey |
   let quiet: { readonly marks: Survey['marks']; readonly sinceMs: number } | undefined;
   const sync = new TopicSync(link);
   const check = ({ mirror, topics }: Survey) => checkMigration({ ...options, ...link }, mirror, topics);
+  const dropDeleted = async (survey: Survey, found: Findings): Promise<Findings> => {
+    if (!options.dropDeletedOffsets || options.isDryRun || found.errors.length > 0) return found;
+    const groupIds = await dropOffsets(link, found.staleOffsets, survey.topics);
+    if (groupIds.length === 0) return found;
+    options.onStep?.(`removed the offsets that the source has deleted, of the groups ${listOf(groupIds)}`);
+    return check(survey);
+  };
   let [last, findings]: [Survey?, (Findings | undefined)?] = [];
   for (; ; await sleep(timers, POLL_MS)) {
     const startMs = clock.monotonicMs();
@@ -159,11 +197,9 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey |
       if (obstacles.length === 0 && findings && startMs - quiet.sinceMs >= QUIET_MS)
         return withFindings(survey, findings);
       // The checks run during the quiet period, so that nothing comes between the last survey and the fence.
-      if (obstacles.length === 0) findings ??= await check(survey);
+      if (obstacles.length === 0) findings ??= await dropDeleted(survey, await check(survey));
       if (findings?.errors.length)
-        throw new MirrorError(
-          `nothing was promoted, because ${findings.errors.join('; ')}. Promote only other topics, or add --force if the consumers keep the source's registry`,
-        );
+        throw new MirrorError(`nothing was promoted, because ${findings.errors.join('; ')}`);
       if (options.isStrict) obstacles = [...obstacles, ...(findings?.warnings ?? [])];
     } catch (error) {
       if (!isRetriable(error)) throw error;

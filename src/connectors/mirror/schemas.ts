@@ -2,7 +2,7 @@
 
 import { parseExact } from '../../client/exact-json.ts';
 import { ATTRIBUTE } from '../../protocol/record-batch.ts';
-import { readRecord } from '../../schemas/registry/records.ts';
+import { readRecord, registeredSchema } from '../../schemas/registry/records.ts';
 import { contextOf, unqualified } from '../../schemas/registry/schema.ts';
 import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
 import { batchesIn, cursorOf } from './copied-range.ts';
@@ -36,8 +36,10 @@ export async function readSchemas(cluster: RemoteCluster): Promise<SchemaVersion
       if (record?.key.keytype !== 'SCHEMA') continue;
       const { subject, version } = record.key;
       const value = record.value as Omit<SchemaVersion, 'subject' | 'version'> | null;
-      if (value) versions.set(`${version} ${subject}`, { ...value, subject, version });
-      else versions.delete(`${version} ${subject}`);
+      if (value) {
+        const { guid } = registeredSchema(record.key, value as Parameters<typeof registeredSchema>[1]);
+        versions.set(`${version} ${subject}`, { ...value, subject, version, guid });
+      } else versions.delete(`${version} ${subject}`);
     }
   }
   return [...versions.values()];
@@ -74,10 +76,14 @@ function contentOf({ schema, schemaType, references }: SchemaVersion): string {
   }
 }
 
+/** Returns the topic after which a subject is named. */
+export const topicOf = ({ subject }: SchemaVersion): string | undefined =>
+  /^(.+)-(?:key|value)$/.exec(unqualified(subject))?.[1];
+
 /** Leaves out the versions whose subject is named after another topic. Other subjects can serve any topic. */
 export const usableBy = (versions: readonly SchemaVersion[], topics: ReadonlySet<string>): SchemaVersion[] =>
-  versions.filter(({ subject }) => {
-    const [, topic] = /^(.+)-(?:key|value)$/.exec(unqualified(subject)) ?? [];
+  versions.filter((version) => {
+    const topic = topicOf(version);
     return topic === undefined ? topics.size > 0 : topics.has(topic);
   });
 

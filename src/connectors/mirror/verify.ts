@@ -80,7 +80,7 @@ export async function verifyMigration(options: VerifyOptions): Promise<Findings>
 }
 
 async function compare(
-  { source, target, onRecords }: VerifyOptions,
+  { source, target, onRecords, recordSchemas }: VerifyOptions,
   { topic, from, to }: PartitionPair,
   result: VerifiedPartition,
 ): Promise<string | null> {
@@ -107,6 +107,7 @@ async function compare(
       if (!first.equals(other)) return `the records at offset ${offset} differ`;
       if (first.isAborted !== other.isAborted)
         return `the transaction of offset ${offset} is aborted only ${copy.isAborted ? 'in the copy' : 'on the source'}`;
+      if (!copy.isAborted) recordSchemas?.add(to.topic, copy.record);
       if (++result.records % PROGRESS_RECORDS === 0) onRecords?.(PROGRESS_RECORDS);
       if (!other.step()) await other.advance();
     } else if (offset >= other.startOffset && !other.hasErased(offset)) {
@@ -172,6 +173,10 @@ class LogReader {
     return this.#cursor?.offset ?? Number.POSITIVE_INFINITY;
   }
 
+  get record(): RecordCursor {
+    return this.#cursor as RecordCursor;
+  }
+
   async offsetOf(which: 'start' | 'end' | 'stable'): Promise<number> {
     const offset = await this.#cluster.retry(() => this.#cluster.offsetOf(this.#at, which));
     if (which === 'stable') this.#stableOffset = offset;
@@ -207,7 +212,7 @@ class LogReader {
   }
 
   equals(other: LogReader): boolean {
-    return isSameRecord(this.#cursor as RecordCursor, other.#cursor as RecordCursor);
+    return isSameRecord(this.record, other.record);
   }
 
   /** Notes that the other side lacks the current record, unless compaction may remove it without a successor. */
@@ -228,7 +233,7 @@ class LogReader {
   }
 
   #key(): string {
-    const { bytes, keyStart, keyEnd } = this.#cursor as RecordCursor;
+    const { bytes, keyStart, keyEnd } = this.record;
     return toBase64(nodeDigests.hash('sha256', bytes.subarray(keyStart, keyEnd)).subarray(0, 18));
   }
 

@@ -191,6 +191,7 @@ export const MirrorPositions = api({
         groupId: string(),
         isShare: bool(),
         topicId: uuid(),
+        /** An empty list removes the copied offsets, and the response then lists the group if it had any. */
         partitions: array(struct({ partition: int32(), offset: int64(), metadata: string() })),
       }),
       1000,
@@ -214,6 +215,13 @@ export const PromoteMirror = api({
         resumeOffsets: array(int64()).sinceProtocol(FEATURE_LEVEL.standbys).optional(),
       }),
     ),
+    /** The commits that the source has accepted last, and that their producers may repeat here. */
+    lastCommits: array(
+      struct({ transactionalId: string(), producerId: int64(), producerEpoch: int16() }),
+      1000,
+    )
+      .sinceProtocol(FEATURE_LEVEL.copiedCommits)
+      .optional(),
   }),
   response: struct({ throttleTimeMs: int32() }),
 });
@@ -235,6 +243,7 @@ export const DescribeMirrors = api({
 export type MirrorsDescription = ResponseOf<typeof DescribeMirrors>;
 export type MirrorDescription = MirrorsDescription['mirrors'][number];
 export type MirroredTopic = MirrorsDescription['topics'][number];
+export type LastCommit = NonNullable<RequestOf<typeof PromoteMirror>['lastCommits']>[number];
 export type CopiedLog = ResponseOf<typeof MirrorRecords>;
 export type MirroredOffsets = RequestOf<typeof MirrorPositions>['offsets'][number];
 

@@ -14,7 +14,7 @@ import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
- * Numbers the records of "lines" into "numbered", exactly once: Migrated BOOTSTRAP SAVEPOINT_DIR [SAVEPOINT [SINK_UID]].
+ * Numbers the records of "lines" into "numbered", exactly once: Migrated BOOTSTRAP SAVEPOINT_DIR [SAVEPOINT].
  * When stdin closes, it stops with a savepoint, as `flink stop` does, and prints its path.
  */
 public final class Migrated {
@@ -25,8 +25,6 @@ public final class Migrated {
         configuration.setString("execution.checkpointing.min-pause", args.length > 2 ? "0 ms" : "1 d");
         configuration.setString("restart-strategy.type", "none");
         if (args.length > 2) configuration.setString("execution.state-recovery.path", args[2]);
-        // This is --allowNonRestoredState.
-        if (args.length > 3) configuration.setString("execution.state-recovery.ignore-unclaimed-state", "true");
         for (String listener : new String[] {"rest.bind-address", "jobmanager.bind-host", "taskmanager.bind-host"})
             configuration.setString(listener, "127.0.0.1");
         KafkaSource<String> source = KafkaSource.<String>builder()
@@ -47,11 +45,10 @@ public final class Migrated {
             .setProperty("transaction.timeout.ms", "600000")
             .build();
         StreamExecutionEnvironment environment = StreamExecutionEnvironment.createLocalEnvironment(1, configuration);
-        var written = environment.fromSource(source, WatermarkStrategy.noWatermarks(), "lines")
+        environment.fromSource(source, WatermarkStrategy.noWatermarks(), "lines")
             .keyBy(line -> "all")
             .map(new Numbering())
             .sinkTo(sink);
-        if (args.length > 3) written.uid(args[3]);
         JobClient job = environment.executeAsync();
         job.getJobExecutionResult().exceptionally(failure -> {
             failure.printStackTrace();

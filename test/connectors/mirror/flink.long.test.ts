@@ -118,7 +118,7 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
     expect((await run(ODRADEK, args('run'))).stderr).toMatch(/invalid_token.*check the token/);
   });
 
-  test('the job keeps its state and its offsets once its sink has a new uid', async () => {
+  test('the job resumes from its savepoint, and a deleted group loses its offsets', async () => {
     writeFileSync(tokenFile, tokenOf('mirror', 3_600));
     children.push(spawn(ODRADEK, args('run'), { stdio: 'ignore' }));
     const before = startJob(kafka.bootstrap);
@@ -136,16 +136,30 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
       /^odradek: Warning: these groups still have members on the source.*: overlooked\n$/,
     );
     overlooked.kill('SIGTERM');
+    const admin = target.client().admin();
+    const changeGroup = (...rest: string[]) =>
+      kafka.tools.run(
+        'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
+        '--group=deleted',
+        ...rest,
+      );
+    await changeGroup('--reset-offsets', '--topic=lines', '--to-latest', '--execute');
+    await eventually(() => admin.fetchOffsets('deleted')).not.toEqual([]);
+    await changeGroup('--delete');
 
     before.stop();
     const [savepoint = ''] = /^file:.*$/m.exec(await before.ended) ?? [];
     expect(savepoint, await before.ended).not.toBe('');
     await write(kafka.bootstrap, 'd\n');
-    expect(await run(ODRADEK, [...args('promote'), '--strict'])).toMatchObject({ status: 0 });
+    const promote = () => run(ODRADEK, [...args('promote'), '--strict', '--edition=2027']);
+    const hidden = 'allow DESCRIBE on its transactional ids';
+    expect(await promote()).toMatchObject({ status: 0, stdout: expect.stringContaining(hidden) });
+    expect(await admin.fetchOffsets('deleted')).toEqual([]);
+    await allow('--operation=Describe', '--transactional-id=*');
+    await eventually(async () => (await promote()).stderr).toContain('sent the last commits of 1 ');
 
     const { kafkaAddress } = target.node(1);
-    expect(await startJob(kafkaAddress, savepoint).ended).toContain('InvalidPidMappingException');
-    const after = startJob(kafkaAddress, savepoint, 'sink-on-odradek');
+    const after = startJob(kafkaAddress, savepoint);
     await write(kafkaAddress, 'e\n');
     await eventually(() => numbered(kafkaAddress)).toBe('1 a\n2 b\n3 c\n4 d\n5 e\n');
     after.stop();

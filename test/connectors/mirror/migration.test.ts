@@ -1,7 +1,10 @@
 /** What a migration leaves behind although every record is copied. */
 
 import { describe, expect, test } from 'vitest';
-import { verifyMigration } from '../../../src/connectors/mirror/verify.ts';
+import { bytes } from '../../../src/client/index.ts';
+import { RecordSchemas } from '../../../src/connectors/mirror/record-schemas.ts';
+import { verify, verifyMigration } from '../../../src/connectors/mirror/verify.ts';
+import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
 import { between } from './support.ts';
 
 type Scene = Parameters<Parameters<typeof between>[0]>[0];
@@ -138,3 +141,154 @@ test(
     expect(await promote({ isStrict: true })).toMatchObject({ topics: [{ name: 't' }], warnings: [] });
   }),
 );
+
+test(
+  'a promotion drops the offsets that the source has deleted, unless the group has moved',
+  between(
+    async ({ source, target, start, promote }) => {
+      await source.write('t', 'a', 'b');
+      const groups = ['kept', 'deleted', 'committed', 'joined'];
+      for (const group of groups) await source.commit(group, 't', 1);
+      await start();
+      await target.commit('committed', 't', 2);
+      await target.commit('local', 't', 1);
+      const consumer = target.client.consumer({ group: 'joined', autoCommit: false });
+      consumer.subscribe('t');
+      await consumer.poll(5_000);
+      await consumer.close();
+      await source.admin.deleteGroups(groups.slice(1));
+      await promote({ dropDeletedOffsets: true, isDryRun: true });
+      expect(await target.offsetOf('deleted')).toBe(1);
+      expect((await promote({ dropDeletedOffsets: true })).warnings).toEqual([
+        expect.stringContaining('only on the target: committed, joined, local;'),
+      ]);
+      expect(await Promise.all(groups.map(target.offsetOf))).toEqual([1, undefined, 2, 1]);
+      expect(target.image().groups.has('deleted')).toBe(false);
+    },
+    { sourceNodes: 3 },
+  ),
+);
+
+test(
+  'a producer can repeat its last commit, but only if the copy has that transaction',
+  between(async ({ source, target, start, promote, operator, sleep }) => {
+    await source.admin.createTopic({ name: 'other' });
+    await target.admin.createTopic({ name: 'local' });
+    const endOnSource = async (topic: string, transactionalId: string, end: 'commit' | 'abort') => {
+      const producer = await source.begin(topic, transactionalId);
+      const { producerId = -1, producerEpoch = -1 } = source.image().transactions.get(transactionalId) ?? {};
+      await producer[end]();
+      return { transactionalId, producerId, producerEpoch, committed: true };
+    };
+    const [committed, aborted, reused] = [
+      await endOnSource('t', 'committed', 'commit'),
+      await endOnSource('t', 'aborted', 'abort'),
+      await endOnSource('t', 'reused', 'commit'),
+    ];
+    const local = await target.begin('local', 'reused');
+    await start();
+    await promote();
+    const late = await endOnSource('other', 'late', 'commit');
+    await sleep(500);
+    const isAccepted = async (request: typeof late) =>
+      (await operator.connect().target.sendAny(EndTxn, request)).errorCode === 0;
+    expect(await isAccepted(committed)).toBe(false);
+
+    expect((await promote({ copyTransactions: true })).notCopied).toEqual([
+      'the transactions in other: the source has records that the copy lacks',
+    ]);
+    expect(await isAccepted(committed)).toBe(true);
+    const next = { ...committed, producerEpoch: committed.producerEpoch + 1 };
+    for (const request of [aborted, reused, late, next, { ...committed, committed: false }])
+      expect(await isAccepted(request), JSON.stringify(request)).toBe(false);
+    await local.commit();
+    await (await target.begin('t', 'committed')).commit();
+    expect(await target.lines('t')).toEqual(['0:committed', '4:reused', '6:committed']);
+  }),
+);
+
+describe('the schema ids in the records', () => {
+  const hex = (number: number, length: number) => number.toString(16).padStart(2 * length, '0');
+  const framed = (id: number, length = 6) => Buffer.from(`00${hex(id, 4)}${'02'.repeat(length)}`, 'hex');
+  const producerOf = ({ client }: Scene['source']) => client.producer({ key: bytes, value: bytes });
+  const strict = { requireSchemas: true };
+
+  test(
+    'hold up a promotion until their schemas are copied from a registry without _schemas',
+    between(async ({ source, target, start, promote, operator }) => {
+      await producerOf(source).sendMany([
+        { topic: 't', key: framed(1), value: framed(100_002) },
+        { topic: 't', value: framed(9), headers: [{ key: '__value_schema_id', value: framed(3, 0) }] },
+      ]);
+      await start();
+      const all = '1 in the keys of t, 3 in the values of t, 100002 in the values of t;';
+      expect(await verifyMigration(operator.connect())).toMatchObject({
+        warnings: [expect.stringContaining(all)],
+        errors: [],
+      });
+      await expect(promote(strict)).rejects.toThrow(all);
+      expect((await promote({ ...strict, ignoreSchemaIds: ['t*'], isDryRun: true })).warnings).toEqual([]);
+      const readRegistry = () => Promise.reject(new Error('down'));
+      await expect(promote({ ...strict, readRegistry })).rejects.toThrow('cannot check the schemas');
+
+      await target.admin.createTopic({ name: '_schemas' });
+      await register(target, 't-key', 1, 'account');
+      await register(target, 't-value', 100_002, 'cents');
+      await register(target, 'parcels-value', 3, 'grams');
+      await expect(promote(strict)).rejects.toThrow(': 3 in the values of t;');
+      await register(target, ':.team:t-value', 3, 'cents');
+      expect(await promote(strict)).toMatchObject({ topics: [{ name: 't' }], warnings: [] });
+    }),
+  );
+
+  test(
+    'are found by verify and at the end of a long log, and may belong to the subject of another topic',
+    between(async ({ source, start, operator }) => {
+      await source.admin.createTopic({ name: '_schemas' });
+      await register(source, 'forwarded-value', 1, 'cents');
+      const producer = producerOf(source);
+      for (let index = 0; index < 40; index++)
+        await producer.send({ topic: 't', value: framed(index < 39 ? 1 : 2, 70_000) });
+      await start();
+      const recordSchemas = new RecordSchemas();
+      await verify({ ...operator.connect(), recordSchemas });
+      for (const options of [strict, { ...strict, recordSchemas }])
+        expect((await verifyMigration({ ...operator.connect(), ...options })).errors).toEqual([
+          expect.stringContaining(': 2 in the values of t;'),
+        ]);
+    }),
+  );
+
+  test(
+    'are not confused with other binary data that starts with a zero byte',
+    between(async ({ source, start, promote }) => {
+      const timestamp = 1_600_000_000_000;
+      const kinds: Record<string, (index: number) => string> = {
+        int: (index) => hex(index, 4),
+        long: (index) => hex(index, 8),
+        counter: (index) => `${hex(index + 1, 4)}616263`,
+        text: () => '0061006200630064006500',
+        large: (index) => hex(20_000_000 + index, 8),
+        sized: () => '00000003616263',
+        timed: (index) => `${hex(timestamp + index, 8)}616263`,
+        hashes: (index) => `${hex(index, 1)}00a1b2c3d4e5`,
+      };
+      for (const [topic, hexOf] of Object.entries(kinds)) {
+        await source.admin.createTopic({ name: topic, configs: { 'retention.ms': '-1' } });
+        await producerOf(source).sendMany(
+          Array.from({ length: 30 }, (_, index) => ({
+            topic,
+            timestamp,
+            value: Buffer.from(hexOf(index), 'hex'),
+          })),
+        );
+      }
+      await start();
+      expect((await promote({ ...strict, isDryRun: true, readRegistry: async () => [] })).warnings).toEqual(
+        [],
+      );
+      const { warnings = [] } = await promote(strict);
+      expect(warnings.join().match(/(?<=values of )\w+/g)).toEqual(['hashes', 'large', 'sized', 'timed']);
+    }),
+  );
+});
