@@ -12,6 +12,7 @@ import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
 import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
 import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
 import { joined, mapped, NO_JOBS } from '../admin/queues/pages.ts';
+import { awaitPendingLetters } from '../admin/queues/pending-letters.ts';
 import { isDenied, type PlainJob, PlainJobs } from '../admin/queues/plain-jobs.ts';
 import { promoteDelayed } from '../admin/queues/promote.ts';
 import { TrackedRemoval } from '../admin/queues/tracked-removal.ts';
@@ -147,6 +148,7 @@ export class JobRecords<V, R> {
     const topic = this.#topic;
     const untilMs =
       olderThanMs > 0 ? this.#queue.cluster.runtime.clock.wallMs() - olderThanMs : Number.POSITIVE_INFINITY;
+    if (state === 'failed') await awaitPendingLetters(this.#calls, this.#queue.name);
     const { counts, claimable, backlog } = await topic.count();
     let count = 0;
     if (state === 'failed' && this.#plain && backlog) {

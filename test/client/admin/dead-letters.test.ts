@@ -120,9 +120,11 @@ test('an operator that crashes at any moment has moved all of its selection or n
   for (let at = 0; at < ids.length; at += 2) {
     const { client, machine } = program(`crashing-${at}`);
     const pair = ids.slice(at, at + 2);
+    // Listed letters require no wait for pending ones, so the crashes fall into the redrive itself.
+    const { letters } = await run(admin.listDeadLetters('jobs', { ids: pair }));
     client
       .admin()
-      .redriveDeadLetters('jobs', { ids: pair })
+      .redriveDeadLetters('jobs', letters)
       .catch(() => {});
     await wait(2 * at);
     machine.processCrash();

@@ -13,6 +13,7 @@ import { checkLetterLimit, listDeadLetters, removeDeadLetters } from './dead-let
 import type { JobPage, ListedJob, ListJobsOptions } from './job-types.ts';
 import { LIST_OPTIONS, listJobs } from './jobs.ts';
 import { batchesOf, filled, joined, mapped, NO_JOBS, type Pages } from './pages.ts';
+import { awaitPendingLetters } from './pending-letters.ts';
 import { type StoredJob, StoredJobs } from './stored-jobs.ts';
 import type {
   DeadLetter,
@@ -87,6 +88,7 @@ export async function listAllDeadLetters(
   queue: string,
   options: ListDeadLettersOptions,
 ): Promise<DeadLetterPage> {
+  if (options.from === undefined) await awaitPendingLetters(calls, queue);
   if (!calls.cluster.runtime.allJobs) return await listDeadLetters(calls, queue, options);
   const { limit: wanted = 100, from: start, ...filter } = options;
   checkLetterLimit(wanted);
@@ -112,9 +114,11 @@ export async function removeAllDeadLetters(
   selection: DeadLetterSelection,
   options: RemoveDeadLettersOptions,
 ): Promise<RemovedDeadLetters> {
+  const filter = filterOf(selection);
+  // Positions name dead letters that exist already.
+  if (!filter.positions) await awaitPendingLetters(calls, queue);
   if (!calls.cluster.runtime.allJobs)
     return await removeDeadLetters(calls, queue, action, selection, options);
-  const filter = filterOf(selection);
   let { count, skipped } = await removeDeadLetters(
     calls,
     queue,

@@ -102,7 +102,7 @@ export async function discardJobs(
   return discarded.flat();
 }
 
-async function rangesOf(
+export async function rangesOf(
   calls: AdminCalls,
   groupId: string,
   { topic, partition }: TopicPartition,

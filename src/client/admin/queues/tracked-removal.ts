@@ -9,6 +9,7 @@ import { unsupported } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
 import { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
 import { inSlices } from './pages.ts';
+import { awaitPendingLetters } from './pending-letters.ts';
 import { StoredJobs } from './stored-jobs.ts';
 
 export class TrackedRemoval {
@@ -55,6 +56,7 @@ export class TrackedRemoval {
 
   /** The statuses are checked after the dead letters are found, so none of those belongs to a later failure. */
   async #purge(queue: string, statuses: readonly StoredStatus[]): Promise<void> {
+    await awaitPendingLetters(this.#calls, queue);
     const ids = statuses.map(({ id }) => id);
     const found: { position: string; token: string }[] = [];
     let from: string | undefined;
