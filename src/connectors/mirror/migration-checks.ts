@@ -4,7 +4,7 @@ import { addTo } from '../../client/grouping.ts';
 import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
 import { OPERATION } from '../../protocol/access.ts';
-import { CONSUMER_PROTOCOL_TYPE, readSubscription } from '../../protocol/consumer-protocol.ts';
+import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../protocol/consumer-protocol.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { ConsumerGroupDescribe } from '../../protocol/messages/consumer-group-describe.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
@@ -261,7 +261,7 @@ async function subscriptionsOf(
     for (const groups of batchesOf('classic'))
       for (const group of (await source.send(nodeId, DescribeGroups, { groups })).groups)
         for (const { memberMetadata } of group.protocolType === CONSUMER_PROTOCOL_TYPE ? group.members : [])
-          if (memberMetadata.length > 0) add(group.groupId, readSubscription(memberMetadata).topics);
+          add(group.groupId, topicsInSubscription(memberMetadata) ?? []);
     for (const groupIds of batchesOf('consumer'))
       for (const { groupId, members } of (await source.send(nodeId, ConsumerGroupDescribe, { groupIds }))
         .groups)
