@@ -34,6 +34,14 @@ const shape = z.object({
   types: z.record(z.string(), z.string()),
 });
 
+/** What encoding a change requires besides the shape, once the catalog no longer has the table. */
+const layout = z.object({
+  name: z.string(),
+  keyConstraint: z.string().nullable(),
+  /** The number, name, type and modifier of each replicated column, including excluded ones. */
+  columns: z.array(z.tuple([z.number(), z.string(), z.number(), z.number()])),
+});
+
 /** If the fingerprint of the table differs, its topic requires a new snapshot. */
 const table = z.object({
   topic: z.string(),
@@ -59,6 +67,7 @@ const table = z.object({
   /** True from a change of `key.form` until a snapshot has deleted the keys of the earlier form. */
   hasOutdatedKeys: z.boolean().optional(),
   shape: shape.optional(),
+  layout: layout.optional(),
   snapshot: snapshot.optional(),
   /** The watermark at the end of the last snapshot. */
   snapshotEndMicros: z.number().optional(),

@@ -14,6 +14,7 @@ import { CapturedTable } from './captured-table.ts';
 import { readServer, type Server, type Visibility, visibilityOf } from './catalog.ts';
 import { searchPathOf } from './chunk-reader.ts';
 import type { Connection } from './connection.ts';
+import { storedTable } from './last-definition.ts';
 import type { Relation } from './pgoutput.ts';
 import { mayWaitForSource, WILDCARD_STANDBYS } from './preflight.ts';
 import { type PublicationChange, publicationChanges, statementOf } from './publication.ts';
@@ -251,7 +252,22 @@ export class CapturedTables {
       else captured.halt(problems);
     }
     await this.#applyAbsence(new Set(tables.map((table) => table.settings.topic)));
+    const unknown = this.all.filter(({ table }) => !table);
+    for (let at = 0; at < unknown.length; at += TOPICS_AT_ONCE)
+      await Promise.all(unknown.slice(at, at + TOPICS_AT_ONCE).map((each) => this.#recall(each)));
     this.changes = changes.filter(mayChange);
+  }
+
+  /** Lets a table that was halted before this session write its backlog, if it still has its topic. */
+  async #recall(captured: CapturedTable): Promise<void> {
+    const { entry, settings, problems } = captured;
+    const table = entry && storedTable(entry, settings);
+    if (!table || problems.some(({ cause }) => cause === 'topic')) return;
+    if (!(await this.#writer.watchTopic(settings.topic))) return;
+    const topicId = await this.#topicOf(settings, false);
+    if (typeof topicId !== 'string') return;
+    await this.#followPromotion(settings.topic, topicId);
+    if (captured.entry?.topicId === topicId) captured.table = table;
   }
 
   /** Returns the oids of the required tables whose names no table has now. */

@@ -8,8 +8,9 @@ import type { CapturedTable } from './captured-table.ts';
 import type { CapturedTables } from './captured-tables.ts';
 import { readTypes } from './catalog.ts';
 import type { Connection } from './connection.ts';
+import { mismatchOf } from './last-definition.ts';
 import type { Column, Relation, StreamMessage, TypeName } from './pgoutput.ts';
-import type { Table } from './row-key.ts';
+import { replicatedColumns, type Table } from './row-key.ts';
 import { fitsColumns } from './shape.ts';
 import { layoutOf, TableEncoder } from './table-encoder.ts';
 import type { DataType } from './values.ts';
@@ -21,17 +22,15 @@ export interface Route {
   readonly newLabels: [type: number, label: string][];
 }
 
-export const replicatedColumns = ({ columns }: Table): Column[] =>
-  columns.filter(({ isGenerated }) => !isGenerated);
-
 /** The stream names its columns, and only the catalog shows which of them were excluded under another name. */
 export function excludedOf(captured: CapturedTable, table: Table, columns: readonly Column[]): string[] {
   const { hidden, settings } = table;
   const ids = new Map(table.columns.map(({ name, id }) => [name, id]));
   // Once a hidden column has lost its name, a name that the table no longer has may have been another of its names.
-  const hasMoved = hidden.some(({ name, id }) => ids.get(name) !== id);
+  // The renames of a halted table are not followed at all.
+  const mayHaveMoved = hidden.some(({ name, id }) => captured.isHalted || ids.get(name) !== id);
   const isHidden = (id: string | undefined): boolean =>
-    id === undefined ? hasMoved : hidden.some((each) => each.id === id);
+    id === undefined ? mayHaveMoved : hidden.some((each) => each.id === id);
   const omitted = columns
     .map(({ name }) => name)
     .filter((name) => isHidden(ids.get(name)) || settings.columns?.includes(name) === false);
@@ -100,11 +99,14 @@ export class Encoders {
     if (!hasLayout(known) || !hasPartition(known)) await this.#catchUp(xid);
     const captured = this.#tables.find(relation);
     const table = captured?.table;
-    // The exclusions of a halted table are not followed, so its columns must be the known ones.
-    if (!captured || !table || (captured.isHalted && !hasLayout(table))) {
-      if (!this.#tables.hasAllTables)
+    const mismatch =
+      table && captured.isHalted && !hasLayout(table)
+        ? this.#mismatchOf(captured, table, relation)
+        : undefined;
+    if (!captured || !table || mismatch) {
+      if (captured || !this.#tables.hasAllTables)
         this.#tables.warnOnce(
-          `Skipping changes of ${relation.schema}.${relation.table}, which is not captured now.`,
+          `Skipping changes of ${relation.schema}.${relation.table}, which is not captured now${mismatch ? `: ${mismatch}` : ''}.`,
         );
       this.routeOf(oid);
       this.#routes.set(oid, null);
@@ -115,9 +117,15 @@ export class Encoders {
     const included = relation.columns.filter(({ name }) => route.encoder.included.includes(name));
     if (table.oid !== oid) captured.outdate('migration', 'the table was replaced');
     else if (!fitsColumns(table, included)) captured.outdate('migration', 'its columns changed');
-    else if (!hasPartition(table) && table.settings.onTruncate === 'delete')
+    else if (!captured.isHalted && !hasPartition(table) && table.settings.onTruncate === 'delete')
       captured.outdate('migration', 'a partition was detached or dropped');
     return route;
+  }
+
+  #mismatchOf({ problems }: CapturedTable, table: Table, relation: Relation): string | undefined {
+    return problems.some(({ cause }) => cause === 'publication')
+      ? 'the publication may omit columns'
+      : mismatchOf(table, relation);
   }
 
   /** Makes sure that the definitions are not older than a transaction. */

@@ -3,7 +3,7 @@
 import type { Settings, TableSettings } from '../settings.ts';
 import type { TableState } from '../state.ts';
 import { hashOf, hasOtherForm, keyOf } from './key-form.ts';
-import { isUnindexed, type Table } from './row-key.ts';
+import { isUnindexed, replicatedColumns, type Table } from './row-key.ts';
 import { migrationOf, shapeOf, wasRewritten } from './shape.ts';
 import type { Problem } from './table-problems.ts';
 
@@ -60,6 +60,16 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
     hidden: table.hidden,
     key,
     shape: shapeOf(table),
+    layout: {
+      name: table.name,
+      keyConstraint: table.keyConstraint,
+      columns: replicatedColumns(table).map(({ number, name, type, modifier }) => [
+        number,
+        name,
+        type,
+        modifier,
+      ]),
+    },
   };
   const migration = known?.shape && migrationOf(known.shape, table, facts.empty);
   const corruption = problems.find(({ effect }) => effect === 'corrupts');

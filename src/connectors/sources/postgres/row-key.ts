@@ -48,6 +48,9 @@ export function tableOf(definition: Definition, known: TableState | undefined): 
   return { ...definition, ...keyOf(definition, captured, known), captured, hidden, untraced };
 }
 
+export const replicatedColumns = ({ columns }: Table): CatalogColumn[] =>
+  columns.filter(({ isGenerated }) => !isGenerated);
+
 export const staysHidden = (
   { name, isInherited }: Table['hidden'][number],
   settings: TableSettings,

@@ -119,6 +119,7 @@ export class RowWriter {
     const progress = captured.snapshot;
     if (!progress || reads.completed.includes(captured) || reads.windowOf(captured)?.written.has(idOf(row)))
       return false;
+    if (captured.isHalted) return undefined;
     if (!progress.after || !progress.upTo) return true;
     const key = table.primaryKey.map(quoted);
     const conditions = new KeyConditions(table);
@@ -147,7 +148,8 @@ export class RowWriter {
     if (!error) return this.#onWritten(route, change);
     const { captured, encoder } = route;
     const { before, after } = change;
-    const stops = this.#context.settings.onRejectedRow === 'stop';
+    // Nobody can correct a row of a dropped table, so stopping for it would be permanent.
+    const stops = this.#context.settings.onRejectedRow === 'stop' && !captured.isHalted;
     const lacksKey = encoder.lacksKey(change);
     const isReread =
       !lacksKey &&
@@ -159,7 +161,8 @@ export class RowWriter {
       return this.#parts.writer.deadLetter(captured.name, encoder.deadLetter(change), reason);
     }
     if (!isReread && stops) await commits.commitIfWhole();
-    if (!isReread) this.#reject(encoder, change, error);
+    // A halted table may never be read again.
+    if (!isReread || captured.isHalted) this.#reject(encoder, change, error, stops);
     if (lacksKey) captured.outdate('replica-identity', `a change lacked its key: ${error.message}`);
     // If the old key cannot be written either, it has never had a record.
     else this.#write(captured, () => encoder.removalOf(change, transaction, nodeClock.wallMs()));
@@ -184,9 +187,9 @@ export class RowWriter {
     }
   }
 
-  #reject(encoder: TableEncoder, event: RowEvent, cause: ValueError): void {
+  #reject(encoder: TableEncoder, event: RowEvent, cause: ValueError, stops: boolean): void {
     const row = `${encoder.table.name} ${excerpt(encoder.primaryKeyOf(event.after ?? event.before ?? []))}`;
-    if (this.#context.settings.onRejectedRow === 'stop')
+    if (stops)
       throw new SourceError('ROW_REJECTED', `the row ${row} cannot be written: ${cause.message}`, { cause });
     this.#parts.writer.deadLetter(row, encoder.deadLetter(event), cause.message);
   }
@@ -234,9 +237,9 @@ export class RowWriter {
       captured.removeMissing(id);
       return;
     }
+    const stops = this.#context.settings.onRejectedRow === 'stop';
     // A row that was rejected before has its dead letter.
-    if (!captured.missing.get(id)?.reason || this.#context.settings.onRejectedRow === 'stop')
-      this.#reject(encoder, event, error);
+    if (!captured.missing.get(id)?.reason || stops) this.#reject(encoder, event, error, stops);
     captured.addMissing(encoder.primaryKeyOf(row), error.message);
   }
 

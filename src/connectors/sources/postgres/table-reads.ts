@@ -16,10 +16,10 @@ import type { CapturedTables } from './captured-tables.ts';
 import { readTypes, readVisibility, type Visibility } from './catalog.ts';
 import { ChunkReader, FIRST_CHUNK_ROWS, relationOf } from './chunk-reader.ts';
 import type { Connection } from './connection.ts';
-import { excludedOf, replicatedColumns } from './encoders.ts';
+import { excludedOf } from './encoders.ts';
 import type { LogicalMessage } from './pgoutput.ts';
 import { ReadWindow } from './read-window.ts';
-import { isUnindexed, type Table } from './row-key.ts';
+import { isUnindexed, replicatedColumns, type Table } from './row-key.ts';
 import { TableEncoder } from './table-encoder.ts';
 import { readDefinition } from './tables.ts';
 

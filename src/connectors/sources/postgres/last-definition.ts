@@ -1,0 +1,80 @@
+/**
+ * The backlog may hold changes of a table that has since been dropped or renamed, or cannot be captured any more.
+ * They are written with the table's last usable definition, which the state keeps. It performs no I/O.
+ */
+
+import type { TableSettings } from '../settings.ts';
+import type { TableState } from '../state.ts';
+import type { Relation } from './pgoutput.ts';
+import { configOf } from './plan.ts';
+import { replicatedColumns, type Table } from './row-key.ts';
+import { keyColumnsOf } from './table-encoder.ts';
+
+/**
+ * Returns a table that can encode changes, but can be neither read nor published. Returns undefined if the config
+ * names other columns now, because nothing can verify them.
+ */
+export function storedTable(entry: TableState, settings: TableSettings): Table | undefined {
+  const { shape, layout, owner, hidden = [] } = entry;
+  if (!shape || !layout || owner?.config !== configOf(settings)) return undefined;
+  const { oid, key, width } = shape;
+  const columns = layout.columns.map(([number, name, type, modifier]) => ({
+    number,
+    name,
+    type,
+    modifier,
+    id: `${oid}.${number}`,
+    version: '',
+    isGenerated: false,
+    isStored: false,
+    isVirtual: false,
+    isNullable: true,
+    isToastable: false,
+    canSelect: false,
+    operators: null,
+  }));
+  const columnsOf = (numbers: readonly number[]): Table['columns'] =>
+    numbers.flatMap((number) => columns.find((each) => each.number === number) ?? []);
+  return {
+    settings,
+    oid,
+    name: layout.name,
+    isPartitioned: !shape.parts[oid],
+    columns,
+    width,
+    captured: columnsOf(shape.columns.map(([number]) => number)),
+    hidden,
+    primaryKey: columnsOf(key.numbers).map(({ name }) => name),
+    keyKind: key.kind as Table['keyKind'],
+    keyConstraint: layout.keyConstraint,
+    untraced: undefined,
+    ancestors: [],
+    children: [],
+    indexes: [],
+    parts: [],
+    usedTypes: {},
+    isOwned: false,
+    operatorSchemas: [],
+    deniedSchemas: [],
+    hasRowSecurity: false,
+    membership: null,
+    publicationVersion: null,
+    isFiltered: false,
+  };
+}
+
+/** Returns why a change with these columns cannot be written with the last definition of its table, if it cannot. */
+export function mismatchOf(table: Table, { oid, columns }: Relation): string | undefined {
+  if (oid !== table.oid) return 'another table had its name';
+  const names = columns.map(({ name }) => name);
+  const lacking = keyColumnsOf(table).find((name) => !names.includes(name));
+  if (lacking !== undefined) return `they lack the key column ${lacking}`;
+  if (table.hidden.length === 0) return undefined;
+  // Columns keep their order, so two that have exchanged their names appear out of order.
+  const positions = replicatedColumns(table)
+    .filter(({ name, id }) => names.includes(name) || table.hidden.some((each) => each.id === id))
+    .map(({ name }) => names.indexOf(name));
+  return positions.every((position, at) => position > (positions[at - 1] ?? -1))
+    ? undefined
+    : 'an excluded column may have another name in them';
+}
