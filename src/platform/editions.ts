@@ -21,7 +21,7 @@ const DEFAULTS = {
   close: { outageMsMax: 7_500 },
   nest: { inbox: true, failFast: true },
   outbox: { requireTransaction: true, requireSource: true },
-  capture: { guard: true, jsonNull: 'allow' },
+  capture: { guard: true, jsonNull: 'allow', truncateWaitMs: 1_000 },
   sinks: { onFailure: 'pause' },
   restore: { uniqueJobIds: true },
   mirror: { standby: true },

@@ -3,12 +3,15 @@
  * a lost slot, a rejected row, a migration and a dropped table. Never regenerate it.
  */
 import { expect, test } from 'vitest';
+import { storedTable } from '../../src/connectors/sources/postgres/last-definition.ts';
 import { plan } from '../../src/connectors/sources/postgres/plan.ts';
 import { tableOf } from '../../src/connectors/sources/postgres/row-key.ts';
 import { settingsOf } from '../../src/connectors/sources/settings.ts';
+import { parseTable } from '../../src/connectors/sources/state.ts';
 import { StateStore } from '../../src/connectors/sources/state-store.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import fixture from './source-state-2.json' with { type: 'json' };
+import truncated from './source-table-layout.json' with { type: 'json' };
 
 const settings = settingsOf(fixture.config);
 
@@ -60,4 +63,16 @@ test('a position keeps what walRetentionMs has stored in it', async () => {
   const retention = { stateTopicId: 'an id', checkpoints: [{ atMs: 1_790_000_000_000, lsn: '0/1A2B3C' }] };
   const position = { ...state.position, retention };
   expect((await opened({ ...fixture.records, state: { ...state, position } })).position).toEqual(position);
+});
+
+test('a table keeps the offsets of a TRUNCATE, and the definition for its backlog', () => {
+  const entry = parseTable(JSON.stringify(truncated), settings.stateTopic);
+  expect(entry).toEqual(truncated);
+  const [table] = settingsOf({ ...fixture.config, tables: [{ table: 't', exclude: ['pin'] }] }).tables;
+  expect(storedTable(entry, table)).toMatchObject({
+    primaryKey: ['id'],
+    isPartitioned: false,
+    captured: [{ name: 'id' }, { name: 'name', type: 1043, modifier: 44 }],
+  });
+  expect(storedTable(entry, { ...table, exclude: ['name'] })).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-/** Finds the keys that a repeated snapshot has not written, while the source goes on writing to their topic. */
+/** Finds the keys that have no record beyond given offsets, while the source goes on writing to their topic. */
 
 import type { Odradek } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -37,6 +37,11 @@ export class KeySweep {
 
   get isOverdue(): boolean {
     return this.#written.size > WRITTEN_KEYS_MAX;
+  }
+
+  /** True if the sweep must be given up. Within one database transaction, the stream cannot wait for it. */
+  get isFull(): boolean {
+    return this.#written.size > 2 * WRITTEN_KEYS_MAX;
   }
 
   onWrite(key: string): void {

@@ -208,6 +208,13 @@ export const sourceKeys = {
     .describe(
       'The timeout of transactions in the cluster; a database transaction that takes over half of it to copy is committed in parts',
     ),
+  truncateWaitMs: z
+    .int()
+    .min(0)
+    .optional()
+    .describe(
+      'The time for which other changes wait for the tombstones of a large `TRUNCATE`, after which the rest follow in the background; 1000 with the edition, and otherwise half of `transactionTimeoutMs`',
+    ),
   sessionTimeoutMs: z
     .int()
     .min(1_000)

@@ -14,6 +14,11 @@ const snapshot = z.object({
   upTo: z.array(z.string()).optional(),
   /** The topic's end offsets at the start. A key without a later record is no longer in the table. */
   staleBelow: z.array(z.number()),
+  /**
+   * True after a large TRUNCATE, which leaves no row to read, but only keys to delete. A release that does not know
+   * the field takes a repeated snapshot, which deletes them too.
+   */
+  isSweepOnly: z.boolean().optional(),
   /** Why the topic does not equal the table until this snapshot is complete. */
   reason: z.string().optional(),
 });

@@ -32,7 +32,8 @@ describe.skipIf(!hasPostgres)('a source as a guest of the database (needs Postgr
       await f.sql(
         `CREATE ROLE ${app}; CREATE ROLE ${cdc} LOGIN; ALTER TABLE t OWNER TO ${app}; GRANT ALL ON SCHEMA public TO ${app}`,
       );
-      f.config = { ...f.config, url: f.url.replace('postgres@', `${cdc}@`), guard: true };
+      f.config = { ...f.config, url: f.url.replace('postgres@', `${cdc}@`), edition: 2027 };
+      await expect(checkSource(f.config)).rejects.toThrow('may not create the guard');
       await followAdvice(f);
       await f.follow();
       await f.stop();

@@ -84,9 +84,13 @@ export class CapturedTable {
     return this.#haltedAtMs === undefined ? 0 : nodeClock.monotonicMs() - this.#haltedAtMs;
   }
 
+  get readsSnapshot(): boolean {
+    return this.snapshot !== undefined && !this.snapshot.isSweepOnly;
+  }
+
   /** True while a snapshot has yet to read its first row, so that it repairs whatever happens now. */
   get awaitsSnapshot(): boolean {
-    return this.snapshot !== undefined && !this.#hasBegun;
+    return this.readsSnapshot && !this.#hasBegun;
   }
 
   follow(facts: Facts, version: string): void {
@@ -153,17 +157,21 @@ export class CapturedTable {
     if (this.entry) this.#store.set({ ...this.entry, snapshot });
   }
 
+  /** Records that the rows of all records before these offsets are gone. A running snapshot deletes them at its end. */
+  sweepBelow(staleBelow: number[]): void {
+    this.advance({ ...(this.snapshot ?? { rows: 0, isSweepOnly: true }), isRepeated: true, staleBelow });
+  }
+
   finish(snapshotEndMicros: number): void {
     const { entry, settings } = this;
     if (!entry) return;
-    this.#store.set({
-      ...entry,
-      snapshot: undefined,
-      snapshotEndMicros,
+    // Only a snapshot that has read the table shows that the backlog has no change from before a migration.
+    const settled = this.readsSnapshot && {
       excluded: settings.exclude,
       hidden: entry.hidden?.filter((each) => staysHidden(each, settings)),
       hasOutdatedKeys: undefined,
-    });
+    };
+    this.#store.set({ ...entry, ...settled, snapshot: undefined, snapshotEndMicros });
     if (this.#facts) {
       this.table = { ...this.#facts.table, hidden: this.entry?.hidden ?? [] };
       this.#facts = { ...this.#facts, table: this.table };
@@ -232,7 +240,7 @@ export class CapturedTable {
     const { problems, entry, name } = this;
     const problem = problems.find(({ effect }) => effect === 'halts') ?? problems.find(makesStale);
     if (problem) return problem;
-    const isWaiting = entry?.snapshot || this.due.size > 0 || !this.table?.membership;
+    const isWaiting = this.readsSnapshot || this.due.size > 0 || !this.table?.membership;
     if (isWaiting && this.#obstacle && nodeClock.monotonicMs() >= this.#obstacle.fromMs)
       return this.#obstacle.staleness;
     if (entry?.snapshot?.reason)

@@ -32,6 +32,7 @@ import type { ReplicationStream } from './replication.ts';
 import { RowWriter } from './row-writer.ts';
 import type { StatusReport } from './status-report.ts';
 import { TableReads } from './table-reads.ts';
+import { Tombstones } from './tombstones.ts';
 
 /** With a backlog, database transactions share one transaction of the cluster for this long. */
 const BATCH_MS = 100;
@@ -76,6 +77,7 @@ export class Pipeline {
   readonly #encoders: Encoders;
   readonly #reads: TableReads;
   readonly #rows: RowWriter;
+  readonly #tombstones: Tombstones;
   readonly #replay: Replay;
   readonly #skipped: SkippedMessages;
   /** The position in the store. */
@@ -115,19 +117,14 @@ export class Pipeline {
     progress.limit();
     this.#encoders = new Encoders(context, database, tables, (xid) => this.#untilVisible(xid));
     this.#reads = new TableReads(context, session.background, tables);
-    const commits = {
-      relieve: () => this.#relieve(),
-      commitIfWhole: async () => (this.#changes === 0 ? this.#commit() : undefined),
-      split: (reason: string) => this.#commit(reason),
-    };
+    const parts = { writer, encoders: this.#encoders, reads: this.#reads };
+    const commits = { relieve: () => this.#relieve(), split: (reason: string) => this.#commit(reason) };
+    this.#tombstones = new Tombstones(context, { ...parts, commits, progress, signal });
     this.#rows = new RowWriter(context, {
+      ...parts,
       database,
-      writer,
-      encoders: this.#encoders,
-      reads: this.#reads,
-      commits,
-      progress,
-      signal,
+      tombstones: this.#tombstones,
+      commitIfWhole: async () => (this.#changes === 0 ? this.#commit() : undefined),
     });
     this.#lsn = lsnOf(store.position.lsn);
     // The session has just committed its position again.
@@ -225,7 +222,8 @@ export class Pipeline {
     if (hasWork) {
       await this.#reads.begin();
       this.#startBackgroundWork();
-      await this.#rows.completeSnapshots();
+      // After a restart, no snapshot may end before the rest of a split transaction.
+      if (!this.#position.partial) await this.#tombstones.completeSnapshots();
     }
     const isTimeDue = isAtServerTime && progress.hasAdvanced;
     if (store.hasChanges || status.isDue || isTimeDue || !this.#writer.isEmpty) await this.#checkAndCommit();
@@ -304,7 +302,7 @@ export class Pipeline {
           ? this.#rows.onChange(change, transaction, described === change.oid ? undefined : described)
           : change.tag === 'message'
             ? this.#onMessage(change, transaction)
-            : this.#rows.onTruncate(change.oids, transaction);
+            : this.#tombstones.onTruncate(change.oids, transaction);
       if (pending) await pending;
     }
     this.#changes++;

@@ -75,9 +75,10 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
   const corruption = problems.find(({ effect }) => effect === 'corrupts');
   const lasting = corruption && { cause: corruption.cause, message: corruption.message };
   const outdated = migration ? { cause: 'migration', message: migration } : (known?.outdated ?? lasting);
-  if (snapshotVersion === 0) return { ...entry, snapshot: undefined, outdated, hasOutdatedKeys: undefined };
-
   const running = known?.snapshot;
+  const sweep = running?.isSweepOnly && known?.topicId === topicId ? running : undefined;
+  if (snapshotVersion === 0) return { ...entry, snapshot: sweep, outdated, hasOutdatedKeys: undefined };
+
   const isFirst = !known || (running && !running.isRepeated && !running.reason);
   const restarted = (isRepeated: boolean): TableState => ({
     ...entry,
@@ -103,7 +104,7 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
   // A topic that keeps truncated rows must not lose them in a repair that nobody asked for.
   if (repairs) return restarted(onTruncate === 'delete' || running?.isRepeated === true);
   // A rewrite moves rows to other pages.
-  if (running && isUnindexed(table) && known.shape && wasRewritten(known.shape, table))
+  if (running && !sweep && isUnindexed(table) && known.shape && wasRewritten(known.shape, table))
     return { ...restarted(running.isRepeated), outdated };
   return { ...entry, outdated };
 }

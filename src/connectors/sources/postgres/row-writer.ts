@@ -1,4 +1,4 @@
-/** Writes the changes, rows and tombstones of the captured tables, and records what it cannot write. */
+/** Writes the changes and rows of the captured tables, and records what it cannot write. */
 
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { ValueError } from '../../../values/errors.ts';
@@ -6,48 +6,32 @@ import { excerpt } from '../../../values/json.ts';
 import { quoted } from '../../postgres/database.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';
-import { KeySweep, type StaleKey } from '../key-sweep.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
-import type { SourceProgress } from '../progress.ts';
-import { hasLostKeys, liveKeys } from '../topic-keys.ts';
 import type { SourceContext, SourceRecord, Writer } from '../writer.ts';
 import { type CapturedTable, idOf } from './captured-table.ts';
 import type { Connection } from './connection.ts';
 import type { Encoders, Route } from './encoders.ts';
 import { KeyConditions, parameters } from './key-conditions.ts';
-import { sweepHeadersOf } from './key-form.ts';
 import type { Begin, RowChange, Tuple } from './pgoutput.ts';
 import { isPartialUpdate, type ReadWindow } from './read-window.ts';
 import type { Table } from './row-key.ts';
 import type { RowEvent, TableEncoder } from './table-encoder.ts';
 import type { TableReads } from './table-reads.ts';
-
-/** What the writer needs from the pipeline, which alone decides when to commit. */
-interface Commits {
-  /** Bounds the memory and the duration of the open transaction. */
-  relieve(): Promise<void>;
-  /** Commits, unless that would expose a part of a database transaction. */
-  commitIfWhole(): Promise<void>;
-  split(reason: string): Promise<void>;
-}
+import type { Tombstones } from './tombstones.ts';
 
 export interface Parts {
   readonly database: Connection;
   readonly writer: Writer;
   readonly encoders: Encoders;
   readonly reads: TableReads;
-  readonly commits: Commits;
-  readonly progress: SourceProgress;
-  readonly signal: AbortSignal;
+  readonly tombstones: Tombstones;
+  /** Commits, unless that would expose a part of a database transaction. */
+  commitIfWhole(): Promise<void>;
 }
 
 export class RowWriter {
   readonly #context: SourceContext;
   readonly #parts: Parts;
-  /** One at a time, because each holds the keys of a partition. */
-  #sweep:
-    | { readonly captured: CapturedTable; readonly generation: number; readonly keys: KeySweep }
-    | undefined;
 
   constructor(context: SourceContext, parts: Parts) {
     this.#context = context;
@@ -136,7 +120,7 @@ export class RowWriter {
   }
 
   async #onUnwritten(stale: Route, change: RowChange, transaction: Begin, first: ValueError): Promise<void> {
-    const { encoders, commits } = this.#parts;
+    const { encoders } = this.#parts;
     let [route, error]: [Route, ValueError | undefined] = [stale, first];
     if (stale.encoder.composites.size > 0 && !(change.after && stale.encoder.lacksValues(change.after))) {
       encoders.forget(change.oid);
@@ -160,7 +144,7 @@ export class RowWriter {
       const reason = `a new snapshot replaces this change: ${error.message}`;
       return this.#parts.writer.deadLetter(captured.name, encoder.deadLetter(change), reason);
     }
-    if (!isReread && stops) await commits.commitIfWhole();
+    if (!isReread && stops) await this.#parts.commitIfWhole();
     // A halted table may never be read again.
     if (!isReread || captured.isHalted) this.#reject(encoder, change, error, stops);
     if (lacksKey) captured.outdate('replica-identity', `a change lacked its key: ${error.message}`);
@@ -173,13 +157,12 @@ export class RowWriter {
 
   /** Writes all of the records, or none and returns the reason. */
   #write(captured: CapturedTable, encode: () => SourceRecord[]): ValueError | undefined {
-    const { writer } = this.#parts;
+    const { writer, tombstones } = this.#parts;
     try {
       const records = encode();
       for (const record of records) writer.check(record);
       for (const record of records) writer.write(record);
-      if (this.#sweep?.captured === captured)
-        for (const { key } of records) this.#sweep.keys.onWrite(String(key));
+      tombstones.onWrite(captured, records);
       return undefined;
     } catch (error) {
       if (error instanceof ValueError) return error;
@@ -241,81 +224,5 @@ export class RowWriter {
     // A row that was rejected before has its dead letter.
     if (!captured.missing.get(id)?.reason || stops) this.#reject(encoder, event, error, stops);
     captured.addMissing(encoder.primaryKeyOf(row), error.message);
-  }
-
-  /** Repeating this after a crash writes only the missing tombstones. */
-  async onTruncate(oids: readonly number[], { xid }: Begin): Promise<void> {
-    const { client, logger } = this.#context;
-    const { encoders, reads, writer, commits } = this.#parts;
-    const cleared: Route[] = [];
-    for (const oid of oids) {
-      const route = await encoders.load(oid, xid);
-      if (!route) continue;
-      const { captured } = route;
-      logger.warn(
-        { table: captured.name, onTruncate: captured.settings.onTruncate },
-        'A table was truncated',
-      );
-      reads.windowOf(captured)?.discard();
-      if (captured.settings.onTruncate === 'delete') cleared.push(route);
-    }
-    if (cleared.some(({ captured }) => writer.hasWritten(captured.settings.topic)))
-      await commits.split('TRUNCATE');
-    for (const { captured } of cleared) {
-      await this.#warnOfLostKeys(captured);
-      for await (const key of liveKeys(client, captured.settings.topic, undefined, () => commits.relieve()))
-        await this.#delete(captured, [key]);
-      captured.clearMissing();
-    }
-  }
-
-  /** Completes the snapshots that have written their last row. The caller must have committed. */
-  async completeSnapshots(): Promise<void> {
-    const { client, logger } = this.#context;
-    const { completed } = this.#parts.reads;
-    if (this.#sweep && this.#sweep.generation !== this.#sweep.captured.generation) {
-      this.#sweep.keys.cancel();
-      this.#sweep = undefined;
-    }
-    for (const captured of completed) {
-      const { snapshot, generation, settings } = captured;
-      if (snapshot?.isRepeated && snapshot.staleBelow.some((offset) => offset > 0)) {
-        if (this.#sweep && !completed.includes(this.#sweep.captured)) this.#sweep.keys.cancel();
-        else if (this.#sweep && this.#sweep.captured !== captured) continue;
-        if (this.#sweep?.captured !== captured) {
-          await this.#warnOfLostKeys(captured);
-          const keys = new KeySweep(client, settings.topic, snapshot.staleBelow, this.#parts.signal);
-          this.#sweep = { captured, generation, keys };
-        }
-        const { keys } = this.#sweep;
-        do await this.#delete(captured, await keys.take());
-        while (keys.isOverdue && !keys.isDone);
-        if (!keys.isDone) continue;
-        this.#sweep = undefined;
-      }
-      captured.finish(this.#parts.progress.micros);
-      logger.info({ table: captured.name, rows: snapshot?.rows }, 'Snapshot complete');
-    }
-  }
-
-  async #delete(
-    { table, entry, settings: { topic } }: CapturedTable,
-    keys: readonly StaleKey[],
-  ): Promise<void> {
-    const { writer, commits } = this.#parts;
-    if (!table) return;
-    const headers = sweepHeadersOf(table, entry?.hasOutdatedKeys === true);
-    for (const { partition, key } of keys) {
-      writer.write({ topic, partition, key, value: null, headers });
-      if (writer.isFull) await commits.relieve();
-    }
-  }
-
-  async #warnOfLostKeys({ name, settings: { topic } }: CapturedTable): Promise<void> {
-    if (await hasLostKeys(this.#context.client, topic))
-      this.#context.logger.warn(
-        { table: name, topic },
-        'The topic no longer has its oldest records, so their keys get no tombstones, and copies of the table may keep deleted rows. Set cleanup.policy=compact on the topic, change snapshotVersion, and rebuild the copies',
-      );
   }
 }

@@ -84,7 +84,7 @@ export class TableReads {
     const known = this.#jobs.get(captured);
     if (known?.generation === captured.generation) return known;
     const { snapshot, name, awaitsSnapshot } = captured;
-    if (snapshot)
+    if (snapshot && captured.readsSnapshot)
       this.#context.logger.info(
         { table: name, rows: snapshot.rows, reason: snapshot.reason },
         awaitsSnapshot ? 'Starting a snapshot' : 'Resuming a snapshot',
@@ -108,19 +108,23 @@ export class TableReads {
   /** Returns the tables that have rows to read, and whose changes are published. */
   #active(): [CapturedTable, Job][] {
     return this.#tables.all
-      .filter((each) => (each.snapshot || each.due.size > 0) && !each.isHalted && each.table?.membership)
+      .filter((each) => (each.readsSnapshot || each.due.size > 0) && !each.isHalted && each.table?.membership)
       .map((each) => [each, this.#jobOf(each)]);
   }
 
+  /** Their tombstones need no table, which may have been dropped since. */
+  #truncated(): CapturedTable[] {
+    return this.#tables.all.filter(({ snapshot, table }) => snapshot?.isSweepOnly && table);
+  }
+
   get hasWork(): boolean {
-    return this.#active().length > 0;
+    return this.#active().length > 0 || this.#truncated().length > 0;
   }
 
   /** Returns the tables whose snapshot has written its last row. */
   get completed(): CapturedTable[] {
-    return this.#active().flatMap(([captured, { stage }]) =>
-      captured.snapshot && stage === 'read' ? [captured] : [],
-    );
+    const read = this.#active().filter(([{ readsSnapshot }, { stage }]) => readsSnapshot && stage === 'read');
+    return [...read.map(([captured]) => captured), ...this.#truncated()];
   }
 
   /** The window of a table, if one is open. */
@@ -188,7 +192,7 @@ export class TableReads {
     const mayReread = ([captured, job]: [CapturedTable, Job]): boolean =>
       captured.due.size > 0 && nowMs >= job.rereadAtMs;
     const hasChunks = ([captured, job]: [CapturedTable, Job]): boolean =>
-      job.stage === 'reading' && !!captured.snapshot;
+      job.stage === 'reading' && captured.readsSnapshot;
     const [first] = ready
       .filter((each) => mayReread(each) || hasChunks(each))
       .sort(([, a], [, b]) => a.turn - b.turn);
