@@ -54,6 +54,10 @@ const HEADER_FRAMING_BYTES = 6;
 /** An upper bound for the header with the commit time. */
 const STAMP_BYTES = 44;
 const UNACKNOWLEDGED_BYTES_MAX = 2 * 2 ** 20;
+/** A request has one batch per partition, so with the default of 64 KiB, a flush of one table takes seven round trips. */
+const TABLE_BATCH_BYTES = 256 * 2 ** 10;
+/** A leader reads a whole batch to move one delayed job, so those must not fill the larger batches. */
+const DELAYED_BYTES_MAX = 64 * 2 ** 10;
 const UNACKNOWLEDGED_JOBS_MAX = 1_000;
 const SLOW_FLUSH_MS = 3_000;
 /** A timeout loses nothing, because the next instance completes or aborts the transaction. */
@@ -91,10 +95,12 @@ export class Writer {
   readonly #topicIds = new Map<string, string>();
   /** Whether the source may write each progress topic. */
   readonly #progressTopics = new Map<string, Promise<boolean>>();
+  readonly #writesTables: boolean;
   #stamping: Stamping | undefined;
   #hasFenced = false;
   #jobs: Promise<unknown>[] = [];
   #jobBytes = 0;
+  #delayedBytes = 0;
   #pendingJobs = 0;
   #firstWriteMs = 0;
   #failure: Error | undefined;
@@ -104,14 +110,16 @@ export class Writer {
   /** The offset of the last record that was written to the state topic. */
   stateOffset = -1;
 
-  constructor(context: SourceContext, transactionalId: string = `${context.settings.name}.source`) {
+  constructor(context: SourceContext, role: 'source' | 'outbox' = 'source') {
     const { client, settings } = context;
     const { transactionTimeoutMs, outbox } = settings;
     this.#context = context;
+    this.#writesTables = role === 'source' && settings.tables.length > 0;
     this.#producer = client.producer({
-      transactionalId,
+      transactionalId: `${settings.name}.${role}`,
       transactionTimeoutMs,
       value: pooledText,
+      ...(this.#writesTables && { batchBytes: TABLE_BATCH_BYTES }),
     });
     this.#queues = new Map(outbox?.queues?.map((queue) => [queue, new OutboxQueue(client, queue)]));
   }
@@ -129,7 +137,8 @@ export class Writer {
   get isFull(): boolean {
     return (
       this.#producer.bufferedBytes + this.#jobBytes > UNACKNOWLEDGED_BYTES_MAX ||
-      this.#jobs.length > UNACKNOWLEDGED_JOBS_MAX
+      this.#jobs.length > UNACKNOWLEDGED_JOBS_MAX ||
+      (this.#writesTables && this.#delayedBytes > DELAYED_BYTES_MAX)
     );
   }
 
@@ -331,6 +340,8 @@ export class Writer {
     if (this.#failure) throw this.#failure;
     this.#count(name);
     this.#jobBytes += sizeBytes;
+    if ('options' in message && (message.options.delayMs || message.options.at))
+      this.#delayedBytes += sizeBytes;
     this.#pendingJobs++;
     const added = addIn(this.#producer).finally(() => this.#pendingJobs--);
     this.#jobs.push(added.catch((error: Error) => this.#deliveryTo(name).failed(0, error)));
@@ -371,6 +382,7 @@ export class Writer {
       if (this.#topicIds.size > 0) await Promise.race([flushed, this.verifyTopics()]);
     }
     this.#jobBytes = 0;
+    this.#delayedBytes = 0;
     if (this.#failure) throw this.#failure;
   }
 

@@ -1,6 +1,7 @@
 /** Writes the changes and rows of the captured tables, and records what it cannot write. */
 
 import { nodeClock } from '../../../platform/time/clock.ts';
+import { nodeTimers } from '../../../platform/time/timers.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { excerpt } from '../../../values/json.ts';
 import { quoted } from '../../postgres/database.ts';
@@ -18,6 +19,9 @@ import type { Table } from './row-key.ts';
 import type { RowEvent, TableEncoder } from './table-encoder.ts';
 import type { TableReads } from './table-reads.ts';
 import type { Tombstones } from './tombstones.ts';
+
+/** The producer sends only while the writer yields. The cluster then stores a chunk's rows while the next are encoded. */
+const ROWS_PER_TURN = 500;
 
 export interface Parts {
   readonly database: Connection;
@@ -186,6 +190,7 @@ export class RowWriter {
     const { table } = encoder;
     // A consumer that reacts to updates must not take a row that stands for one as part of a snapshot.
     const op = requested && table.keyKind !== 'row' && table.settings.key === undefined ? 'u' : 'r';
+    let written = 0;
     for (const [id, after] of read.rows) {
       this.#writeRow(
         captured,
@@ -196,6 +201,8 @@ export class RowWriter {
         watermark,
       );
       if (this.#parts.writer.isFull) await this.#parts.writer.flush();
+      else if (++written % ROWS_PER_TURN === 0)
+        await new Promise<void>((resolve) => nodeTimers.soon(resolve));
     }
     if (requested)
       meter.counter(SOURCE_METRICS.rereadRows, settings.name, table.settings.topic).add(read.rows.size);

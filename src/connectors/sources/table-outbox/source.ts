@@ -33,7 +33,7 @@ const LAST_STATUS_TIMEOUT_MS = 1_000;
 
 type Backlog = Awaited<ReturnType<OutboxRows['backlog']>>;
 
-const writerOf = (context: SourceContext): Writer => new Writer(context, `${context.settings.name}.outbox`);
+const writerOf = (context: SourceContext): Writer => new Writer(context, 'outbox');
 
 /** A slot from before the move to a table may still receive messages. It is read until `--remove` drops it. */
 async function needsStream(database: Connection, settings: Settings): Promise<boolean> {
