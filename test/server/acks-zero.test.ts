@@ -31,7 +31,7 @@ async function expectStored(cluster: TestCluster, values: readonly string[]) {
   await consumer.seekToBeginning();
   const stored: unknown[] = [];
   const read = async () => stored.push(...(await consumer.poll(100)).map(({ value }) => value));
-  await expect.poll(read, { interval: 1 }).toBe(values.length);
+  await expect.poll(read, { timeout: 15_000, interval: 1 }).toBe(values.length);
   expect(stored).toEqual(values);
 }
 
@@ -42,7 +42,16 @@ function sendRaw(cluster: TestCluster, values: readonly string[]): Promise<void>
   return peer.closed;
 }
 
-test.skipIf(!hasKcat).each(SIZES)('kcat sends %i requests (needs kcat)', async (count) => {
+test('a client sends more requests than the receive buffer holds', async () => {
+  const cluster = await start();
+  await sendRaw(cluster, valuesOf(2000));
+  await expectStored(cluster, valuesOf(2000));
+});
+
+// kcat sometimes exits with an unread Metadata response. Its kernel then resets the connection and discards what it has
+// not sent, so the requests must fit in the node's receive buffer, which holds about 1,000 of them.
+test.skipIf(!hasKcat)('kcat sends 200 requests (needs kcat)', async () => {
+  const count = 200;
   const cluster = await start();
   const settings = ['acks=0', 'linger.ms=0', 'batch.num.messages=1'].flatMap((each) => ['-X', each]);
   const args = ['-b', cluster.node(1).kafkaAddress, '-P', '-t', 't', '-p', '0', ...settings];
