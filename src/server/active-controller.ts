@@ -87,6 +87,7 @@ export class ActiveController {
       config: {
         nodeId: options.config.nodeId,
         deleteDelayMsMax: erasureOf(options.config)?.upperLayerMs,
+        offsetTombstoneMsMax: erasureOf(options.config)?.holdMs,
         slowSyncMsMin: limits.slowSyncMsMin,
         brokerSessionTimeoutMs: limits.brokerSessionTimeoutMs,
         defaultPartitions: topicDefaults.partitions,

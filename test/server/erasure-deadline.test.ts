@@ -186,6 +186,16 @@ test('a deleted topic leaves the trash, the metadata log and its snapshots', asy
   expect(await t.world.settle(t.admin.listTopics())).toEqual([]);
 });
 
+test('the name of a deleted group leaves the tombstones of __consumer_offsets', async () => {
+  const t = await started({}, {}, 1);
+  await t.world.settle(t.admin.alterOffsets('group-of-ada', [{ ...AT, offset: 0 }]));
+  await t.world.settle(t.admin.deleteGroups(['group-of-ada']));
+  await t.pass(DEADLINE_MS / 20);
+  expect(t.cluster.nodes[0]?.node?.store.image.offsetTombstones.size).toBe(1);
+  await t.pass(SHARE_MS);
+  expect(t.filesWith('group-of-ada')).toEqual([]);
+});
+
 test('the metadata log from before a quorum recovery is deleted', async () => {
   const t = await started({}, {}, 1);
   const node = t.cluster.nodes[0]?.node;

@@ -16,3 +16,13 @@ test('the records have a fixed encoding, and are part of a snapshot', () => {
   const image = MetadataImage.EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(STORED, 'hex'))), 1);
   expect([...offsetTombstones.recordsOf(image)]).toEqual(RECORDS);
 });
+
+test('a stored period determines which tombstones the next one removes', () => {
+  // The group `g` belongs to partition 3.
+  const period = { type: 'OffsetTombstonePeriod', startedAtMs: 9, logEndOffsets: [0, 0, 0, 7] } as const;
+  const stored = Uint8Array.from(Buffer.from('9192ccf992099400000007', 'hex'));
+  const image = MetadataImage.EMPTY.apply([...decodeRecords(stored), ...RECORDS], 1);
+  expect([...offsetTombstones.recordsOf(image)]).toEqual([period, ...RECORDS]);
+  const next = { ...period, logEndOffsets: [0, 0, 0, 8] };
+  expect([...offsetTombstones.recordsOf(image.apply([next], 2))]).toEqual([next, RECORDS[1]]);
+});

@@ -169,4 +169,14 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
       title: 'an assignment is not applied to the next generation',
     },
   },
+  {
+    name: 'erasure: a tombstone keeps the name of its group',
+    row: 'the erasure deadline applies to __consumer_offsets',
+    file: 'src/cluster/controller/controller.ts',
+    replace: 'if (term.speculative.offsetTombstones.size > 0) this.#reviewOffsetTombstones();',
+    by: '',
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: { file: 'test/server/erasure-deadline.test.ts', title: 'the name of a deleted group leaves' },
+  },
 ];

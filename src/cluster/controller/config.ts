@@ -12,6 +12,8 @@ export interface ControllerConfig {
   readonly brokerSessionTimeoutMs: number;
   /** The longest time for which the erasure deadline lets a standby keep the copy of a deleted topic. */
   readonly deleteDelayMsMax?: number | undefined;
+  /** The longest time for which the erasure deadline lets `__consumer_offsets` keep a tombstone. */
+  readonly offsetTombstoneMsMax?: number | undefined;
   /** A disk whose syncs take less than this is never considered slow. */
   readonly slowSyncMsMin: number;
   /** The interval at which the controller checks for expired broker sessions. */

@@ -33,6 +33,7 @@ import {
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
+import { expireOffsetTombstones } from './offset-tombstones.ts';
 import { PendingReplies, UnknownOutcomeError } from './pending-replies.ts';
 import type { Entropy } from './topics.ts';
 import { raiseMinIsr, topicsWithoutMinIsr } from './unset-min-isr.ts';
@@ -257,6 +258,7 @@ export class Controller {
     this.#act(({ speculative }) => core.tick(speculative, nowMs));
     if (nowMs >= this.#nextMinIsrReviewMs) this.#reviewMinIsr(nowMs);
     if (nowMs >= this.#nextConsoleSessionsReviewMs) this.#reviewConsoleSessions(nowMs);
+    if (term.speculative.offsetTombstones.size > 0) this.#reviewOffsetTombstones();
     if (!this.#leadership.isCurrent(term)) return;
     const reason = core.reasonToResign(term.applied);
     if (reason !== undefined) this.#options.resign?.(reason);
@@ -269,6 +271,13 @@ export class Controller {
     const { clock, isSessionRevoked } = this.#options;
     this.#nextConsoleSessionsReviewMs = nowMs + CONSOLE_SESSIONS_REVIEW_MS;
     this.#act(({ speculative }) => removeEndedSessions(speculative, clock.wallMs(), isSessionRevoked));
+  }
+
+  #reviewOffsetTombstones(): void {
+    const { offsetTombstoneMsMax } = this.#config;
+    if (offsetTombstoneMsMax === undefined) return;
+    const wallMs = this.#options.clock.wallMs();
+    this.#act(({ speculative }) => expireOffsetTombstones(speculative, wallMs, offsetTombstoneMsMax));
   }
 
   #reviewMinIsr(nowMs: number): void {

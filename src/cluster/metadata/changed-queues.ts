@@ -22,6 +22,7 @@ const UNRELATED: ReadonlySet<Field> = new Set([
   'groupShares',
   'offsetsLogEnds',
   'offsetTombstones',
+  'offsetTombstonePeriod',
   'sharePartitionCount',
   'shareRangeCount',
   'nextProducerId',

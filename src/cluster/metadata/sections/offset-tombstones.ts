@@ -30,6 +30,12 @@ const records = {
       logOffset: int64(),
     }),
   },
+  /** Starts a period at these ends of the partitions, and removes the tombstones from before the previous period. */
+  OffsetTombstonePeriod: {
+    id: 249,
+    since: FEATURE_LEVEL.offsetTombstones,
+    fields: struct({ startedAtMs: int64(), logEndOffsets: array(int64()) }),
+  },
 };
 
 export type TombstoneRun = FieldsOf<typeof records, 'OffsetTombstones'>;
@@ -38,7 +44,10 @@ type Deletion = Omit<TombstoneRun, 'logOffset'>;
 /** The tombstones in log order, by partition of `__consumer_offsets`. */
 type Tombstones = PersistentMap<number, { readonly runs: readonly TombstoneRun[]; readonly bytes: number }>;
 
-const empty = { offsetTombstones: persistentMap() as Tombstones };
+const empty = {
+  offsetTombstones: persistentMap() as Tombstones,
+  offsetTombstonePeriod: null as FieldsOf<typeof records, 'OffsetTombstonePeriod'> | null,
+};
 const otherState = { ...featureLevel.empty, ...topics.empty, ...groups.empty };
 type State = typeof empty & typeof otherState;
 
@@ -56,13 +65,18 @@ export const offsetTombstones = section({
     OffsetTombstones: ({ offsetTombstones }, { type, ...run }, entry) => ({
       offsetTombstones: withRun(offsetTombstones, run, entry),
     }),
+    OffsetTombstonePeriod: ({ offsetTombstones, offsetTombstonePeriod: previous }, { type, ...period }) => ({
+      offsetTombstones: withoutRunsBefore(offsetTombstones, previous?.logEndOffsets ?? []),
+      offsetTombstonePeriod: period,
+    }),
     RemoveGroup: (state, { groupId }, entry) => append(state, ofGroup(state, groupId), entry),
     RemoveGroupOffsets: (state, { groupId, topicId, partition }, entry) =>
       append(state, ofOffsets(state, groupId, topicId, partition), entry),
     RemoveTopic: (state, { topicId }, entry) => append(state, ofTopic(state, topicId), entry),
   },
 
-  *recordsOf({ offsetTombstones }) {
+  *recordsOf({ offsetTombstones, offsetTombstonePeriod }) {
+    if (offsetTombstonePeriod) yield { type: 'OffsetTombstonePeriod', ...offsetTombstonePeriod };
     for (const [, { runs }] of inOrder(offsetTombstones))
       for (const run of runs) yield { type: 'OffsetTombstones', ...run };
   },
@@ -126,6 +140,16 @@ function withRun(tombstones: Tombstones, run: TombstoneRun, entry: Entry): Tombs
   bytes += bytesOf(added);
   while (bytes > RETAINED_BYTES_MAX) bytes -= bytesOf(runs.shift() as TombstoneRun);
   return tombstones.set(partition, { runs, bytes });
+}
+
+function withoutRunsBefore(tombstones: Tombstones, logOffsets: readonly number[]): Tombstones {
+  let kept = tombstones;
+  for (const [partition, before] of tombstones) {
+    const runs = before.runs.filter((run) => endOfRun(run) > (logOffsets[partition] ?? 0));
+    const bytes = runs.reduce((sum, run) => sum + bytesOf(run), 0);
+    kept = runs.length > 0 ? kept.set(partition, { runs, bytes }) : kept.delete(partition);
+  }
+  return kept;
 }
 
 const continues = (last: TombstoneRun, next: TombstoneRun): boolean =>
