@@ -129,16 +129,15 @@ export function replaceConfigs(
   config: ControllerConfig,
 ): Decision<AlterConfigsResponse> {
   const changesOf = (topic: TopicImage, configs: readonly NewConfig[]) => {
-    const isOmitted = (name: string) => !configs.some((each) => each.name === name);
     // The client sees an implied config as a default, so its request does not mean to remove that protection.
-    const removed = [...topic.configs.keys()].filter(
-      (name) => isOmitted(name) && (name === MIN_INSYNC_REPLICAS || isOverride(topic, name)),
-    );
+    const isReset = (name: string) =>
+      !configs.some((each) => each.name === name) && !topic.impliedConfigs?.includes(name);
+    const removed = [...topic.configs.keys()].filter(isReset);
     const changes = [
       ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),
       ...configs.map((each) => ({ ...each, configOperation: OPERATION.set })),
     ];
-    return withDefaults(topic, changes, isOmitted, config);
+    return withDefaults(topic, changes, isReset, config);
   };
   return alterTopics(image, config, request, changesOf, replaceBroker, (draft, groupId, configs) =>
     replaceGroup(draft, groupId, configs, config),

@@ -224,3 +224,14 @@ describe('a config that the cluster chose', () => {
     }
   });
 });
+
+test('AlterConfigs keeps the implied min.insync.replicas of a restored topic under a lower default', async () => {
+  const { h, setDefault, replace, configOf } = await cluster();
+  const { topicId } = await h.createTopic('t', { configs: [{ name: MIN_ISR, value: '2' }] });
+  h.inject({ type: 'ImpliedConfig', topicId, name: MIN_ISR });
+  await setDefault(MIN_ISR, '1');
+  expect(await replace('t', { 'retention.ms': '5' })).toBeNull();
+  expect(configOf('t')?.minInsyncReplicas).toBe(2);
+  await h.alterConfig('t', MIN_ISR, null);
+  expect(configOf('t')?.minInsyncReplicas).toBe(1);
+});
