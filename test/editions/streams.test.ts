@@ -51,6 +51,13 @@ test("an output's own retention is respected", async () => {
   expect([await t.deploy(counting, {}, 2027), await t.policy()]).toEqual([[], 'delete']);
 });
 
+test('an output keeps the implied cleanup.policy that protects it from compaction', async () => {
+  const t = await deployments({ in: 2, out: 1 });
+  await t.run(t.admin.createTopic({ name: 'later', partitions: 1, configs: { 'delay.targets': 'out' } }));
+  await t.run(t.admin.alterConfigs({ broker: 'all' }, { 'log.cleanup.policy': 'compact' }));
+  expect([await t.deploy(counting, {}, 2027), await t.policy()]).toEqual([[], 'delete']);
+});
+
 test('an application with state is warned without the edition, and migrates with it', async () => {
   const t = await deployments({ in: 2, out: 1 });
   expect(await t.deploy(totalBelow(1000))).toEqual([expect.stringMatching(/^Retention.*edition 2027/)]);

@@ -59,7 +59,7 @@ test('a queue adopts the topics that early readers have created, and the readers
     const layoutOf = async (topic: string) => [
       (await admin.describeTopics([topic]))[0]?.partitions.length,
       (await admin.describeConfigs({ topic }))
-        .filter(({ source }) => source === 'topic')
+        .filter(({ source }) => source !== 'default')
         .map((config) => `${config.name}=${config.value?.replaceAll(name, 'NAME')}`),
     ];
     return Promise.all(topicsOf(name).map(layoutOf));

@@ -28,7 +28,10 @@ export async function checkRetention(context: Context, topic: string): Promise<v
   const [policy, retention] = ['cleanup.policy', 'retention.ms'].map((wanted) =>
     configs.find(({ name }) => name === wanted),
   );
-  const isChosen = policy?.source === 'topic' || retention?.source === 'topic';
+  // A `static-broker` value protects the topic from compaction, or comes from its backup.
+  const isChosen = [policy, retention].some(
+    (each) => each?.source === 'topic' || each?.source === 'static-broker',
+  );
   if (isChosen || !policy?.value?.includes('delete') || retention?.value === '-1') return;
   if (!settings.edition)
     return warnOfDefault(

@@ -301,3 +301,25 @@ describe('descriptions', () => {
     expect(unknown?.errorCode).toBe(ERROR_CODE.INVALID_REQUEST);
   });
 });
+
+it.each([
+  ['websocket', 23, 1],
+  ['websocket', 24, 4],
+  ['kafka', 0, 4],
+] as const)(
+  'describes an implied config to a %s client of version %i with source %i',
+  async (encoding, catalogueVersion, configSource) => {
+    const config = { topicId: TOPIC, name: 'cleanup.policy' };
+    world.image = world.image.apply(
+      [
+        { type: 'Config', ...config, value: 'delete' },
+        { type: 'ImpliedConfig', ...config },
+      ],
+      2,
+    );
+    const resources = [{ resourceType: 2, resourceName: 't', configurationKeys: [config.name] }];
+    const request = { resources, includeSynonyms: false, includeDocumentation: false };
+    const from = { ...CLIENT, caller: { ...CLIENT.caller, encoding, catalogueVersion } };
+    expect((await ask(DescribeConfigs, request, from)).results[0]?.configs).toMatchObject([{ configSource }]);
+  },
+);

@@ -7,9 +7,10 @@ import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../cluster/metadata/persistent-map.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { describedConfigsOf } from '../../../cluster/metadata/sections/topics.ts';
-import { CONFIG_SOURCE } from '../../../cluster/metadata/topic-config.ts';
+import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../../cluster/metadata/topic-config.ts';
 import { addressText } from '../../../platform/text/address.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   DescribeConfigs,
   type DescribeConfigsRequest,
@@ -85,7 +86,7 @@ function describe(
       if (!topic)
         return respond('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
       return respond('NONE', null, [
-        ...withErasure(topicEntries(topic, context.image().topicDefaults), topic, context),
+        ...withErasure(topicEntries(topic, context.image().topicDefaults, from), topic, context),
         ...deletionEntries(context, from),
       ]);
     }
@@ -121,8 +122,18 @@ function describe(
   }
 }
 
-function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults']): Entry[] {
-  return describedConfigsOf(topic, defaults).map(({ definition, value, source }) => {
+function topicEntries(
+  topic: TopicImage,
+  defaults: MetadataImage['topicDefaults'],
+  { caller }: RequestContext,
+): Entry[] {
+  // An older streams application would compact an output whose protective cleanup.policy is described as a default.
+  const isOlderClient =
+    caller.encoding === 'websocket' && (caller.catalogueVersion ?? 0) < FEATURE_LEVEL.impliedConfigs;
+  const configs = isOlderClient
+    ? effectiveTopicConfigs(topic.configs, defaults)
+    : describedConfigsOf(topic, defaults);
+  return configs.map(({ definition, value, source }) => {
     const { name, default: fallback, brokerConfig = name } = definition;
     const common = defaults.get(name);
     return {
