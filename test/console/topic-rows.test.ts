@@ -5,6 +5,7 @@ import {
   filterTopics,
   meaningOf,
   nameProblem,
+  storedConfigsText,
   topicRows,
 } from '../../src/console/topics/topic-rows.ts';
 
@@ -85,4 +86,13 @@ test('large values are formatted with units', () => {
   expect(said('segment.bytes', '1073741824')).toBe('1.1 GB');
   for (const value of ['-1', '500', '9223372036854775807', 'sync'])
     expect(said('retention.ms', value), value).toBeUndefined();
+});
+
+test('a new topic like a restored one gets its implied configs too', () => {
+  const text = storedConfigsText([
+    { name: 'cleanup.policy', value: 'compact', source: 'static-broker' },
+    { name: 'segment.ms', value: '5', source: 'topic' },
+    { name: 'flush', value: 'sync', source: 'default' },
+  ]);
+  expect(text).toBe('cleanup.policy=compact\nsegment.ms=5');
 });

@@ -19,6 +19,8 @@ const SOURCES: Readonly<Record<ConfigDescription['source'], string>> = {
   unknown: 'unknown',
 };
 
+const TOPIC_SOURCES = { ...SOURCES, 'static-broker': 'chosen by the cluster' };
+
 export const ConfigsTab = ({ topic, may }: TabProps) => (
   <ConfigList resource={{ topic: topic.name }} mayAlter={may('alterConfigs')} />
 );
@@ -47,6 +49,7 @@ export function ConfigList({ resource, mayAlter }: ListProps) {
   const [words, setWords] = useState('');
   const [edited, edit] = useState<string | undefined>(undefined);
   const { error } = configs;
+  const sources = 'topic' in resource ? TOPIC_SOURCES : SOURCES;
   const all = configs.value.value ?? [];
   const shown = all
     .filter(({ name }) => name.toLowerCase().includes(words.toLowerCase().trim()))
@@ -84,7 +87,7 @@ export function ConfigList({ resource, mayAlter }: ListProps) {
             ) : (
               <div class="value">
                 <code>{config.isSensitive ? 'hidden' : config.value || '–'}</code>
-                <small>{[meaningOf(config), SOURCES[config.source]].filter(Boolean).join(', ')}</small>
+                <small>{[meaningOf(config), sources[config.source]].filter(Boolean).join(', ')}</small>
                 {!config.readOnly && mayAlter && (
                   <button
                     type="button"
@@ -116,6 +119,7 @@ function Editor({ config, isBroker, save, cancel }: EditorProps) {
   const [value, setValue] = useState(config.value ?? '');
   const [error, setError] = useState<unknown>(undefined);
   const [isForAll, setForAll] = useState(isBroker && config.source === 'dynamic-default');
+  const isStored = isSet(config) || (!isBroker && config.source === 'static-broker');
   const attempt = (wanted: string | null) => void save(wanted, isForAll).catch(setError);
   return (
     <form
@@ -145,7 +149,7 @@ function Editor({ config, isBroker, save, cancel }: EditorProps) {
       <button type="submit" class="main">
         Save
       </button>
-      {isSet(config) && isForAll === (config.source === 'dynamic-default') && (
+      {isStored && isForAll === (config.source === 'dynamic-default') && (
         <button type="button" onClick={() => attempt(null)}>
           Default
         </button>

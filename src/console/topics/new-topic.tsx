@@ -4,7 +4,7 @@ import { go } from '../navigation.ts';
 import { admin } from '../session.ts';
 import { Dialog, Field, Form, NumberInput } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
-import { configsOf, nameProblem } from './topic-rows.ts';
+import { configsOf, nameProblem, storedConfigsText } from './topic-rows.ts';
 
 interface Props {
   readonly close: () => void;
@@ -21,7 +21,11 @@ export function NewTopic({ close, like }: Props) {
   const [configs, setConfigs] = useState('');
   useEffect(() => {
     // If the user may not describe the configs, leave the field empty.
-    if (like !== undefined) void ownConfigs(like).then(setConfigs, () => {});
+    if (like !== undefined)
+      void admin()
+        .describeConfigs({ topic: like })
+        .then(storedConfigsText)
+        .then(setConfigs, () => {});
   }, [like]);
   const problem = nameProblem(name);
   const create = async () => {
@@ -62,12 +66,4 @@ export function NewTopic({ close, like }: Props) {
       </Form>
     </Dialog>
   );
-}
-
-async function ownConfigs(topic: string): Promise<string> {
-  const configs = await admin().describeConfigs({ topic });
-  return configs
-    .filter(({ source }) => source === 'topic')
-    .map(({ name, value }) => `${name}=${value}`)
-    .join('\n');
 }

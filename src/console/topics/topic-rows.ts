@@ -1,6 +1,6 @@
 import { tierTotals } from '../../client/admin/health/partition-health.ts';
 import type { MirrorStatus } from '../../client/admin/operation-types.ts';
-import type { TopicDescription } from '../../client/index.ts';
+import type { ConfigDescription, TopicDescription } from '../../client/index.ts';
 import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';
 import { bytes, duration } from '../text/format.ts';
@@ -123,3 +123,12 @@ export function standbyText({
       : ` Recovery point of the standby: ${duration(Math.max(1, seconds) * 1000)}.`;
   return problem ? `${point} No newer cut: ${problem}.` : point;
 }
+
+/** Returns the configs that are stored with a topic, in the form that `configsOf` reads. */
+export const storedConfigsText = (
+  configs: readonly Pick<ConfigDescription, 'name' | 'value' | 'source'>[],
+): string =>
+  configs
+    .filter(({ source }) => source === 'topic' || source === 'static-broker')
+    .map(({ name, value }) => `${name}=${value}`)
+    .join('\n');
