@@ -1,8 +1,10 @@
 /** A caller that has seen a job fail finds its dead letter, although that is written later. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { AdminCalls } from '../../../src/client/admin/calls.ts';
+import { TrackedRemoval } from '../../../src/client/admin/queues/tracked-removal.ts';
 import { type Queue, UnrecoverableError } from '../../../src/client/index.ts';
-import { simulatedQueue } from './simulated-queue.ts';
+import { never, simulatedQueue } from './simulated-queue.ts';
 
 const FAILURES: Record<string, (queue: Queue) => Promise<unknown>> = {
   'a tracked job': (queue) => queue.add('a', { jobId: 'one' }).then(() => queue.waitForJob('one')),
@@ -39,4 +41,40 @@ describe.each(Object.entries(FAILURES))('just after JOB_FAILED of %s', (name, fa
     ]);
     expect(await deadLetters()).toHaveLength(['list', 'countJobs'].includes(call) ? 1 : 0);
   });
+});
+
+test('running jobs and backoffs do not delay a list, even if the clock of the caller is ahead', async () => {
+  const { queue, client, run, work, add, until, world } = await simulatedQueue();
+  const { failed } = work(
+    ({ value }) => (value === 'slow' ? never() : Promise.reject(new Error('not yet'))),
+    { concurrency: 2, backoff: { type: 'fixed', delayMs: 3_000 } },
+  );
+  await add('slow', 'failing');
+  await until(() => failed.length > 0);
+  const { clock } = client.internalCluster().runtime;
+  vi.spyOn(clock, 'wallMs').mockReturnValue(clock.wallMs() + 60_000);
+  const startMs = world.nowMs;
+  await run(queue.deadLetters.list());
+  expect(world.nowMs - startMs).toBeLessThan(500);
+});
+
+test('an open transaction neither fails a list nor delays the removal of an older failure', async () => {
+  const { queue, client, run, work, deadLetters, world } = await simulatedQueue();
+  work(() => Promise.reject(new UnrecoverableError('never')));
+  await run(
+    queue
+      .add('a', { jobId: 'one' })
+      .then(() => queue.waitForJob('one'))
+      .catch(() => {}),
+  );
+  expect(await deadLetters()).toHaveLength(1);
+  client
+    .producer({ transactionalId: 'open' })
+    .transaction((open) => open.send({ topic: 'dlq.jobs', value: 'b' }).then(never))
+    .catch(() => {});
+  expect(await deadLetters()).toHaveLength(1);
+  const removal = new TrackedRemoval(new AdminCalls(client.internalCluster(), {}), 'jobs');
+  const startMs = world.nowMs;
+  expect((await run(removal.until('failed', Number.POSITIVE_INFINITY).next())).value).toEqual(['one']);
+  expect(world.nowMs - startMs).toBeLessThan(1_000);
 });

@@ -4,7 +4,11 @@
  */
 
 import { sleep } from '../../../platform/time/retry.ts';
-import { SHARE_RANGES_PER_REQUEST_MAX } from '../../../protocol/messages/share-records.ts';
+import {
+  type ListedShareRange,
+  SHARE_RANGES_PER_REQUEST_MAX,
+  SHARE_RECORD_STATES,
+} from '../../../protocol/messages/share-records.ts';
 import { queueTopicNames } from '../../queue/names.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
 import { throwIfAborted } from '../../waiting.ts';
@@ -45,13 +49,16 @@ async function awaitReported(calls: AdminCalls, owner: string): Promise<void> {
 }
 
 /** A rejected record has neither a holder nor a backoff. It is listed as retrying, and as running during its transaction. */
+const mayBeRejected = ({ state, memberId, retryAtMs }: ListedShareRange): boolean =>
+  SHARE_RECORD_STATES[state] !== 'waiting' && memberId === null && retryAtMs < 0;
+
 async function awaitRejected(calls: AdminCalls, queue: string): Promise<void> {
-  const nowMs = calls.cluster.runtime.clock.wallMs();
   const awaitIn = async (of: TopicPartition): Promise<void> => {
     for (const state of ['retrying', 'running'] as const) {
       const ranges = await rangesOf(calls, queue, of, 0, state, SHARE_RANGES_PER_REQUEST_MAX);
-      const last = ranges.findLast(({ memberId, retryAtMs }) => memberId === null && retryAtMs < nowMs);
-      if (last) await awaitFinished(calls, queue, of, last.lastOffset);
+      const last = ranges.findLast(mayBeRejected);
+      // A job in its worker's transaction looks the same, but runs again after an abort.
+      if (last) await awaitFinished(calls, queue, of, last.lastOffset, mayBeRejected);
     }
   };
   await Promise.all((await jobPartitions(calls, queue)).map(awaitIn));
@@ -65,11 +72,17 @@ async function awaitMarkers(calls: AdminCalls, queue: string): Promise<void> {
   }
 }
 
-const awaitFinished = (calls: AdminCalls, queue: string, of: TopicPartition, offset: number): Promise<void> =>
-  until(
-    calls,
-    async () => (await rangesOf(calls, queue, of, offset, undefined, 1))[0]?.firstOffset !== offset,
-  );
+const awaitFinished = (
+  calls: AdminCalls,
+  queue: string,
+  of: TopicPartition,
+  offset: number,
+  isPending: (range: ListedShareRange) => boolean = () => true,
+): Promise<void> =>
+  until(calls, async () => {
+    const [range] = await rangesOf(calls, queue, of, offset, undefined, 1);
+    return range?.firstOffset !== offset || !isPending(range);
+  });
 
 async function until(calls: AdminCalls, isDone: () => Promise<boolean>): Promise<void> {
   while (!(await isDone())) {

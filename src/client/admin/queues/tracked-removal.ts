@@ -56,7 +56,22 @@ export class TrackedRemoval {
 
   /** The statuses are checked after the dead letters are found, so none of those belongs to a later failure. */
   async #purge(queue: string, statuses: readonly StoredStatus[]): Promise<void> {
-    await awaitPendingLetters(this.#calls, queue);
+    let found = await this.#lettersOf(queue, statuses);
+    const written = new Set(found.map(({ token }) => token));
+    if (statuses.some(({ tracking }) => !written.has(tracking.token))) {
+      await awaitPendingLetters(this.#calls, queue);
+      found = await this.#lettersOf(queue, statuses);
+    }
+    const unchanged = await filter(statuses, (status) => this.#stored.topic.isUnchanged(status));
+    const tokens = new Set(unchanged.map(({ tracking }) => tracking.token));
+    const positions = found.flatMap(({ position, token }) => (tokens.has(token) ? position : []));
+    if (positions.length > 0) await removeDeadLetters(this.#calls, queue, 'purge', { positions }, {});
+  }
+
+  async #lettersOf(
+    queue: string,
+    statuses: readonly StoredStatus[],
+  ): Promise<{ position: string; token: string }[]> {
     const ids = statuses.map(({ id }) => id);
     const found: { position: string; token: string }[] = [];
     let from: string | undefined;
@@ -66,10 +81,7 @@ export class TrackedRemoval {
         found.push({ position, token: trackingOf(headers)?.token ?? '' });
       from = page.next;
     } while (from !== undefined);
-    const unchanged = await filter(statuses, (status) => this.#stored.topic.isUnchanged(status));
-    const tokens = new Set(unchanged.map(({ tracking }) => tracking.token));
-    const positions = found.flatMap(({ position, token }) => (tokens.has(token) ? position : []));
-    if (positions.length > 0) await removeDeadLetters(this.#calls, queue, 'purge', { positions }, {});
+    return found;
   }
 
   /** The owner applies this rule too, but only after the dead letter would be gone. */
