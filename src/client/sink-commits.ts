@@ -32,7 +32,7 @@ export interface ShownPause {
 /** It starts with `FAILURE_PREFIX`, so that earlier releases recognize the group of a sink. */
 const PAUSE = /^sink failed: paused by (\w+) since (\d{1,15})\n/;
 
-/** Puts a pause before the metadata, which must stay because it can name a file or dead letters. */
+/** Puts a pause before the metadata, which must stay because it can name a file or count deferred records. */
 export const withPause = (metadata: string | null, pause: ShownPause | undefined): string | null =>
   pause ? `${FAILURE_PREFIX}paused by ${pause.code} since ${pause.sinceMs}\n${metadata ?? ''}` : metadata;
 

@@ -1,6 +1,13 @@
 /** The progress of a sink in one partition, and the offset that it commits for it. */
 
-import { DEFERRED_PREFIX, deferredOf, SINK_COMMIT } from '../../client/sink-commits.ts';
+import {
+  DEAD_LETTERS_PREFIX,
+  DEFERRED_PREFIX,
+  deferredOf,
+  NEXT_FILE_PREFIX,
+  SINK_COMMIT,
+  withPause,
+} from '../../client/sink-commits.ts';
 import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import type { Pause } from './pauses.ts';
 import type { SinkPartition } from './store.ts';
@@ -31,6 +38,22 @@ export interface AssignedPartition extends SinkPartition {
   recheckEnd: number;
   /** Set from a failure until an attempt succeeds. */
   pause: Pause | undefined;
+  /** The metadata for which the store found no position when it last retried this partition. */
+  notFound: string | null;
+}
+
+/**
+ * Adds the partition's pause to its metadata where that is safe. After a kill, a sink of an earlier release cannot read
+ * what follows a pause, so it would repeat the dead letters named there, or the records of an uploaded file.
+ */
+export function shownMetadata(
+  { pause, notFound }: AssignedPartition,
+  metadata: string | null,
+): string | null {
+  const isFileAbsent = metadata === notFound && pause?.code === 'STORE_REFUSES';
+  const isNeeded =
+    metadata?.startsWith(DEAD_LETTERS_PREFIX) || (metadata?.startsWith(NEXT_FILE_PREFIX) && !isFileAbsent);
+  return isNeeded ? metadata : withPause(metadata, pause);
 }
 
 /**

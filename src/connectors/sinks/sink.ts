@@ -13,7 +13,6 @@ import {
   NEXT_FILE_PREFIX,
   SINK_COMMIT,
   withoutPause,
-  withPause,
 } from '../../client/sink-commits.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -23,7 +22,12 @@ import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import { shortened } from '../runtime/records.ts';
-import { type AssignedPartition, type GroupOffset, groupOffsetOf } from './assigned-partition.ts';
+import {
+  type AssignedPartition,
+  type GroupOffset,
+  groupOffsetOf,
+  shownMetadata,
+} from './assigned-partition.ts';
 import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
@@ -217,11 +221,13 @@ export class Sink {
       committed: group?.metadata && !group.metadata.startsWith(FAILURE_PREFIX) ? group : undefined,
       mark: null,
       recheckEnd: 0,
+      notFound: null,
     };
     this.#store.assign(owned, lineage, group?.offset);
     let offset = group?.offset;
     await this.#pausingOnFailure(owned, async () => {
       const own = await this.#callStore(owned, () => this.#store.position(owned));
+      if (at.pause && own === undefined) owned.notFound = owned.metadata;
       if (group?.metadata === markOf(own)) owned.mark = group.metadata;
       const recheck = await this.#recheckOf(partition, lineage, own, group);
       if (recheck)
@@ -327,7 +333,7 @@ export class Sink {
   async #recordFailure({ code, advice }: SinkError, partitions: readonly TopicPartition[]): Promise<void> {
     const committed = await this.#consumer.committed(partitions);
     const free =
-      committed.find((each) => each?.metadata?.startsWith(FAILURE_PREFIX)) ??
+      committed.find((each) => withoutPause(each?.metadata)?.startsWith(FAILURE_PREFIX)) ??
       committed.find((each) => each?.metadata === SINK_COMMIT || deferredOf(each?.metadata) > 0);
     if (free) await this.#consumer.commitSync([{ ...free, metadata: `${FAILURE_PREFIX}${code}: ${advice}` }]);
   }
@@ -498,8 +504,8 @@ export class Sink {
       const changed = this.#groupOffsetsOf(this.#loop.partitions).flatMap(([owned, group]) => {
         if (!group) return [];
         const { topic, partition } = owned;
-        // The next owner may be of a release that cannot read the metadata behind a pause.
-        const metadata = withPause(group.metadata, revoked?.has(owned) ? undefined : owned.pause);
+        // A pause ends with the assignment.
+        const metadata = revoked?.has(owned) ? group.metadata : shownMetadata(owned, group.metadata);
         const isNew = group !== owned.committed || metadata !== owned.published;
         return isNew ? [{ owned, group, topic, partition, offset: group.offset, metadata }] : [];
       });

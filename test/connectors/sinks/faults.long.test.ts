@@ -35,6 +35,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('hold'), holds: fc.integer({ min: 1, max: 30 }) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('start', 'stop') }) },
 ) as fc.Arbitrary<Step>;
+const history = fc.array(step, { minLength: 3, maxLength: 12 });
+const mode = fc.constantFrom('stop', 'pause');
 
 type Step =
   | { readonly kind: 'produce'; readonly records: number }
@@ -50,8 +52,7 @@ test('each record is stored or rejected exactly once despite failures, rebalance
   timeout: 240_000,
 }, async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 3, maxLength: 12 }), async (steps) => {
-      const onFailure = runs % 2 === 0 ? 'stop' : 'pause';
+    fc.asyncProperty(history, mode, async (steps, onFailure) => {
       const topic = `faults-${runs++}`;
       await client.admin().createTopic({ name: topic, partitions: PARTITIONS });
       const data = new SharedData();
