@@ -75,4 +75,6 @@ test('a table keeps the offsets of a TRUNCATE, and the definition for its backlo
     captured: [{ name: 'id' }, { name: 'name', type: 1043, modifier: 44 }],
   });
   expect(storedTable(entry, { ...table, exclude: ['name'] })).toBeUndefined();
+  // A table that took the name has replaced the hidden columns with its own.
+  expect(storedTable({ ...entry, hidden: [{ name: 'pin', id: '17000.3' }] }, table)).toBeUndefined();
 });

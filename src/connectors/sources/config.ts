@@ -101,7 +101,7 @@ export type SourceConfig = {
   transactionChangesMax?: number | undefined;
   /** The timeout of transactions in the cluster; a database transaction that takes over half of it to copy is committed in parts. Default: `60000`. */
   transactionTimeoutMs?: number | undefined;
-  /** The time for which other changes wait for the tombstones of a large `TRUNCATE`, after which the rest follow in the background; 1000 with the edition, and otherwise half of `transactionTimeoutMs`. Unset by default. */
+  /** The time for which other changes wait for the tombstones of a large `TRUNCATE`, after which the rest follow in the background; 1000 with the edition, and otherwise unlimited. Unset by default. */
   truncateWaitMs?: number | undefined;
   /** The time after which PostgreSQL disconnects a silent instance, so that a standby takes over. Default: `30000`. */
   sessionTimeoutMs?: number | undefined;

@@ -213,7 +213,7 @@ export const sourceKeys = {
     .min(0)
     .optional()
     .describe(
-      'The time for which other changes wait for the tombstones of a large `TRUNCATE`, after which the rest follow in the background; 1000 with the edition, and otherwise half of `transactionTimeoutMs`',
+      'The time for which other changes wait for the tombstones of a large `TRUNCATE`, after which the rest follow in the background; 1000 with the edition, and otherwise unlimited',
     ),
   sessionTimeoutMs: z
     .int()

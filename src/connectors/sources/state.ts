@@ -16,7 +16,7 @@ const snapshot = z.object({
   staleBelow: z.array(z.number()),
   /**
    * True after a large TRUNCATE, which leaves no row to read, but only keys to delete. A release that does not know
-   * the field takes a repeated snapshot, which deletes them too.
+   * the field takes a repeated snapshot, which deletes them too, except with `snapshotVersion: 0`.
    */
   isSweepOnly: z.boolean().optional(),
   /** Why the topic does not equal the table until this snapshot is complete. */
@@ -74,6 +74,8 @@ const table = z.object({
   shape: shape.optional(),
   layout: layout.optional(),
   snapshot: snapshot.optional(),
+  /** The topic's end offsets at a TRUNCATE whose tombstones are pending. They outlive a snapshot that starts over. */
+  truncatedBelow: z.array(z.number()).optional(),
   /** The watermark at the end of the last snapshot. */
   snapshotEndMicros: z.number().optional(),
   /** Why the topic requires a snapshot that has not been started yet. */

@@ -108,6 +108,25 @@ describe.skipIf(!hasPostgres)('the backlog of a table that is gone (needs Postgr
     await f.logged('Skipping changes of public.t');
   });
 
+  test('stops a running source for a rejected row, but not its restart', async () => {
+    const f = await fixture(
+      'CREATE TABLE t (id int PRIMARY KEY, j jsonb); CREATE TABLE u (id int PRIMARY KEY)',
+      {
+        tables: [{ table: 't', unchangedToast: 'reread' }, 'u'],
+        onRejectedRow: 'stop',
+      },
+    );
+    const running = await f.follow();
+    const stopped = running.done.catch((error: unknown) => error);
+    // The new column makes the source read the catalog before the row of t.
+    await f.sql(`BEGIN; ALTER TABLE u ADD n int; INSERT INTO u VALUES (1);
+      INSERT INTO t VALUES (1, 'null'); DROP TABLE t; COMMIT`);
+    await expect.poll(() => Promise.race([stopped, 'running'])).toMatchObject({ code: 'ROW_REJECTED' });
+    await f.stop();
+    await f.start();
+    expect(await f.records('dead-letters')).toHaveLength(1);
+  });
+
   test('has dead letters for the rows that can be neither corrected nor read again', async () => {
     const f = await afterBacklog(
       'CREATE TABLE t (id int PRIMARY KEY, j jsonb, body text)',

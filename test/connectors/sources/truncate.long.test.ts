@@ -89,6 +89,31 @@ describe.skipIf(!hasPostgres)('a large TRUNCATE (needs PostgreSQL)', () => {
     await f.expectMirror();
   });
 
+  test('is completed if the table is dropped during a later snapshot', async () => {
+    const f = await fixture(SCHEMA + FILL, { truncateWaitMs: 0 });
+    await f.follow();
+    const release = await holdTopic(f);
+    await f.sql('BEGIN; TRUNCATE t; INSERT INTO t VALUES (1, 1); COMMIT');
+    await expect.poll(() => isInSnapshot(f)).toBe(true);
+    await f.stop();
+    // The snapshot waits for this writer.
+    const writer = await f.connect();
+    await writer.query('BEGIN; INSERT INTO t VALUES (2, 2)');
+    await f.start({ tables: [{ table: 't', snapshotVersion: 2 }] });
+    await f.expectStale({ 'public.t': 'locked' });
+    await f.stop();
+    await writer.query('DROP TABLE t; COMMIT');
+    await release();
+    await f.start();
+    const liveKeys = async () => {
+      const records = await readTopic(f.client, `${f.name}.public.t`);
+      const rows = new Map(records.map(({ key, value }) => [key, value]));
+      return [...rows.keys()].filter((key) => rows.get(key)).slice(0, 3);
+    };
+    await expect.poll(liveKeys).toEqual(['1', '2']);
+    await expect.poll(async () => (await f.state()).tables[0]).not.toHaveProperty('truncatedBelow');
+  });
+
   test('stays in its transaction while the time suffices', async () => {
     const f = await fixture(SCHEMA + FILL, { transactionTimeoutMs: 600_000 });
     await f.follow();

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { entriesOf } from '../../../src/client/admin/roles.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
@@ -61,6 +62,33 @@ test('the headers of a row count toward max.message.bytes', async () => {
   expect(check(800)).not.toThrow();
   expect(check(950)).toThrow('max.message.bytes');
   await writer.close();
+});
+
+test('rows arrive in order in a topic whose max.message.bytes is less than a batch', async () => {
+  const topic = 'orders';
+  const tables = [{ table: topic, topic }];
+  const settings = settingsOf({ kind: 'postgres', name: 'shop', url: 'postgres://127.0.0.1/unused', tables });
+  await using cluster = await startCluster({
+    topics: [{ name: topic, partitions: 1, configs: { 'max.message.bytes': '100000' } }],
+  });
+  const client = cluster.client();
+  const writer = new Writer({ client, settings, logger: silentLogger, meter: silentMeter });
+  await writer.fence();
+  await writer.createTableTopic(settings.tables[0]);
+  const keys = Array.from({ length: 200 }, (_, at) => `${at}`);
+  for (const key of keys) writer.write({ topic, key, value: randomBytes(10_000) });
+  await writer.commitWith([]);
+  await writer.close();
+
+  const consumer = client.consumer({
+    key: string,
+    autoOffsetReset: 'earliest',
+    isolationLevel: 'read_uncommitted',
+  });
+  await consumer.assign(topic);
+  const read = [];
+  for await (const { key } of consumer.untilEnd()) read.push(key);
+  expect(read).toEqual(keys);
 });
 
 test('nothing that a stopped session still writes or commits joins the transaction of its last status', async () => {

@@ -34,6 +34,8 @@ export class CapturedTable {
   readonly settings: TableSettings;
   /** The last definition with which the table could be captured. */
   table: Table | undefined;
+  /** True if `table` was rebuilt from the state, because it was halted before this session. */
+  isRecalled = false;
   /** Identifies the definition that `table` was made of. */
   version = '';
   problems: readonly Problem[] = [];
@@ -97,6 +99,7 @@ export class CapturedTable {
     this.#facts = facts;
     this.#haltedAtMs = undefined;
     this.table = facts.table;
+    this.isRecalled = false;
     this.version = version;
     this.problems = facts.problems;
     this.#plan();
@@ -159,7 +162,13 @@ export class CapturedTable {
 
   /** Records that the rows of all records before these offsets are gone. A running snapshot deletes them at its end. */
   sweepBelow(staleBelow: number[]): void {
-    this.advance({ ...(this.snapshot ?? { rows: 0, isSweepOnly: true }), isRepeated: true, staleBelow });
+    const snapshot = { ...(this.snapshot ?? { rows: 0, isSweepOnly: true }), isRepeated: true, staleBelow };
+    if (this.entry) this.#store.set({ ...this.entry, snapshot, truncatedBelow: staleBelow });
+  }
+
+  /** Records that a TRUNCATE has all its tombstones, although the snapshot is not complete. */
+  finishTruncate(): void {
+    if (this.entry) this.#store.set({ ...this.entry, truncatedBelow: undefined });
   }
 
   finish(snapshotEndMicros: number): void {
@@ -171,7 +180,13 @@ export class CapturedTable {
       hidden: entry.hidden?.filter((each) => staysHidden(each, settings)),
       hasOutdatedKeys: undefined,
     };
-    this.#store.set({ ...entry, ...settled, snapshot: undefined, snapshotEndMicros });
+    this.#store.set({
+      ...entry,
+      ...settled,
+      snapshot: undefined,
+      truncatedBelow: undefined,
+      snapshotEndMicros,
+    });
     if (this.#facts) {
       this.table = { ...this.#facts.table, hidden: this.entry?.hidden ?? [] };
       this.#facts = { ...this.#facts, table: this.table };

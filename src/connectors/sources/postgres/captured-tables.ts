@@ -267,7 +267,9 @@ export class CapturedTables {
     const topicId = await this.#topicOf(settings, false);
     if (typeof topicId !== 'string') return;
     await this.#followPromotion(settings.topic, topicId);
-    if (captured.entry?.topicId === topicId) captured.table = table;
+    if (captured.entry?.topicId !== topicId) return;
+    captured.table = table;
+    captured.isRecalled = true;
   }
 
   /** Returns the oids of the required tables whose names no table has now. */

@@ -35,6 +35,15 @@ export function storedTable(entry: TableState, settings: TableSettings): Table |
   }));
   const columnsOf = (numbers: readonly number[]): Table['columns'] =>
     numbers.flatMap((number) => columns.find((each) => each.number === number) ?? []);
+  const captured = columnsOf(shape.columns.map(([number]) => number));
+  // Another table that took the name may have replaced the hidden columns with its own.
+  const revealsColumn = columns.some(
+    (column) =>
+      !captured.includes(column) &&
+      !hidden.some(({ id }) => id === column.id) &&
+      (settings.columns?.includes(column.name) ?? true),
+  );
+  if (revealsColumn) return undefined;
   return {
     settings,
     oid,
@@ -42,7 +51,7 @@ export function storedTable(entry: TableState, settings: TableSettings): Table |
     isPartitioned: !shape.parts[oid],
     columns,
     width,
-    captured: columnsOf(shape.columns.map(([number]) => number)),
+    captured,
     hidden,
     primaryKey: columnsOf(key.numbers).map(({ name }) => name),
     keyKind: key.kind as Table['keyKind'],

@@ -50,6 +50,7 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
   const { origin } = known?.key ?? key;
   const dropped =
     known?.excluded?.filter((name) => !table.columns.some((column) => column.name === name)) ?? [];
+  const truncatedBelow = known?.topicId === topicId ? known.truncatedBelow : undefined;
   const entry: TableState = {
     ...known,
     topic,
@@ -59,6 +60,7 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
     excluded: [...new Set([...exclude, ...dropped])],
     hidden: table.hidden,
     key,
+    truncatedBelow,
     shape: shapeOf(table),
     layout: {
       name: table.name,
@@ -77,7 +79,15 @@ export function plan(known: TableState | undefined, facts: Facts, settings: Sett
   const outdated = migration ? { cause: 'migration', message: migration } : (known?.outdated ?? lasting);
   const running = known?.snapshot;
   const sweep = running?.isSweepOnly && known?.topicId === topicId ? running : undefined;
-  if (snapshotVersion === 0) return { ...entry, snapshot: sweep, outdated, hasOutdatedKeys: undefined };
+  if (snapshotVersion === 0) {
+    const pending = truncatedBelow && {
+      rows: 0,
+      isRepeated: true,
+      isSweepOnly: true,
+      staleBelow: truncatedBelow,
+    };
+    return { ...entry, snapshot: sweep ?? pending, outdated, hasOutdatedKeys: undefined };
+  }
 
   const isFirst = !known || (running && !running.isRepeated && !running.reason);
   const restarted = (isRepeated: boolean): TableState => ({

@@ -136,8 +136,8 @@ export class RowWriter {
     if (!error) return this.#onWritten(route, change);
     const { captured, encoder } = route;
     const { before, after } = change;
-    // Nobody can correct a row of a dropped table, so stopping for it would be permanent.
-    const stops = this.#context.settings.onRejectedRow === 'stop' && !captured.isHalted;
+    // Nobody can correct a row of a dropped table, so a restart must get past it.
+    const stops = this.#context.settings.onRejectedRow === 'stop' && !captured.isRecalled;
     const lacksKey = encoder.lacksKey(change);
     const isReread =
       !lacksKey &&
@@ -150,7 +150,7 @@ export class RowWriter {
     }
     if (!isReread && stops) await this.#parts.commitIfWhole();
     // A halted table may never be read again.
-    if (!isReread || captured.isHalted) this.#reject(encoder, change, error, stops);
+    if (!isReread || captured.isHalted) this.#reject(encoder, change, error, stops && !isReread);
     if (lacksKey) captured.outdate('replica-identity', `a change lacked its key: ${error.message}`);
     // If the old key cannot be written either, it has never had a record.
     else this.#write(captured, () => encoder.removalOf(change, transaction, nodeClock.wallMs()));

@@ -117,8 +117,15 @@ export class TableReads {
     return this.#tables.all.filter(({ snapshot, table }) => snapshot?.isSweepOnly && table);
   }
 
+  /** Returns the halted tables whose TRUNCATE would otherwise wait for a snapshot that may never end. */
+  get stranded(): CapturedTable[] {
+    return this.#tables.all.filter(
+      (each) => each.isHalted && each.table && each.entry?.truncatedBelow && !each.snapshot?.isSweepOnly,
+    );
+  }
+
   get hasWork(): boolean {
-    return this.#active().length > 0 || this.#truncated().length > 0;
+    return this.#active().length > 0 || this.#truncated().length > 0 || this.stranded.length > 0;
   }
 
   /** Returns the tables whose snapshot has written its last row. */

@@ -74,8 +74,8 @@ export class Tombstones {
     }
     if (cleared.some(({ settings }) => writer.hasWritten(settings.topic))) await commits.split('TRUNCATE');
     const startMs = nodeClock.monotonicMs();
-    // A transaction that takes longer than this default is committed in parts anyway.
-    const { truncateWaitMs = settings.transactionTimeoutMs / 2 } = settings;
+    // A copy with a unique constraint may rely on the tombstones preceding the new rows.
+    const { truncateWaitMs = Number.POSITIVE_INFINITY } = settings;
     for (const captured of cleared) await this.#clear(captured, startMs + truncateWaitMs);
     if (settings.truncateWaitMs === undefined && nodeClock.monotonicMs() - startMs > NOTABLE_WAIT_MS)
       warnOfDefault(
@@ -90,11 +90,9 @@ export class Tombstones {
     const { client, logger } = this.#context;
     const ends = await endOffsets(client, captured.settings.topic);
     const isSmall = ends.reduce((sum, end) => sum + end, 0) <= SMALL_TOPIC_OFFSETS;
-    // The snapshot of a halted table may never reach its sweep.
-    const mustWait = isSmall || (captured.isHalted && captured.readsSnapshot);
     const isCleared =
       !captured.snapshot?.isSweepOnly &&
-      (await this.#deleteAll(captured, mustWait ? Number.POSITIVE_INFINITY : deadlineMs));
+      (await this.#deleteAll(captured, isSmall ? Number.POSITIVE_INFINITY : deadlineMs));
     captured.clearMissing();
     if (isCleared) return;
     // A chunk that was read meanwhile would restore the earlier offsets.
@@ -130,9 +128,13 @@ export class Tombstones {
   /** Completes the snapshots that have written their last row. The caller must have committed a whole transaction. */
   async completeSnapshots(): Promise<void> {
     const { reads, progress } = this.#parts;
-    const { completed } = reads;
+    const { completed, stranded } = reads;
     const sweep = this.#sweep;
-    if (sweep && (sweep.generation !== sweep.captured.generation || !completed.includes(sweep.captured)))
+    if (
+      sweep &&
+      (sweep.generation !== sweep.captured.generation ||
+        ![...completed, ...stranded].includes(sweep.captured))
+    )
       this.#cancel();
     for (const captured of completed) {
       const { snapshot, name: table } = captured;
@@ -143,6 +145,12 @@ export class Tombstones {
       captured.finish(progress.micros);
       if (snapshot?.isSweepOnly) this.#context.logger.info({ table }, 'TRUNCATE complete');
       else this.#context.logger.info({ table, rows: snapshot?.rows }, 'Snapshot complete');
+    }
+    for (const captured of stranded) {
+      const below = captured.entry?.truncatedBelow;
+      if (!below || !(await this.#continueSweep(captured, below))) continue;
+      captured.finishTruncate();
+      this.#context.logger.info({ table: captured.name }, 'TRUNCATE complete');
     }
   }
 
