@@ -89,7 +89,12 @@ export async function importSchemas(
     ),
     readRegistry(target),
   ]);
-  if (source.ignoresPages) await rejectCappedLists(source, originals);
+  if (source.ignoresPages)
+    await rejectCappedLists(source, originals).catch((error: unknown) => {
+      // The credentials may be limited to some subjects, or the registry may lack the route.
+      if (!(error instanceof SchemaRegistryError)) throw error;
+      notCopied.push(`any schemas that the source's lists omit: ${error.message}`);
+    });
   const held = new Map(own.map((each) => [placeOf(each), each]));
   await rejectConflicts(originals, own, target);
   const lacking = referencesFirst(originals).filter((each) => !held.has(placeOf(each)));

@@ -26,20 +26,22 @@ export class SettingsImport {
 
   /** Copies from the widest scope to the narrowest, so that each keeps inheriting what it does not set. */
   async run(subjects: ReadonlySet<string>): Promise<void> {
-    const listed = await this.#attempt('contexts without subjects', () =>
-      this.#source.list<string>('/contexts').catch(ignoreNotFound),
-    );
+    // Not every registry implements these lists, and a large one can time out on them.
+    const listed = await this.#source
+      .list<string>('/contexts')
+      .catch(ignoreNotFound)
+      .catch((error: unknown) => this.#report('contexts without subjects', error));
     const contexts = new Set([...(listed ?? []), ...[...subjects].map(contextOf)]);
     contexts.delete(DEFAULT_CONTEXT);
     // No other route lists aliases.
-    const schemas = await this.#attempt('any aliases', () =>
-      this.#source.list<{ aliases?: string[] }>('/schemas', {
+    const schemas = await this.#source
+      .list<{ aliases?: string[] }>('/schemas', {
         aliases: 'true',
         deleted: 'true',
         latestOnly: 'true',
         ...(contexts.size > 0 && { subjectPrefix: ':*:' }),
-      }),
-    );
+      })
+      .catch((error: unknown) => this.#report('any aliases', error));
     const isEmpty = this.#held.size === 0;
     if (contexts.size > 0) await this.#copy(`:${GLOBAL_CONTEXT}:`, isEmpty);
     await this.#copy('', isEmpty);
@@ -82,8 +84,13 @@ export class SettingsImport {
     try {
       return await step();
     } catch (error) {
-      if (!(error instanceof SchemaRegistryError) || error.isOutage) throw error;
-      return void this.notCopied.push(`${what}: ${error.message}`);
+      if (error instanceof SchemaRegistryError && error.isOutage) throw error;
+      return this.#report(what, error);
     }
+  }
+
+  #report(what: string, error: unknown): undefined {
+    if (!(error instanceof SchemaRegistryError)) throw error;
+    return void this.notCopied.push(`${what}: ${error.message}`);
   }
 }

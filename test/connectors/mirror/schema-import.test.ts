@@ -68,6 +68,14 @@ test('everything is copied or reported, despite capped lists and a rate limit', 
     return void searchParams.delete('offset');
   });
   await expect(importSchemas(pageless, behind(to))).rejects.toThrow('lack at least the schemas 3;');
+  const limited = behind(from, (url) => {
+    url.searchParams.delete('offset');
+    if (url.pathname.includes('/schemas/ids/')) return rejection(403);
+    return url.pathname.endsWith('/schemas') ? rejection(501) : undefined;
+  });
+  expect((await importSchemas(limited, behind(to), true)).notCopied).toEqual(
+    expect.arrayContaining(["any schemas that the source's lists omit: rejected", 'any aliases: rejected']),
+  );
   expect(await importSchemas(source, behind(to), true)).toMatchObject({ copied: { length: 7 }, notCopied });
   expect([await copy.mode(), await copy.compatibility(':.team:')]).toEqual(['READWRITE', 'BACKWARD']);
 
