@@ -212,9 +212,7 @@ const reportingFailures =
   (bootstrap, work) =>
     withTarget(bootstrap, (target) =>
       work(target).catch(async (error: unknown) => {
-        // The output of a token command can contain a secret, so it stays in the log.
-        const [withoutOutput] = /no token from --[\w-]+/.exec(asError(error).message) ?? [];
-        await reportFailure(target, name, withoutOutput ?? asError(error).message);
+        await reportFailure(target, name, asError(error).message);
         throw error;
       }),
     );

@@ -1,6 +1,11 @@
 /** The topics of a mirror that a command acts on, and the result of their promotion. */
 
-import { isLeased, type MirrorDescription, type MirroredTopic } from '../../protocol/messages/mirror.ts';
+import {
+  FAILURE_NOTE,
+  isLeased,
+  type MirrorDescription,
+  type MirroredTopic,
+} from '../../protocol/messages/mirror.ts';
 import type { SavedRecords } from './diverged-records.ts';
 import type { SchemaOptions } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
@@ -74,6 +79,10 @@ export const pairsOf = (topics: readonly MirroredTopic[]): PartitionPair[] =>
       to: { topic: topic.name, topicId: topic.topicId, partition },
     })),
   );
+
+/** Returns the notes of a mirror that describe what it does not copy. */
+export const notCopiedBy = (mirror: MirrorDescription | undefined): string[] =>
+  mirror?.notes.filter((note) => !note.startsWith(FAILURE_NOTE)) ?? [];
 
 export const isChosen = ({ topics }: TopicChoice, name: string) =>
   topics?.some((pattern) => matches(pattern, name)) ?? true;

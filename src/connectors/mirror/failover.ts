@@ -9,7 +9,14 @@ import { continuedEnd } from '../../protocol/lineage.ts';
 import { MIRROR_STATE, type MirroredTopic, PromoteMirror } from '../../protocol/messages/mirror.ts';
 import { type RewindableLog, SkipOffsets } from '../../protocol/messages/rewind.ts';
 import { resumeOffsetAfter } from '../../protocol/offset-gaps.ts';
-import { chosenTopics, type PromotedTopic, type Promotion, pairsOf, type TopicChoice } from './choice.ts';
+import {
+  chosenTopics,
+  notCopiedBy,
+  type PromotedTopic,
+  type Promotion,
+  pairsOf,
+  type TopicChoice,
+} from './choice.ts';
 import { divergedTopicOf, type SaveOptions, saveTails } from './diverged-records.ts';
 import { describeMirrors } from './mirror.ts';
 import { sendToCopy } from './partition-copy.ts';
@@ -108,7 +115,7 @@ export async function promoteStandby(
   }
   return {
     topics: plans.map((plan) => promotedOf(plan, cut)),
-    notCopied: mirrors[0]?.notes ?? [],
+    notCopied: notCopiedBy(mirrors[0]),
     warnings: cut.isWhole ? [] : [notWhole(cut)],
     failover: {
       cutMs: cut.timeMs,

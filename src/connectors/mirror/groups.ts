@@ -210,11 +210,16 @@ export async function dropOffsets(
   }));
   /** The names or ids of the topics in which each group has offsets on the source. */
   const kept = new Map<string, Set<string | undefined>>();
+  const unknown = new Set<string>();
   for (const nodeId of source.nodeIds)
     for (const some of inRequests(groups, groupWeight))
-      for (const group of await fetchOffsets(source, nodeId, some, true))
-        if (group.errorCode === ERROR_CODE.NONE || group.errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND)
-          kept.set(group.groupId, new Set(group.topics.flatMap(({ name, topicId }) => [name, topicId])));
+      for (const { groupId, errorCode, topics } of await fetchOffsets(source, nodeId, some, true))
+        if (errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND) {
+          // A former coordinator can respond too, with outdated offsets.
+          const names = topics.flatMap(({ name, topicId }) => [name, topicId]);
+          kept.set(groupId, new Set([...(kept.get(groupId) ?? []), ...names]));
+        } else if (errorCode !== ERROR_CODE.NOT_COORDINATOR) unknown.add(groupId);
+  for (const groupId of unknown) kept.delete(groupId);
   const byId = new Map(topics.map((topic) => [topic.topicId, topic]));
   const absent = stale.flatMap(({ groupId, topicId }) => {
     const [topic, ofGroup] = [byId.get(topicId), kept.get(groupId)];

@@ -3,6 +3,7 @@
 import { addTo } from '../../client/grouping.ts';
 import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
+import { atMost } from '../../platform/time/retry.ts';
 import { OPERATION } from '../../protocol/access.ts';
 import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../protocol/consumer-protocol.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
@@ -18,8 +19,8 @@ import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
 import { inRequests } from '../backup/restore/target.ts';
 import { type GroupOffsets, readOffsets, type StaleOffsets } from './groups.ts';
 import { describeMirrors } from './mirror.ts';
-import { type RecordSchemas, sampleSchemas } from './record-schemas.ts';
-import { type RemoteCluster, succeeded } from './remote-cluster.ts';
+import { type RecordSchemas, type SchemaUse, sampleSchemas } from './record-schemas.ts';
+import { type PartitionName, type RemoteCluster, succeeded } from './remote-cluster.ts';
 import { checkUses } from './schema-checks.ts';
 import { compareSchemas, conflictText, idsOf, listOf, readSchemas, usableBy } from './schemas.ts';
 import { isSelected, isSelectedTopic, matches, SCHEMAS_TOPIC } from './topics.ts';
@@ -50,6 +51,8 @@ export interface Findings {
   readonly keepsSchemas: boolean;
   /** The offsets of consumer groups that only the target seems to have. */
   readonly staleOffsets: readonly StaleOffsets[];
+  /** The ids in the records, which a repeated check can reuse. */
+  readonly recordSchemas?: RecordSchemas | undefined;
 }
 
 interface Listed {
@@ -61,6 +64,8 @@ interface Listed {
 
 /** A name that no ACL is likely to mention. A broker checks the ACLs before it looks a name up. */
 const PROBE = 'odradek-mirror-probe';
+
+const FORCED_CHECK_MS = 5_000;
 
 const ID_ADVICE =
   'run "odradek mirror copy-schemas", and give this command --source-registry too. For other binary data, or consumers that keep their registry, add --ignore-schema-ids TOPIC';
@@ -114,14 +119,21 @@ export async function checkMigration(
     });
   }
 
+  const failures = migration.requireSchemas ? errors : warnings;
+  const partitions = checkedPartitions(topics, migration.ignoreSchemaIds);
+  // The registries are read later, so that they have the schemas of the newest records.
+  const recordSchemas =
+    migration.recordSchemas ??
+    (await attempt('the schema ids in the records', () => sampleSchemas(target, partitions), failures));
+  const uses = recordSchemas ? usesIn(recordSchemas, partitions) : [];
   await attempt(
     'the schemas',
     async () => {
-      const found = await checkSchemas(migration, copies, topics);
+      const found = await checkSchemas(migration, copies, topics, uses);
       warnings.push(...found.warnings);
       errors.push(...found.errors);
     },
-    migration.requireSchemas ? errors : warnings,
+    failures,
   );
   let keepsSchemas = false;
   // A promotion that has begun cannot be undone.
@@ -138,7 +150,7 @@ export async function checkMigration(
         `once ${SCHEMAS_TOPIC} is promoted, the two registries give the same ids to different schemas; register none on the source if these topics are still to move: ${listOf(remaining)}`,
       );
   }
-  return { warnings, errors, keepsSchemas, staleOffsets: groups?.staleOffsets ?? [] };
+  return { warnings, errors, keepsSchemas, staleOffsets: groups?.staleOffsets ?? [], recordSchemas };
 }
 
 function uncopiedTopics(source: RemoteCluster, copies: readonly MirroredTopic[]): string[] {
@@ -274,21 +286,68 @@ async function subscriptionsOf(
   return subscriptions;
 }
 
-async function checkSchemas(
-  { source, target, readRegistry, requireSchemas, ignoreSchemaIds = [], recordSchemas }: Migration,
+/** Returns the partitions whose records may have schema ids. */
+const checkedPartitions = (
+  topics: readonly MirroredTopic[],
+  ignored: readonly string[] = [],
+): PartitionName[] =>
+  topics
+    .filter(({ name }) => name !== SCHEMAS_TOPIC && !ignored.some((pattern) => matches(pattern, name)))
+    .flatMap(({ name: topic, topicId, partitions: length }) =>
+      Array.from({ length }, (_, partition) => ({ topic, topicId, partition })),
+    );
+
+const usesIn = (found: RecordSchemas, partitions: readonly PartitionName[]): SchemaUse[] =>
+  [...new Set(partitions.map(({ topic }) => topic))].flatMap((topic) => found.usesIn(topic));
+
+/** Returns the warnings about schema ids after a forced promotion. It reads only the target, and not for long. */
+export async function checkForced(
+  { target, ignoreSchemaIds }: Omit<Migration, 'source'>,
   copies: readonly MirroredTopic[],
   topics: readonly MirroredTopic[],
+): Promise<string[]> {
+  const advice =
+    'if they use schemas, run "odradek mirror copy-schemas" before any schema is registered in the target';
+  const unchecked = (cause: string) => [`cannot check the schema ids in the records (${cause}); ${advice}`];
+  const check = async (): Promise<string[]> => {
+    const partitions = checkedPartitions(topics, ignoreSchemaIds);
+    const uses = usesIn(await sampleSchemas(target, partitions), partitions);
+    if (uses.length === 0) return [];
+    const own = await target.retry(() => readSchemas(target));
+    const { wrong, doubts } = checkUses(uses, {
+      source: copies.some(({ name }) => name === SCHEMAS_TOPIC) ? own : [],
+      target: own,
+      isSourceKnown: false,
+      trustsSubjects: true,
+    });
+    const ids = listOf([...wrong, ...doubts]);
+    return ids
+      ? [
+          `records seem to have schema ids that were not copied, so they can decode wrongly: ${ids}; ${advice}`,
+        ]
+      : [];
+  };
+  let warnings = unchecked(`it takes more than ${FORCED_CHECK_MS / 1000} seconds`);
+  const checked = check().then(
+    (found) => {
+      warnings = found;
+    },
+    (error: unknown) => {
+      if (error instanceof InvariantError) throw error;
+      warnings = unchecked(asError(error).message);
+    },
+  );
+  await atMost(target.runtime.timers, FORCED_CHECK_MS, checked);
+  return warnings;
+}
+
+async function checkSchemas(
+  { source, target, readRegistry, requireSchemas }: Migration,
+  copies: readonly MirroredTopic[],
+  topics: readonly MirroredTopic[],
+  uses: readonly SchemaUse[],
 ): Promise<Pick<Findings, 'warnings' | 'errors'>> {
   const names = new Set(topics.flatMap(({ name }) => (name === SCHEMAS_TOPIC ? [] : name)));
-  const checked = topics.filter(
-    ({ name }) => names.has(name) && !ignoreSchemaIds.some((pattern) => matches(pattern, name)),
-  );
-  const partitions = checked.flatMap(({ name: topic, topicId, partitions: length }) =>
-    Array.from({ length }, (_, partition) => ({ topic, topicId, partition })),
-  );
-  // The registries are read later, so that they have the schemas of the newest records.
-  const found = recordSchemas ?? (await sampleSchemas(target, partitions));
-  const uses = checked.flatMap(({ name }) => found.usesIn(name));
   const all = await (readRegistry?.() ?? source.retry(() => readSchemas(source)));
   const originals = usableBy(all, names);
   if (originals.length + uses.length === 0) return { warnings: [], errors: [] };
@@ -316,6 +375,7 @@ async function checkSchemas(
     source: all,
     target: own,
     isSourceKnown: readRegistry !== undefined,
+    trustsSubjects: !requireSchemas,
   });
   if (wrong.length > 0)
     (requireSchemas ? errors : warnings).push(

@@ -60,7 +60,9 @@ const RELEASE_MS = 3_000;
 /** A broker with stale metadata can list an earlier topic of the same name, so one sighting is not enough. */
 const RECREATED_SIGHTINGS = 3;
 
-const shortened = (text: string) => text.slice(0, MIRROR_TEXT_MAX);
+/** The output of a token command can contain a secret, so it stays in the log. */
+const storable = (text: string) =>
+  text.replace(/(no token from --source-token-command).*/s, '$1').slice(0, MIRROR_TEXT_MAX);
 const arePromoted = (topics: readonly MirroredTopic[]): boolean =>
   topics.length > 0 && topics.every(({ state }) => state === MIRROR_STATE.promoted);
 
@@ -100,7 +102,7 @@ export function reportFailure(target: RemoteCluster, mirror: string, message: st
     groupPatterns: none,
     replicationFactor: -1,
     standby: null,
-    notes: [shortened(FAILURE_NOTE + message)],
+    notes: [storable(FAILURE_NOTE + message)],
     topics: [],
   });
   return atMost(
@@ -234,7 +236,7 @@ class MirrorProcess {
       mirror: name,
       holder,
       release,
-      source: shortened(source.address),
+      source: storable(source.address),
       sourceClusterId: source.clusterId,
       topicPatterns: topics,
       groupPatterns: groups,
@@ -362,7 +364,7 @@ class Term {
   status(): Status {
     const notes = [...new Set([this.#follower?.notes ?? [], ...this.#notes.values()].flat())]
       .sort((a, b) => Number(isTopicNote(b)) - Number(isTopicNote(a)))
-      .map(shortened);
+      .map(storable);
     if (notes.length > MIRROR_NOTES_MAX)
       notes.splice(
         MIRROR_NOTES_MAX - 1,
@@ -384,7 +386,7 @@ class Term {
         lagRecords: partitions.some(({ sourceEndOffset }) => sourceEndOffset < 0)
           ? Math.max(lagRecords, last.lagRecords)
           : lagRecords,
-        problem: shortened(stopped ?? partitions.find(({ problem }) => problem !== '')?.problem ?? ''),
+        problem: storable(stopped ?? partitions.find(({ problem }) => problem !== '')?.problem ?? ''),
         warnings,
         isStopped: stopped !== undefined,
       };

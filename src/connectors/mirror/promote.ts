@@ -18,7 +18,7 @@ import {
   PromoteMirror,
 } from '../../protocol/messages/mirror.ts';
 import { Diverged } from './batches.ts';
-import { chosenTopics, isChosen, type Promotion, pairsOf, type TopicChoice } from './choice.ts';
+import { chosenTopics, isChosen, notCopiedBy, type Promotion, pairsOf, type TopicChoice } from './choice.ts';
 import type { SaveOptions } from './diverged-records.ts';
 import { isStandby, promoteStandby } from './failover.ts';
 import {
@@ -30,9 +30,10 @@ import {
   writeOffsets,
 } from './groups.ts';
 import { copyLastCommits } from './last-commits.ts';
-import { checkMigration, type Findings } from './migration-checks.ts';
+import { checkForced, checkMigration, type Findings } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
+import type { RecordSchemas } from './record-schemas.ts';
 import { MirrorError, type RemoteCluster } from './remote-cluster.ts';
 import { listOf } from './schemas.ts';
 import { describeHeldCut } from './standby/held-cut.ts';
@@ -76,7 +77,7 @@ function switchFrom(source: RemoteCluster, options: PromoteOptions): Promise<Pro
     ...options,
     source,
     promoteOnSource: (name, topics) =>
-      promote({ target: source, source: undefined, name, topics, timeoutMs }),
+      promote({ target: source, source: undefined, name, topics, timeoutMs, ignoreSchemaIds: ['*'] }),
   });
 }
 
@@ -110,7 +111,7 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
   });
   const endsOf = (topicId: string) => logs.get(topicId)?.map(({ endOffset }) => endOffset) ?? [];
   const endOf = (topicId: string, partition: number) => logs.get(topicId)?.[partition]?.endOffset ?? -1;
-  const notCopied = [...(survey?.notes ?? fenced.mirrors[0]?.notes ?? [])];
+  const notCopied = [...(survey?.notes ?? notCopiedBy(fenced.mirrors[0]))];
   if (link && survey && !isDryRun)
     notCopied.push(...(await target.retry(() => writeOffsets(link, survey.offsets, endOf))).notes);
   await advance(endsOf);
@@ -134,7 +135,7 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
     notCopied.push(...(await copyTransactions(source, options)));
   return {
     notCopied,
-    warnings: survey?.warnings ?? [],
+    warnings: survey ? (survey.warnings ?? []) : await checkForced(options, fenced.topics, topics),
     topics: topics.map(({ name, topicId, syncedMs, lagRecords, warnings, problem }) => ({
       name,
       endOffsets: endsOf(topicId),
@@ -173,7 +174,13 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey |
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
   let quiet: { readonly marks: Survey['marks']; readonly sinceMs: number } | undefined;
   const sync = new TopicSync(link);
-  const check = ({ mirror, topics }: Survey) => checkMigration({ ...options, ...link }, mirror, topics);
+  // The checks can repeat with each poll, but the records change only with the source.
+  let recordSchemas: RecordSchemas | undefined;
+  const check = async ({ mirror, topics }: Survey): Promise<Findings> => {
+    const found = await checkMigration({ ...options, ...link, recordSchemas }, mirror, topics);
+    recordSchemas = found.recordSchemas;
+    return found;
+  };
   const dropDeleted = async (survey: Survey, found: Findings): Promise<Findings> => {
     if (!options.dropDeletedOffsets || options.isDryRun || found.errors.length > 0) return found;
     const groupIds = await dropOffsets(link, found.staleOffsets, survey.topics);
@@ -193,6 +200,7 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey |
       if (!quiet || changes.length > 0) quiet = { marks: survey.marks, sinceMs: clock.monotonicMs() };
       obstacles = [...changes.map(([what]) => `${what} on the source`).sort(), ...survey.obstacles];
       last = survey;
+      if (obstacles.length > 0) recordSchemas = undefined;
       if (obstacles.length === 0 && survey.topics.length === 0) return survey;
       if (obstacles.length === 0 && findings && startMs - quiet.sinceMs >= QUIET_MS)
         return withFindings(survey, findings);
@@ -311,7 +319,7 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
     notes: [
       ...repeats,
       ...(options.isDryRun
-        ? mirror.notes
+        ? notCopiedBy(mirror)
         : [...sync.notes, ...(await copyGroupConfigs(link, mirror.groupPatterns, offsets, sync.queues))]),
     ],
     obstacles: [...obstacles.sort(), ...problems],

@@ -12,6 +12,8 @@ export interface Registries {
   readonly target: readonly SchemaVersion[];
   /** True if the operator has named the source's registry, so that an id which it lacks is probably none. */
   readonly isSourceKnown: boolean;
+  /** Accepts an id without its original if the target has it under the subject of the topic. */
+  readonly trustsSubjects: boolean;
 }
 
 export interface UseFindings {
@@ -22,7 +24,7 @@ export interface UseFindings {
 
 export function checkUses(
   uses: readonly SchemaUse[],
-  { source, target, isSourceKnown }: Registries,
+  { source, target, isSourceKnown, trustsSubjects }: Registries,
 ): UseFindings {
   const [originals, own] = [lookupIn(source), lookupIn(target)];
   const { missing, conflicting } = compareSchemas(source, target);
@@ -34,8 +36,8 @@ export function checkUses(
     if (original && !uncopied.has(original)) return undefined;
     if (original) return isDoubtful && topicOf(original) !== topic ? 'doubts' : 'wrong';
     if (isSourceKnown) return isDoubtful ? undefined : 'doubts';
-    // Without the original, only the subject shows whether the target means the same schema.
-    if (copy && topicOf(copy) === topic) return undefined;
+    // Without the original, only the subject suggests that the target means the same schema.
+    if (copy && topicOf(copy) === topic) return trustsSubjects ? undefined : 'doubts';
     return isDoubtful || (copy && topicOf(copy) === undefined) ? 'doubts' : 'wrong';
   };
   const textsOf = (verdict: keyof UseFindings): string[] =>

@@ -1,10 +1,14 @@
 /** What a migration leaves behind although every record is copied. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { bytes } from '../../../src/client/index.ts';
+import { dropOffsets } from '../../../src/connectors/mirror/groups.ts';
+import { describeMirrors } from '../../../src/connectors/mirror/mirror.ts';
 import { RecordSchemas } from '../../../src/connectors/mirror/record-schemas.ts';
 import { verify, verifyMigration } from '../../../src/connectors/mirror/verify.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
+import { NO_LEASE } from '../../../src/protocol/messages/mirror.ts';
 import { between } from './support.ts';
 
 type Scene = Parameters<Parameters<typeof between>[0]>[0];
@@ -170,6 +174,30 @@ test(
 );
 
 test(
+  'offsets are dropped only if no broker has them or may have them',
+  between(async ({ source, start, operator }) => {
+    await source.write('t', 'a');
+    const groupIds = ['deleted', 'live', 'loading'];
+    for (const groupId of groupIds) await source.commit(groupId, 't', 1);
+    await start();
+    const link = { ...operator.connect(), mirror: 'default', epoch: NO_LEASE };
+    const { topics } = await describeMirrors(link.target, null);
+    vi.spyOn(link.source, 'nodeIds', 'get').mockReturnValue([1, 2]);
+    vi.spyOn(link.source, 'send')
+      .mockResolvedValueOnce({
+        groups: [
+          { groupId: 'deleted', errorCode: ERROR_CODE.NOT_COORDINATOR, topics: [] },
+          { groupId: 'live', errorCode: 0, topics: [{ name: 't' }] },
+          { groupId: 'loading', errorCode: ERROR_CODE.COORDINATOR_LOAD_IN_PROGRESS, topics: [] },
+        ],
+      })
+      .mockResolvedValueOnce({ groups: groupIds.map((groupId) => ({ groupId, errorCode: 0, topics: [] })) });
+    const stale = topics.flatMap(({ topicId }) => groupIds.map((groupId) => ({ groupId, topicId })));
+    expect(await dropOffsets(link, stale, topics)).toEqual(['deleted']);
+  }),
+);
+
+test(
   'a producer can repeat its last commit, but only if the copy has that transaction',
   between(async ({ source, target, start, promote, operator, sleep }) => {
     await source.admin.createTopic({ name: 'other' });
@@ -237,7 +265,58 @@ describe('the schema ids in the records', () => {
       await register(target, 'parcels-value', 3, 'grams');
       await expect(promote(strict)).rejects.toThrow(': 3 in the values of t;');
       await register(target, ':.team:t-value', 3, 'cents');
-      expect(await promote(strict)).toMatchObject({ topics: [{ name: 't' }], warnings: [] });
+      expect((await promote({ isDryRun: true })).warnings).toEqual([]);
+      // These schemas may just as well have been registered independently.
+      expect(await promote(strict)).toMatchObject({
+        topics: [{ name: 't' }],
+        warnings: [expect.stringContaining('--source-registry')],
+      });
+    }),
+  );
+
+  test(
+    'are reported by a forced promotion, which they never hold up',
+    between(async ({ source, start, promote, operator }) => {
+      await source.admin.createTopic({ name: '_schemas' });
+      await register(source, 'forwarded-value', 1, 'cents');
+      await producerOf(source).sendMany([1, 2].map((id) => ({ topic: 't', value: framed(id) })));
+      await start();
+      const forced = { ...strict, source: undefined };
+      const { target } = operator.connect();
+      vi.spyOn(target, 'fetchOne').mockReturnValue(new Promise(() => {}));
+      expect((await promote({ ...forced, target, isDryRun: true })).warnings).toEqual([
+        expect.stringContaining('cannot check the schema ids'),
+      ]);
+      expect(await promote(forced)).toMatchObject({
+        topics: { length: 2 },
+        warnings: [expect.stringContaining(': 2 in the values of t;')],
+      });
+    }),
+  );
+
+  test(
+    'are sampled once while a strict promotion waits for an unchanged source',
+    between(async ({ source, start, promote, operator }) => {
+      await producerOf(source).send({ topic: 't', value: framed(1) });
+      await start();
+      const { target } = operator.connect();
+      const fetchOne = vi.spyOn(target, 'fetchOne');
+      await expect(promote({ target, isStrict: true })).rejects.toThrow('1 in the values of t');
+      expect(fetchOne).toHaveBeenCalledTimes(1);
+    }),
+  );
+
+  test(
+    'do not hide a conflict between the registries if a topic cannot be read',
+    between(async ({ source, target, start, promote, operator }) => {
+      await source.write('t', 'a');
+      await start();
+      await target.admin.createTopic({ name: '_schemas' });
+      await register(target, 't-value', 1, 'grams');
+      const sides = operator.connect();
+      vi.spyOn(sides.target, 'fetchOne').mockRejectedValueOnce(new Error('not authorized'));
+      const readRegistry = async () => [{ subject: 't-value', version: 1, id: 1, schema: '"int"' }];
+      await expect(promote({ ...sides, readRegistry })).rejects.toThrow('other schemas than the source');
     }),
   );
 

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { sampleMirrors } from '../../../src/cluster/controller/controller-events.ts';
 import { reportFailure } from '../../../src/connectors/mirror/mirror.ts';
 import { mirrorOf } from '../../../src/connectors/runtime/list/describe.ts';
@@ -263,7 +263,7 @@ test(
 
 test(
   'a mirror is listed as failed after a crash or an error, until a process runs again',
-  between(async ({ target, start, sleep, operator }) => {
+  between(async ({ target, start, sleep, operator, promote }) => {
     const listed = async () => (await target.admin.describeMirrors()).map(mirrorOf)[0];
     const fail = (message: string) => reportFailure(operator.connect().target, 'default', message);
     const { kill } = await start();
@@ -279,7 +279,24 @@ test(
     for (const message of ['first', 'second']) await fail(message);
     expect(await listed()).toMatchObject({ state: 'failed', problems: [{ message: 'second' }] });
     expect({ ...target.image().mirrors.get('default'), notes: [] }).toEqual(before);
+    for (const options of [{}, { source: undefined }])
+      expect((await promote({ ...options, isDryRun: true })).notCopied).toEqual([]);
     await (await start()).stop();
     expect(await listed()).toMatchObject({ state: 'stopped' });
+  }),
+);
+
+test(
+  'the output of a token command that fails later is not stored',
+  between(async ({ start, sleep, operator, mirror }) => {
+    const { source } = operator.connect();
+    await start({ source });
+    vi.spyOn(source, 'send').mockRejectedValue(
+      new Error('no token from --source-token-command: it exited with status 3:\nsecret'),
+    );
+    await sleep(10_000);
+    const stored = JSON.stringify(await mirror());
+    expect(stored).toContain('no token from --source-token-command');
+    expect(stored).not.toContain('secret');
   }),
 );
