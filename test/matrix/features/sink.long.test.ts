@@ -1,4 +1,4 @@
-/** A sink writes each record to PostgreSQL or to its dead letters, exactly once. */
+/** A sink writes each record to PostgreSQL or to its dead letters, exactly once, while another of its tables keeps failing. */
 
 import { expect } from 'vitest';
 import { string } from '../../../src/client/node.ts';
@@ -8,6 +8,15 @@ import { MARKER, personInLogs } from '../people.ts';
 import { testRow } from '../row.ts';
 
 const isMalformed = (n: number) => n % 6 === 4;
+
+/** A sequence counts the attempts, because a rollback does not reset it. */
+const SCHEMA = `
+  CREATE TABLE orders (n int);
+  CREATE TABLE refunds (n int);
+  CREATE SEQUENCE attempts;
+  CREATE FUNCTION deny() RETURNS trigger LANGUAGE plpgsql AS
+    'BEGIN PERFORM nextval(''attempts''); RAISE insufficient_privilege; END';
+  CREATE TRIGGER deny BEFORE INSERT ON refunds FOR EACH ROW EXECUTE FUNCTION deny();`;
 
 testRow('sink', {
   inputs: ['orders'],
@@ -19,19 +28,22 @@ testRow('sink', {
       user: 'sink',
       role: 'sink',
       name: 'orders-to-postgres',
-      read: ['orders'],
+      read: ['orders', 'refunds'],
       'dead-letters': ['orders-rejected'],
     },
   ],
   exceptions: { tracing: 'A sink creates no spans, and a row has no trace context.' },
   async create(ledger) {
-    const { url, pool, rows } = await startDatabase('CREATE TABLE orders (n int)');
+    const { url, pool, rows } = await startDatabase(SCHEMA);
     return {
-      setUp: ({ admin }) =>
-        admin.createTopics([
+      async setUp(site) {
+        await site.admin.createTopics([
           { name: 'orders', partitions: 3 },
           { name: 'orders-rejected', configs: { 'retention.ms': -1 } },
-        ]),
+          { name: 'refunds', configs: { 'retention.ms': -1 } },
+        ]);
+        await site.client().producer().send({ topic: 'refunds', key: '-1', value: '{"n":-1}' });
+      },
 
       startWriter(site) {
         const producer = site.client('shop').producer();
@@ -46,7 +58,7 @@ testRow('sink', {
       async startReaders(site) {
         const running = await sink(site.client('sink'), {
           kind: 'postgres',
-          topics: 'orders',
+          topics: ['orders', 'refunds'],
           group: 'orders-to-postgres',
           url,
           mode: 'insert',
@@ -57,7 +69,9 @@ testRow('sink', {
 
       async check(site) {
         const rejected = await site.read('orders-rejected', string);
+        const attempts = await rows('SELECT last_value FROM attempts WHERE is_called');
         return [
+          ...(attempts.length > 0 ? [] : ['the sink has not tried the failing table']),
           ...ledger.exactlyOnce(
             'rows',
             (await rows<number>('SELECT n FROM orders')).flat(),
@@ -83,7 +97,7 @@ testRow('sink', {
       // The sink's stored positions stay, as they would if somebody forgot that table.
       async remove({ admin }) {
         await admin.deleteGroups(['orders-to-postgres']);
-        await admin.deleteTopics(['orders', 'orders-rejected']);
+        await admin.deleteTopics(['orders', 'refunds', 'orders-rejected']);
         await pool.query('TRUNCATE orders');
       },
     };
