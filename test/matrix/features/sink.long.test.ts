@@ -14,9 +14,9 @@ const SCHEMA = `
   CREATE TABLE orders (n int);
   CREATE TABLE refunds (n int);
   CREATE SEQUENCE attempts;
-  CREATE FUNCTION deny() RETURNS trigger LANGUAGE plpgsql AS
-    'BEGIN PERFORM nextval(''attempts''); RAISE insufficient_privilege; END';
-  CREATE TRIGGER deny BEFORE INSERT ON refunds FOR EACH ROW EXECUTE FUNCTION deny();`;
+  CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
+    'BEGIN PERFORM nextval(''attempts''); PERFORM FROM dropped_audit; END';
+  CREATE TRIGGER audit BEFORE INSERT ON refunds FOR EACH ROW EXECUTE FUNCTION audit();`;
 
 testRow('sink', {
   inputs: ['orders'],
@@ -24,6 +24,7 @@ testRow('sink', {
   needsPostgres: true,
   grants: [
     { user: 'shop', role: 'producer', name: 'orders' },
+    { user: 'shop', role: 'producer', name: 'refunds' },
     {
       user: 'sink',
       role: 'sink',
@@ -36,17 +37,16 @@ testRow('sink', {
   async create(ledger) {
     const { url, pool, rows } = await startDatabase(SCHEMA);
     return {
-      async setUp(site) {
-        await site.admin.createTopics([
+      setUp: ({ admin }) =>
+        admin.createTopics([
           { name: 'orders', partitions: 3 },
           { name: 'orders-rejected', configs: { 'retention.ms': -1 } },
           { name: 'refunds', configs: { 'retention.ms': -1 } },
-        ]);
-        await site.client().producer().send({ topic: 'refunds', key: '-1', value: '{"n":-1}' });
-      },
+        ]),
 
-      startWriter(site) {
+      async startWriter(site) {
         const producer = site.client('shop').producer();
+        await producer.send({ topic: 'refunds', key: '-1', value: '{"n":-1}' });
         return (n) =>
           producer.send({
             topic: 'orders',
