@@ -32,6 +32,8 @@ import {
 /** The APIs whose responses have bytes that never come from a topic. Any other such API must be shown to return records. */
 const WITHOUT_RECORDS = [
   'CreateConsoleSession',
+  'CreateDelegationToken',
+  'DescribeDelegationToken',
   'DescribeGroups',
   'DescribeUser',
   'JoinGroup',
