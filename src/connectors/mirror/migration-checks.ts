@@ -68,7 +68,7 @@ const PROBE = 'odradek-mirror-probe';
 const FORCED_CHECK_MS = 5_000;
 
 const ID_ADVICE =
-  'run "odradek mirror copy-schemas", and give this command --source-registry too. For other binary data, or consumers that keep their registry, add --ignore-schema-ids TOPIC';
+  'run "odradek mirror copy-schemas", and give this command --source-registry too. For other binary data, or consumers that keep their registry, add --ignore-schema-ids TOPIC. The check requires READ on _schemas of the target';
 
 const probesOf = (patterns: readonly string[]) =>
   patterns.filter((pattern) => pattern.includes('*')).map((pattern) => pattern.replaceAll('*', PROBE));
