@@ -154,7 +154,7 @@ function withDefaults(
   const targets = { name: 'delay.targets', value: topic.configs.get('delay.targets') ?? null };
   const implied = delayDefaultsFor([targets]).filter(({ name }) => isReset(name));
   const initialMinIsr = isReset(MIN_INSYNC_REPLICAS)
-    ? initialMinIsrOf([], config, unconfiguredMinIsrOf(topic, config.topicPolicy))
+    ? initialMinIsrOf([], config, unconfiguredMinIsrOf(topic, config))
     : undefined;
   const defaults = [...implied, ...minIsrConfigs(initialMinIsr)];
   return {
@@ -168,15 +168,16 @@ function withDefaults(
 }
 
 /**
- * Returns the `min.insync.replicas` of a topic after a reset, if the node config has none. It is never higher than
- * before, so that the topic keeps accepting the same writes.
+ * Returns the `min.insync.replicas` of a topic after a reset, if the node config has none. Without the edition it
+ * is never higher than before, so that the topic keeps accepting the same writes.
  */
-function unconfiguredMinIsrOf(topic: TopicImage, policy: TopicPolicy): number {
+function unconfiguredMinIsrOf(topic: TopicImage, { topicPolicy, raisesMinIsr }: ControllerConfig): number {
   const current = topic.initialMinIsr ?? Number(topic.configs.get(MIN_INSYNC_REPLICAS) ?? 1);
   if (!isOverride(topic, MIN_INSYNC_REPLICAS)) return current;
   const [first] = topic.partitions;
   const usual = minIsrForReplicas(first ? replicationFactorOf(first) : 1);
-  return Math.min(current, Math.max(usual, minIsrFloorOf(policy, topic.name)));
+  const initial = Math.max(usual, minIsrFloorOf(topicPolicy, topic.name));
+  return raisesMinIsr ? initial : Math.min(current, initial);
 }
 
 interface Resource<Config> {

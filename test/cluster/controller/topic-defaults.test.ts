@@ -9,8 +9,8 @@ import { Harness, type TestBroker } from './support/harness.ts';
 const MIN_ISR = 'min.insync.replicas';
 const UNCLEAN = 'unclean.leader.election.enable';
 
-async function cluster(catalogueVersion?: number) {
-  const h = new Harness({ defaultMinInsyncReplicas: undefined, hasObjectStore: true });
+async function cluster(catalogueVersion?: number, raisesMinIsr = false) {
+  const h = new Harness({ defaultMinInsyncReplicas: undefined, hasObjectStore: true, raisesMinIsr });
   const brokers: TestBroker[] = [];
   for (const id of [1, 2, 3]) brokers.push(await h.start(id, catalogueVersion ? { catalogueVersion } : {}));
   return {
@@ -234,4 +234,18 @@ test('AlterConfigs keeps the implied min.insync.replicas of a restored topic und
   expect(configOf('t')?.minInsyncReplicas).toBe(2);
   await h.alterConfig('t', MIN_ISR, null);
   expect(configOf('t')?.minInsyncReplicas).toBe(1);
+});
+
+test.each([
+  [2, 'with', true],
+  [1, 'without', false],
+])('resetting min.insync.replicas=1 gives %i %s the edition', async (expected, _, hasEdition) => {
+  const { h, create, replace, configOf, overridesOf } = await cluster(undefined, hasEdition);
+  await create('t');
+  for (const reset of [() => h.alterConfig('t', MIN_ISR, null), () => replace('t', {})]) {
+    await h.alterConfig('t', MIN_ISR, '1');
+    await reset();
+    expect(configOf('t')?.minInsyncReplicas).toBe(expected);
+    expect(overridesOf('t')).toEqual({});
+  }
 });
