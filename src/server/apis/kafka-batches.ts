@@ -4,17 +4,20 @@
  * batches. The log keeps its empty batches, because replicas recover producer state from them.
  */
 
-import { readInt16, writeInt16, writeInt32 } from '../../protocol/bytes.ts';
+import { readInt16, readInt64, writeInt16, writeInt32 } from '../../protocol/bytes.ts';
+import { loadCodec } from '../../protocol/compression.ts';
 import { fillerMarker, isFiller, NO_PRODUCER } from '../../protocol/filler.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import { WITH_ERASED } from '../../protocol/read-requests.ts';
 import {
   ATTRIBUTE,
+  compressionOf,
   FIELD,
   lastOffsetOf,
   readBatchHeader,
   stampProducer,
 } from '../../protocol/record-batch.ts';
+import { RecordCursor } from '../../protocol/record-cursor.ts';
 
 type Responses = FetchResponse['responses'];
 type Request = Pick<FetchRequest, 'topics' | 'maxBytes'>;
@@ -69,6 +72,55 @@ function advancingPast(filler: Uint8Array, request: Request, version: number): U
   writeInt32(batch, FIELD.lastOffsetDelta, Math.min(lastOffset - fetchOffset + 1, OFFSET_DELTA_MAX));
   stampProducer(batch, 0, NO_PRODUCER);
   return batch;
+}
+
+/**
+ * Replaces a response to kafka-go whose records are all below its position, because their batch has lost its last
+ * records. kafka-go would fetch that batch forever if it is compressed, or if the fetch has waited for `minBytes`.
+ * @param readAgain releases `fetched` and serves another request
+ * @returns undefined if the batch headers rule that out, so that other fetches neither wait nor decompress
+ */
+export function pastRemovedTail<R extends Request>(
+  fetched: FetchResponse,
+  request: R,
+  version: number,
+  readAgain: (request: R) => Promise<FetchResponse>,
+): Promise<FetchResponse> | undefined {
+  const position = kafkaGoOffset(request, version);
+  if (position === undefined) return undefined;
+  const batch = fetched.responses[0]?.partitions[0]?.records.findLast((each) => !isFiller(each));
+  if (!batch || readInt64(batch, FIELD.baseOffset) >= position) return undefined;
+  const header = readBatchHeader(batch);
+  if (header.baseOffset + header.recordCount > position) return undefined;
+  return endsBefore(batch, position).then(async (isConsumed) => {
+    if (!isConsumed) return fetched;
+    const lastOffset = lastOffsetOf(header);
+    const topics = request.topics.map((topic) => ({
+      ...topic,
+      partitions: topic.partitions.map((entry) => ({ ...entry, fetchOffset: lastOffset + 1 })),
+    }));
+    const next = await readAgain({ ...request, topics, maxWaitMs: 0 });
+    const records = [fillerMarker(lastOffset, header.partitionLeaderEpoch)];
+    const responses = next.responses.map((topic) => ({
+      ...topic,
+      partitions: topic.partitions.map((each) =>
+        each.errorCode || each.records.length > 0 ? each : { ...each, records },
+      ),
+    }));
+    return { ...next, responses };
+  });
+}
+
+async function endsBefore(batch: Uint8Array, offset: number): Promise<boolean> {
+  try {
+    await loadCodec(compressionOf(batch));
+    const cursor = new RecordCursor(batch, readBatchHeader(batch));
+    while (cursor.next()) if (cursor.offset >= offset) return false;
+    return true;
+  } catch {
+    // A batch that the broker cannot read must not be skipped. The consumer reads it or reports the error.
+    return false;
+  }
 }
 
 /** Returns the fetch offset if the request has the form that kafka-go's `Reader` and `Conn` send. */

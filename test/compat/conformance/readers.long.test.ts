@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { Kafka, logLevel } from 'kafkajs';
+import { CompressionTypes, Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { offsetsPartitionOf } from '../../../src/cluster/metadata/sections/groups.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
@@ -15,7 +15,7 @@ import { KafkaPeer } from '../../server/support/kafka-peer.ts';
 import { BUILD_TIMEOUT_MS, hasGo, kafkaGo, readWithKafkaGo } from '../kafka-go/program.ts';
 import { hasJava } from '../kafka-jars.ts';
 import { hasKcat, run } from '../support.ts';
-import { type Brokers, START_TIMEOUT_MS, startBrokers } from './brokers.ts';
+import { type Brokers, IS_KAFKA, START_TIMEOUT_MS, startBrokers } from './brokers.ts';
 
 const POLL = { timeout: 40_000, interval: 200 };
 const OFFSETS = '__consumer_offsets';
@@ -74,26 +74,51 @@ describe.skipIf(!hasJava || !hasGo || !hasKcat)(
       return response.errorCode || response.topics[0]?.partitions[0]?.errorCode;
     }
 
-    test('kafka-go reads what compaction leaves of an idempotent producer', async () => {
+    async function createTable(topic: string): Promise<void> {
       const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0' };
       const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }));
-      await admin.createTopics({ topics: [{ topic: 'table', numPartitions: 1, configEntries }] });
-      await produce('table', [...'abbbbbbbb']);
+      await admin.createTopics({ topics: [{ topic, numPartitions: 1, configEntries }] });
+    }
+
+    async function untilCompacted(topic: string, keys: RegExp): Promise<void> {
       let later = 0;
       await expect
         .poll(async () => {
           // Only a later record closes a segment.
-          await produce('table', [`later-${later++}`]);
-          return kcat('-C', '-t', 'table', '-f', '%k');
+          await produce(topic, [`later-${later++}`]);
+          return kcat('-C', '-t', topic, '-f', '%k');
         }, POLL)
-        .toMatch(/^ablater/);
+        .toMatch(keys);
+    }
+
+    test('kafka-go reads what compaction leaves of an idempotent producer', async () => {
+      await createTable('table');
+      await produce('table', [...'abbbbbbbb']);
+      await untilCompacted('table', /^ablater/);
       const read = await readWithKafkaGo(brokers.bootstrap, 'table');
       expect(read.slice(0, 3)).toEqual(['0 a', '8 b', '9 later-0']);
     });
 
+    test('kafka-go passes a compressed batch whose last records were compacted', async () => {
+      const topic = 'tail';
+      await createTable(topic);
+      const producer = kafka.producer({ idempotent: true });
+      await producer.connect();
+      for (const keys of ['abxx', 'x', 'x']) {
+        const messages = [...keys].map((key) => ({ key, value: 'v'.repeat(200) }));
+        await producer.send({ topic, messages, compression: CompressionTypes.GZIP });
+      }
+      await producer.disconnect();
+      await untilCompacted(topic, /^abxlater/);
+      const read = (bytesMax?: number) => readWithKafkaGo(brokers.bootstrap, topic, bytesMax);
+      expect((await read()).slice(0, 4)).toEqual(['0 a', '1 b', '5 x', '6 later-0']);
+      // On Kafka, it stalls if the next batch does not fit into the response.
+      if (!IS_KAFKA) expect(await read(1)).toEqual(await read());
+    });
+
     test('the offsets of a topic that a running kafka-go group has left can be deleted', async () => {
       await consume('moved', 'old');
-      const member = spawn(kafkaGo(), [brokers.bootstrap, 'new', 'moved']);
+      const member = spawn(kafkaGo(), ['consume', brokers.bootstrap, 'new', 'moved']);
       onTestFinished(() => void member.kill());
       await once(member.stdout, 'data');
       expect(await deleteOffset('moved', 'new')).toBe(ERROR_CODE.GROUP_SUBSCRIBED_TO_TOPIC);

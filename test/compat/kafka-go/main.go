@@ -1,7 +1,7 @@
 // A kafka-go consumer that prints the offset and key of each message.
 //
-//	main BROKER TOPIC        reads partition 0 to its end
-//	main BROKER TOPIC GROUP  consumes in a group until its input closes
+//	main read BROKER TOPIC MAX_BYTES  reads partition 0 to its end
+//	main consume BROKER TOPIC GROUP   consumes in a group until its input closes
 package main
 
 import (
@@ -10,26 +10,27 @@ import (
 	"io"
 	"log"
 	"os"
+	"strconv"
 	"time"
 
 	"github.com/segmentio/kafka-go"
 )
 
 func main() {
-	if len(os.Args) > 3 {
-		consume(os.Args[1], os.Args[2], os.Args[3])
+	if os.Args[1] == "consume" {
+		consume(os.Args[2], os.Args[3], os.Args[4])
 	} else {
-		readToEnd(os.Args[1], os.Args[2])
+		readToEnd(os.Args[2], os.Args[3], must(strconv.Atoi(os.Args[4])))
 	}
 }
 
 // Uses the calls that Reader makes, because Reader does not expose its position.
-func readToEnd(broker, topic string) {
+func readToEnd(broker, topic string, maxBytes int) {
 	conn := must(kafka.DialLeader(context.Background(), "tcp", broker, topic, 0))
 	end := must(conn.ReadLastOffset())
 	for position := must(conn.Seek(0, kafka.SeekStart)); position < end; {
 		conn.SetReadDeadline(time.Now().Add(time.Minute))
-		batch := conn.ReadBatch(1, 1<<20)
+		batch := conn.ReadBatch(1, maxBytes)
 		for message, err := batch.ReadMessage(); err == nil; message, err = batch.ReadMessage() {
 			show(message)
 		}

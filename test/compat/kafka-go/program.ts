@@ -26,8 +26,17 @@ export function kafkaGo(): string {
 }
 
 /** Returns "OFFSET KEY" for each message of partition 0. */
-export async function readWithKafkaGo(bootstrap: string, topic: string): Promise<string[]> {
-  const { status, stdout, stderr } = await run(kafkaGo(), [bootstrap.split(',')[0] ?? '', topic]);
+export async function readWithKafkaGo(
+  bootstrap: string,
+  topic: string,
+  bytesMax = 2 ** 20,
+): Promise<string[]> {
+  const { status, stdout, stderr } = await run(kafkaGo(), [
+    'read',
+    bootstrap.split(',')[0] ?? '',
+    topic,
+    `${bytesMax}`,
+  ]);
   if (status !== 0) throw new Error(stderr);
   return stdout.split('\n').slice(0, -1);
 }

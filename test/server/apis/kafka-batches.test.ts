@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
-import { writeInt16 } from '../../../src/protocol/bytes.ts';
+import { writeInt16, writeInt32 } from '../../../src/protocol/bytes.ts';
 import { fillerMarker } from '../../../src/protocol/filler.ts';
 import { WITH_ERASED } from '../../../src/protocol/read-requests.ts';
 import {
   ATTRIBUTE,
   FIELD,
   lastOffsetOf,
+  RECORD_BATCH_HEADER_BYTES,
   stampBatch,
   stampProducer,
   verifyBatch,
@@ -13,7 +14,7 @@ import {
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import { encodeMarker } from '../../../src/protocol/transaction-marker.ts';
 import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
-import { forKafkaConsumer } from '../../../src/server/apis/kafka-batches.ts';
+import { forKafkaConsumer, pastRemovedTail } from '../../../src/server/apis/kafka-batches.ts';
 import { emptyBatch } from '../../../src/storage/log/gaps.ts';
 import { fetchRejection } from '../../../src/storage/replication/rejections.ts';
 
@@ -31,7 +32,7 @@ function record(offset: number, attributes = 0): Uint8Array {
   return batch;
 }
 
-function received(records: Uint8Array[], { version = 17, logStartOffset = -1, maxBytes = 1000 } = {}) {
+function exchange(records: Uint8Array[], { logStartOffset = -1, maxBytes = 1000 } = {}) {
   const entry = {
     partition: 0,
     currentLeaderEpoch: -1,
@@ -42,9 +43,16 @@ function received(records: Uint8Array[], { version = 17, logStartOffset = -1, ma
   };
   const partitions = [{ ...fetchRejection(undefined, entry), errorCode: 0, records }];
   const request = { maxBytes, topics: [{ topicId: ZERO_UUID, partitions: [entry] }] };
-  return (
-    forKafkaConsumer([{ topicId: ZERO_UUID, partitions }], request, version)[0]?.partitions[0]?.records ?? []
-  );
+  const responses = [{ topicId: ZERO_UUID, partitions }];
+  return {
+    request,
+    response: { throttleTimeMs: 0, errorCode: 0, sessionId: 0, responses, nodeEndpoints: [] },
+  };
+}
+
+function received(records: Uint8Array[], client: Partial<typeof KAFKA_GO> = {}) {
+  const { request, response } = exchange(records, client);
+  return forKafkaConsumer(response.responses, request, client.version ?? 17)[0]?.partitions[0]?.records ?? [];
 }
 
 test('filler is removed, except for a mirror, and the markers of transactions stay', () => {
@@ -72,4 +80,28 @@ test.each([
   );
   expect(headers.map((each) => [each.baseOffset, lastOffsetOf(each), each.recordCount])).toEqual([expected]);
   expect(headers[0]?.partitionLeaderEpoch).toBe(2);
+});
+
+/** Returns a batch for the offsets 2 to 7 that has one record left. */
+function compacted(offset: number): Uint8Array {
+  const batch = record(2);
+  writeInt32(batch, FIELD.lastOffsetDelta, 5);
+  batch[RECORD_BATCH_HEADER_BYTES + 3] = 2 * (offset - 2); // The offset delta, as a zigzag varint.
+  stampProducer(batch, 0, PRODUCER);
+  return batch;
+}
+
+test.each([
+  ['continues after a consumed batch', [compacted(4), empty(8, 9)], [record(9)], [record(9)]],
+  ['gets filler for a consumed batch at the end', [compacted(4)], [], [fillerMarker(7, 2)]],
+  ['gets a batch that has a record at its position', [compacted(5)], [], [compacted(5)]],
+  ['costs nothing if a later record follows', [compacted(4), record(8)], [], undefined],
+])('a fetch of kafka-go %s', async (_, found, later, expected) => {
+  const { request, response } = exchange(found, KAFKA_GO);
+  expect(pastRemovedTail(response, request, 17, () => expect.unreachable())).toBeUndefined();
+  const result = await pastRemovedTail(response, request, KAFKA_GO.version, async (next) => {
+    expect(next).toMatchObject({ maxWaitMs: 0, topics: [{ partitions: [{ fetchOffset: 8 }] }] });
+    return exchange(later).response;
+  });
+  expect(result?.responses[0]?.partitions[0]?.records).toEqual(expected);
 });

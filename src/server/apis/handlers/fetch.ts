@@ -14,7 +14,7 @@ import { principalText } from '../../../security/principal.ts';
 import { fetchRejection } from '../../../storage/replication/rejections.ts';
 import { denialOf, guarded } from '../auth/access-control.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
-import { forKafkaConsumer } from '../kafka-batches.ts';
+import { forKafkaConsumer, pastRemovedTail } from '../kafka-batches.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
 import { type Handler, isApplication, isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
@@ -90,9 +90,17 @@ async function read(
   const { replicas, virtualTopics } = context;
   const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);
   const hasVirtual = requested.topics.some(({ topicId }) => virtualTopics.has(topicId));
-  const fetched = await (hasVirtual
+  const first = await (hasVirtual
     ? fetchWithVirtualTopics(context, requested, reserve)
     : replicas.fetch(requested, reserve));
+  const skipping =
+    from.caller.encoding === 'kafka' &&
+    !hasVirtual &&
+    pastRemovedTail(first, requested, from.apiVersion, (next) => {
+      release(context.slabs, first);
+      return replicas.fetch(next, reserve);
+    });
+  const fetched = skipping ? await skipping : first;
   // A promotion ends the access of a mirror to its copy without changing an ACL.
   const mayBeRevoked =
     access.isOutdated(from, stamp) || (admitted !== context.image() && admitted.mirrorTopics.size > 0);
