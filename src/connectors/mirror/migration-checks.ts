@@ -68,7 +68,7 @@ const PROBE = 'odradek-mirror-probe';
 const FORCED_CHECK_MS = 5_000;
 
 const ID_ADVICE =
-  'run "odradek mirror copy-schemas", and give this command --source-registry too. For other binary data, or consumers that keep their registry, add --ignore-schema-ids TOPIC. The check requires READ on _schemas of the target';
+  'For other binary data, or consumers that keep their registry, add --ignore-schema-ids TOPIC. The check requires READ on _schemas of the target';
 
 const probesOf = (patterns: readonly string[]) =>
   patterns.filter((pattern) => pattern.includes('*')).map((pattern) => pattern.replaceAll('*', PROBE));
@@ -377,13 +377,17 @@ async function checkSchemas(
     isSourceKnown: readRegistry !== undefined,
     trustsSubjects: !requireSchemas,
   });
+  const copyThem = `run "odradek mirror copy-schemas"${readRegistry ? '' : ', and give this command --source-registry too'}`;
+  const settleThem = readRegistry
+    ? `check which registry their producers use, and ${copyThem} for it`
+    : copyThem;
   if (wrong.length > 0)
     (requireSchemas ? errors : warnings).push(
-      `records have schema ids that the target's registry lacks or uses otherwise, so they can decode wrongly: ${listOf(wrong)}; before any schema is registered there, ${ID_ADVICE}`,
+      `records have schema ids that the target's registry lacks or uses otherwise, so they can decode wrongly: ${listOf(wrong)}; before any schema is registered there, ${copyThem}. ${ID_ADVICE}`,
     );
   if (doubts.length > 0)
     warnings.push(
-      `records begin with what may be schema ids that were not copied: ${listOf(doubts)}; ${ID_ADVICE}`,
+      `records begin with what may be schema ids that were not copied: ${listOf(doubts)}; ${settleThem}. ${ID_ADVICE}`,
     );
   return { warnings, errors };
 }

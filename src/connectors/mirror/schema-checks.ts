@@ -32,7 +32,10 @@ export function checkUses(
   const verdictOf = ({ topic, isDoubtful }: SchemaUse, id: SchemaId): keyof UseFindings | undefined => {
     const [original, copy] = [originals(topic, id), own(topic, id)];
     // A GUID is a hash of the schema.
-    if (typeof id === 'string') return copy ? undefined : 'wrong';
+    if (typeof id === 'string') {
+      if (copy) return undefined;
+      return isSourceKnown && !original ? 'doubts' : 'wrong';
+    }
     if (original && !uncopied.has(original)) return undefined;
     if (original) return isDoubtful && topicOf(original) !== topic ? 'doubts' : 'wrong';
     if (isSourceKnown) return isDoubtful ? undefined : 'doubts';

@@ -275,6 +275,23 @@ describe('the schema ids in the records', () => {
   );
 
   test(
+    'cause only a warning if the named registry lacks them, even as GUIDs',
+    between(async ({ source, start, operator }) => {
+      const headers = [{ key: '__value_schema_id', value: Buffer.alloc(17, 1) }];
+      await producerOf(source).send({ topic: 't', value: Buffer.from('a'), headers });
+      await start();
+      const sides = { ...operator.connect(), ...strict };
+      const guid = '01010101-0101-0101-0101-010101010101';
+      const lacking = await verifyMigration({ ...sides, readRegistry: async () => [] });
+      expect(lacking).toMatchObject({ errors: [], warnings: [expect.stringContaining(guid)] });
+      const readRegistry = async () => [{ subject: 't-value', version: 1, id: 1, guid, schema: '"int"' }];
+      const { errors } = await verifyMigration({ ...sides, readRegistry });
+      expect(errors).toEqual([expect.stringContaining(guid)]);
+      expect([...errors, ...lacking.warnings].join()).not.toContain('--source-registry');
+    }),
+  );
+
+  test(
     'are reported by a forced promotion, which they never hold up',
     between(async ({ source, start, promote, operator }) => {
       await source.admin.createTopic({ name: '_schemas' });
