@@ -6,6 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vit
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { withSql } from '../../src/connectors/sources/postgres/table-problems.ts';
 import { avro, protobuf, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
@@ -573,7 +574,8 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   });
 
   test('lists connectors with their problems as text, and searches them', async () => {
-    await writeState(client, 'shop', { status: statusOf({ stale: [STALE], staleCount: 1 }) });
+    const repair = withSql('Run this', 'GRANT a TO cdc', 'GRANT b TO cdc');
+    await writeState(client, 'shop', { status: statusOf({ stale: [{ ...STALE, repair }], staleCount: 1 }) });
     const metadata = 'sink failed: STORE_REFUSES: Correct the credentials.';
     await client
       .admin()
@@ -587,7 +589,9 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     ]);
     const problems = page.getByRole('list', { name: 'Problems' });
     await problems.getByText(STALE.message).waitFor();
-    expect(await problems.locator('pre').allInnerTexts()).toEqual([STALE.repair, 'Correct the credentials.']);
+    expect(await problems.locator('pre').allInnerTexts()).toEqual(['GRANT a TO cdc;\nGRANT b TO cdc;']);
+    expect(await problems.getByRole('button', { name: 'Copy' }).count()).toBe(1);
+    expect(await problems.locator('p').allInnerTexts()).toEqual(['Correct the credentials.', 'Run this:']);
     expect(await accessibilityViolations()).toEqual([]);
     await page.getByLabel('Search connectors').fill('copy');
     await expect.poll(() => rows.count()).toBe(1);

@@ -118,17 +118,19 @@ const COLUMNS: readonly Column<Connector>[] = [
   },
 ];
 
+const hasFailed = (state: Connector['state']): boolean => STATE_CLASS[state] === 'bad';
+
 function Problems({ connectors }: { readonly connectors: readonly Connector[] }) {
-  const all = connectors.flatMap((connector) =>
-    connector.problems.map((problem) => ({ ...connector, ...problem })),
-  );
+  const all = connectors
+    .toSorted((a, b) => Number(hasFailed(b.state)) - Number(hasFailed(a.state)))
+    .flatMap((connector) => connector.problems.map((problem) => ({ ...connector, ...problem })));
   if (all.length === 0) return null;
   return (
     <ul class="problems connector-problems" aria-label="Problems">
       {all
         .slice(0, PROBLEMS_MAX)
         .map(({ kind, name, state, subject, cause, message, repair, sinceMs }, at) => (
-          <li key={at} class={STATE_CLASS[state] === 'bad' ? 'bad' : 'warning'}>
+          <li key={at} class={hasFailed(state) ? 'bad' : 'warning'}>
             <b>
               {kind} <bdi>{name}</bdi>
               {subject !== null && (
@@ -139,21 +141,31 @@ function Problems({ connectors }: { readonly connectors: readonly Connector[] })
               : {cause} {sinceMs !== null && <small>since {time(sinceMs).replace(/\.\d+$/, '')}</small>}
             </b>
             <span>{message}</span>
-            {repair && (
-              <div>
-                <pre>{repair}</pre>
-                {kind === 'source' && subject !== null && (
-                  <button type="button" class="small" onClick={() => copy(repair, 'the repair')}>
-                    Copy
-                  </button>
-                )}
-              </div>
-            )}
+            {repair && <Repair text={repair} />}
           </li>
         ))}
       {all.length > PROBLEMS_MAX && (
         <li>Search for a connector to see the other {count(all.length - PROBLEMS_MAX)}.</li>
       )}
     </ul>
+  );
+}
+
+/** A repair is a sentence, which indented SQL statements may follow. */
+function Repair({ text }: { readonly text: string }) {
+  const [sentence, ...lines] = text.split('\n    ');
+  const sql = lines.join('\n');
+  return (
+    <>
+      <p>{sentence}</p>
+      {sql && (
+        <div>
+          <pre>{sql}</pre>
+          <button type="button" class="small" onClick={() => copy(sql, 'the SQL')}>
+            Copy
+          </button>
+        </div>
+      )}
+    </>
   );
 }
