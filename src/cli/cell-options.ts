@@ -1,6 +1,6 @@
 /** The options that decide how ambiguous cells of a file are read. */
 
-import { DATE_ORDERS, DECIMAL_MARKS } from '../values/cell-notations.ts';
+import { BYTES_NOTATIONS, DATE_ORDERS, DECIMAL_MARKS } from '../values/cell-notations.ts';
 import { oneText, optional } from './options.ts';
 import { UsageError } from './run.ts';
 
@@ -28,6 +28,16 @@ export const cellOptions = {
     }),
     describe: 'The zone of timestamps that have none: UTC, or an offset as in --time-zone=-05:00',
   },
+  bytes: oneOf(
+    '--bytes',
+    BYTES_NOTATIONS,
+    'How the file writes the fields that the schema declares as bytes',
+  ),
+  'empty-rows': oneOf(
+    '--empty-rows',
+    ['keep', 'skip'],
+    'With --input csv: what to do with rows whose cells are all empty',
+  ),
   'null-marker': {
     type: 'string',
     nargs: 1,

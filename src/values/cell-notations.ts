@@ -1,11 +1,20 @@
 /** Translates numbers, dates and times from the notations of spreadsheets and databases to those of JSON and ISO 8601. */
 
 import { DIGITS_MAX } from './numbers.ts';
+import { NANOS_PER, TimeValue } from './times.ts';
 
 export const DECIMAL_MARKS = ['point', 'comma'] as const;
 export type DecimalMark = (typeof DECIMAL_MARKS)[number];
 export const DATE_ORDERS = ['dmy', 'mdy'] as const;
 export type DateOrder = (typeof DATE_ORDERS)[number];
+export const BYTES_NOTATIONS = ['base64', 'hex', 'text'] as const;
+export type BytesNotation = (typeof BYTES_NOTATIONS)[number];
+
+/** Reads the booleans of spreadsheets in German, French, Spanish, Portuguese, Italian and Dutch. */
+export function localizedBoolean(text: string): boolean | undefined {
+  if (/^(wahr|vrai|verdadero|verdadeiro|vero|waar)$/i.test(text)) return true;
+  return /^(falsch|faux|falso|onwaar)$/i.test(text) ? false : undefined;
+}
 
 const numberPattern = (mark: string, grouping: string): RegExp =>
   new RegExp(
@@ -39,6 +48,24 @@ const twoDigits = (number: string | number): string => String(number).padStart(2
 
 /** Returns a date, a time of day or both in the syntax of ISO 8601. It does not check that the day exists. */
 export function timeWith(order: DateOrder, text: string): string | undefined {
+  const withoutEra = text.replace(/ BC$/i, '');
+  // PostgreSQL prints offsets with seconds for the years in which a zone had local mean time.
+  const [, sign, seconds] = /([+-])\d\d:\d\d:([0-5]\d)$/.exec(withoutEra) ?? [];
+  const written = dateAndClock(order, seconds ? withoutEra.slice(0, -3) : withoutEra);
+  const iso = written && withoutEra !== text ? beforeCommonEra(written) : written;
+  if (!iso || !seconds) return iso;
+  const time = TimeValue.parse(iso);
+  const offset = BigInt(sign + seconds) * NANOS_PER.seconds;
+  return time && new TimeValue(time.kind, time.nanos - offset, 'nanos').toString();
+}
+
+/** ISO 8601 counts 1 BC as the year 0. */
+function beforeCommonEra(iso: string): string | undefined {
+  const year = Number(iso.slice(0, 4));
+  return year > 0 ? `-${String(year - 1).padStart(4, '0')}${iso.slice(4)}` : undefined;
+}
+
+function dateAndClock(order: DateOrder, text: string): string | undefined {
   const match = DATES.find((pattern) => pattern.test(text))?.exec(text);
   if (!match?.groups) return clockOf(text);
   const { year, name, first, second } = match.groups;

@@ -7,10 +7,12 @@
 import { booleanOf } from '../platform/text/booleans.ts';
 import { base64Of } from './base64.ts';
 import {
+  type BytesNotation,
   DATE_ORDERS,
   type DateOrder,
   DECIMAL_MARKS,
   type DecimalMark,
+  localizedBoolean,
   numberWith,
   timeWith,
 } from './cell-notations.ts';
@@ -30,6 +32,14 @@ export interface CellOptions {
   readonly timeZone?: string | undefined;
   /** The unquoted cell that means null. */
   readonly nullMarker?: string | undefined;
+  readonly bytes?: BytesNotation | undefined;
+  /** True for the text format of PostgreSQL and MySQL, which has tabs, and backslashes instead of quotes. */
+  readonly backslashEscapes?: boolean | undefined;
+  /**
+   * Whether to remove the leading apostrophes with which `consume --format csv` escapes cells for
+   * spreadsheets. If undefined, a cell that looks escaped is rejected as ambiguous.
+   */
+  readonly spreadsheet?: boolean | undefined;
   /** If true, the ambiguous cells that the first releases accepted are rejected. Otherwise they cause a warning. */
   readonly isStrict?: boolean | undefined;
 }
@@ -38,6 +48,9 @@ const POSSIBLE_NULL = /^(null|\\N|#?n\/?a|none|nil|-)$/i;
 /** Matches the only numbers that have another value with the other decimal mark. */
 const AMBIGUOUS_NUMBER = /^[+\u2212-]?[1-9]\d{0,2}[.,]\d{3}$/;
 const SET_MARK = 'set --decimal-mark point or --decimal-mark comma';
+const POINT_ASSUMED = `numbers such as 2.000 are read as 2, not as 2000; ${SET_MARK}`;
+const SET_BYTES = 'set --bytes base64, --bytes hex or --bytes text';
+const DOTTED_DATE = /^\d\d?\.\d\d?\.\d{4}/;
 /** The kinds of numbers, beginning with those that hold the most fractions. */
 const NUMBER_KINDS = ['number', 'float', 'decimal', 'integer'];
 
@@ -48,6 +61,8 @@ export class CellReader {
   /** The first number that was read with a decimal point by default, and the first that contradicts this. */
   #assumedPoint: string | undefined;
   #provenComma: string | undefined;
+  /** The first date or boolean in the notation of a country that has the decimal comma. */
+  #suggestsComma: string | undefined;
   /** Whether each of `NULL_MARKERS` was read as null or as text. */
   readonly #meansNull = new Map<string, boolean>();
 
@@ -85,7 +100,9 @@ export class CellReader {
     // In JSON, quotes select the branch of a union.
     if (type.kind === 'any' || (type.kind === 'union' && separator === undefined)) return value;
     if (typeof value === 'string') {
+      if (type.kind === 'bytes') return this.#base64(value, separator);
       const text = this.#translated(value.trim(), type, separator) ?? value;
+      if (separator !== undefined) this.#checkLocale(text === value ? '' : value.trim(), separator);
       const isUndecided =
         type.kind === 'integer' && !this.#options.decimalMark && AMBIGUOUS_NUMBER.test(text);
       return separator !== undefined || isUndecided ? text : unquoted(text, type);
@@ -118,7 +135,9 @@ export class CellReader {
   #translated(text: string, type: Type, separator: string | undefined): string | undefined {
     switch (type.kind) {
       case 'boolean':
-        return (/^[tfyn01]$/i.test(text) ? /[ty1]/i.test(text) : booleanOf(text))?.toString();
+        return (
+          /^[tfyn01]$/i.test(text) ? /[ty1]/i.test(text) : (booleanOf(text) ?? localizedBoolean(text))
+        )?.toString();
       case 'integer':
         return this.#number(text, 0, separator);
       case 'decimal':
@@ -131,8 +150,6 @@ export class CellReader {
       case 'timestamp':
       case 'local-timestamp':
         return this.#time(text, type.kind);
-      case 'bytes':
-        return bytea(text);
       case 'string':
         return this.#formatted(text, type.format);
       case 'union': {
@@ -147,8 +164,34 @@ export class CellReader {
     }
   }
 
+  /** Doubts an assumed decimal point if a cell that had to be translated suggests a decimal comma. */
+  #checkLocale(cell: string, separator: string): void {
+    const { backslashEscapes, nullMarker, isStrict } = this.#options;
+    // A database writes a decimal point with any style of dates.
+    if (backslashEscapes || (separator === ',' && nullMarker !== undefined)) return;
+    if (cell && (DOTTED_DATE.test(cell) || localizedBoolean(cell) !== undefined))
+      this.#suggestsComma ??= cell;
+    if (!this.#assumedPoint || !this.#suggestsComma) return;
+    if (isStrict) throw ambiguousBeside(this.#assumedPoint, this.#suggestsComma);
+    this.#warn(POINT_ASSUMED);
+  }
+
+  #base64(cell: string, separator: string | undefined): string {
+    const { bytes, spreadsheet, isStrict } = this.#options;
+    if (bytes === 'base64') return cell;
+    if (bytes === 'text') return base64Of(new TextEncoder().encode(cell));
+    const text = cell.trim();
+    if (bytes === 'hex') return base64OfHex(text.replace(/^[\\0]x/, '')) ?? contradicts(cell, '--bytes hex');
+    if (text.startsWith('\\x')) return base64OfHex(text.slice(2)) ?? cell;
+    // JSON and the exports of `consume` have base64, but SQLite and MySQL print the bytes themselves.
+    if (separator === undefined || spreadsheet || cell === '' || cell.endsWith('=')) return cell;
+    if (isStrict) throw invalid(cell, `is ambiguous in a field of bytes; ${SET_BYTES}`);
+    this.#warn(`bytes are read as base64; ${SET_BYTES}`);
+    return cell;
+  }
+
   #number(text: string, scale: number | undefined, separator: string | undefined): string | undefined {
-    const { decimalMark, isStrict } = this.#options;
+    const { decimalMark, isStrict, backslashEscapes } = this.#options;
     const isAmbiguous = AMBIGUOUS_NUMBER.test(text);
     if (decimalMark !== 'comma' && !isAmbiguous && isNumberText(text)) return text;
     const readings = { point: numberWith('point', text), comma: numberWith('comma', text) };
@@ -165,14 +208,11 @@ export class CellReader {
           text,
           `is ${point} with a decimal point and ${comma} with a decimal comma; ${SET_MARK}`,
         );
-      if (doubts > 0) this.#warn(`numbers such as 2.000 are read as 2, not as 2000; ${SET_MARK}`);
+      // Spreadsheets write tabs with either mark.
+      if (doubts > 0 || (separator === '\t' && !backslashEscapes)) this.#warn(POINT_ASSUMED);
       this.#assumedPoint ??= text;
     } else if (point === undefined) this.#provenComma ??= text;
-    if (this.#assumedPoint && this.#provenComma)
-      throw invalid(
-        this.#assumedPoint,
-        `is ambiguous in a file that has ${excerpt(this.#provenComma)}; ${SET_MARK}`,
-      );
+    if (this.#assumedPoint && this.#provenComma) throw ambiguousBeside(this.#assumedPoint, this.#provenComma);
     return point ?? comma;
   }
 
@@ -204,6 +244,8 @@ export class CellReader {
   /** A date in JSON Schema is a string, which is stored as written if it is valid. */
   #formatted(text: string, format: string | undefined): string | undefined {
     if (!isDateFormat(format) || VALID_STRINGS[format].test(text)) return undefined;
+    // RFC 3339 has no negative years.
+    if (/ BC$/i.test(text)) return undefined;
     // RFC 3339 requires the seconds, and the minutes of the zone.
     return this.#time(text, format === 'date' ? format : 'timestamp')
       ?.replace(/(T\d\d:\d\d)(?!:)/, '$1:00')
@@ -279,15 +321,17 @@ function notFinite(text: string): string | undefined {
   return /^[+-]?inf(inity)?$/i.test(text) ? `${text.startsWith('-') ? '-' : ''}Infinity` : undefined;
 }
 
-/** Translates PostgreSQL's `\x00ff` to base64. */
-function bytea(text: string): string | undefined {
-  if (!text.startsWith('\\x') || text.length % 2 !== 0 || /[^\da-f]/i.test(text.slice(2))) return undefined;
-  const bytes = new Uint8Array(text.length / 2 - 1);
-  return base64Of(bytes.map((_, at) => Number.parseInt(text.slice(2 * at + 2, 2 * at + 4), 16)));
+function base64OfHex(text: string): string | undefined {
+  if (text.length % 2 !== 0 || /[^\da-f]/i.test(text)) return undefined;
+  const bytes = new Uint8Array(text.length / 2);
+  return base64Of(bytes.map((_, at) => Number.parseInt(text.slice(2 * at, 2 * at + 2), 16)));
 }
 
 const invalid = (text: string, problem: string): ValueError =>
   new ValueError('', `${excerpt(text)} ${problem}`);
+
+const ambiguousBeside = (number: string, other: string): ValueError =>
+  invalid(number, `is ambiguous in a file that has ${excerpt(other)}; ${SET_MARK}`);
 
 function contradicts(text: string, option: string): never {
   throw invalid(text, `does not fit ${option}`);

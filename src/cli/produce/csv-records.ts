@@ -2,6 +2,7 @@
 
 import { CsvError, type Options, Parser } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
+import type { CellOptions } from '../../values/cell-reader.ts';
 import { NULL_MARKERS } from '../../values/csv-cells.ts';
 import { type Chunks, peek } from './input-source.ts';
 
@@ -14,12 +15,9 @@ export interface CsvRecord {
   readonly quoted: ReadonlySet<number>;
 }
 
-export interface CsvDialect {
+export interface CsvDialect extends CellOptions {
   readonly csvSeparator?: string | undefined;
   readonly skipLines?: number | undefined;
-  readonly nullMarker?: string | undefined;
-  /** True for the text format of PostgreSQL and MySQL, which has tabs, and backslashes instead of quotes. */
-  readonly backslashEscapes?: boolean | undefined;
 }
 
 export const SEPARATORS = [',', ';', '\t'];
@@ -35,16 +33,17 @@ const HEAD_BYTES_MAX = 1024 * 1024;
  */
 export async function* csvRecords(
   text: Chunks,
-  { csvSeparator, skipLines = 0, nullMarker, backslashEscapes }: CsvDialect,
+  dialect: CsvDialect,
   recordBytesMax: number,
 ): AsyncGenerator<CsvRecord[]> {
+  const { csvSeparator, skipLines = 0, nullMarker, backslashEscapes } = dialect;
   const { head, chunks } = await peek(
     text,
     (bytes) => bytes.length > HEAD_BYTES_MAX || preambleOf(bytes, skipLines).sample.length > 2,
   );
   const preamble = preambleOf(head, skipLines);
   const separator = csvSeparator ?? (backslashEscapes ? '\t' : preamble.separator);
-  const separators = separator === undefined ? separatorsOf(preamble.sample) : [separator];
+  const separators = separator === undefined ? separatorsOf(preamble.sample, dialect) : [separator];
   const layout: Options = {
     delimiter: separators,
     ltrim: isPadded(preamble.sample[0] ?? '', separators),
@@ -114,11 +113,18 @@ function preambleOf(head: Buffer, skipLines: number) {
  *
  * A first row without a separator is either a single column name or a title above the real header. All
  * candidate separators are then returned, so that the rows below a title split into too many cells and are
- * rejected instead of being read as one column.
+ * rejected instead of being read as one column. The options can rule out candidates: a decimal comma is no
+ * separator, and a null marker indicates a database, which quotes only the cells that contain a comma.
  */
-function separatorsOf([header = '', row = '']: readonly string[]): string[] {
+function separatorsOf(
+  [header = '', row = '']: readonly string[],
+  { decimalMark, nullMarker }: CsvDialect,
+): string[] {
   const used = SEPARATORS.filter((separator) => header.includes(separator));
-  if (used.length === 0) return [...SEPARATORS, '|'];
+  if (used.length === 0) {
+    if (decimalMark === 'comma') return [';', '\t', '|'];
+    return nullMarker === undefined ? [...SEPARATORS, '|'] : [','];
+  }
   const fitting = used.filter(
     (each) => used.length === 1 || row.split(each).length === header.split(each).length,
   );

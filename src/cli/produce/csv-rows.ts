@@ -5,7 +5,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { asError } from '../../platform/as-error.ts';
-import { type CellOptions, CellReader, columnType, holdsText } from '../../values/cell-reader.ts';
+import { CellReader, columnType, holdsText } from '../../values/cell-reader.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { unescapeCell } from '../../values/csv-cells.ts';
 import { excerpt } from '../../values/json.ts';
@@ -16,12 +16,9 @@ import { type CsvDialect, type CsvRecord, csvRecords } from './csv-records.ts';
 import type { Chunks } from './input-source.ts';
 import { describePosition, type Row } from './line-record.ts';
 
-export interface CsvInputOptions extends CsvDialect, CellOptions {
-  /**
-   * Whether to remove the leading apostrophes with which `consume --format csv` escapes cells for
-   * spreadsheets. If undefined, a cell that looks escaped is rejected as ambiguous.
-   */
-  readonly spreadsheet?: boolean | undefined;
+export interface CsvInputOptions extends CsvDialect {
+  /** A row of empty cells is data in the export of a database, and padding in that of a spreadsheet. */
+  readonly emptyRows?: 'keep' | 'skip' | undefined;
 }
 
 interface Context {
@@ -41,6 +38,9 @@ interface Column {
 
 type Line = Pick<CsvRecord, 'line' | 'cells'>;
 
+const SET_EMPTY_ROWS = 'set --empty-rows keep or --empty-rows skip';
+const ONE_COLUMN_ADVICE =
+  'use --skip-lines for a title above the header; for a single column, set --csv-separator to a character that no unquoted cell contains';
 const TITLE_ADVICE =
   'use --skip-lines for a title above the header, and --csv-separator for another separator';
 
@@ -56,14 +56,23 @@ export async function* csvRows(
   const valueOfCell = cellValues(options, context.warn);
   let columns: readonly Column[] | undefined;
   let number = 0;
+  const { nullMarker, backslashEscapes, csvSeparator } = options;
+  const emptyRows = options.emptyRows ?? (nullMarker !== undefined || backslashEscapes ? 'keep' : undefined);
+  const mayMissTitle = nullMarker !== undefined && !backslashEscapes && csvSeparator === undefined;
+  const skipped = { count: 0, firstLine: 0 };
   for await (const records of csvRecords(checkedUtf8(text), options, context.rowBytesMax)) {
     const rows: Row[] = [];
     for (const { line, separator, quoted, cells: written } of records) {
       const isBlankLine = written.length === 1 && columns?.length !== 1 && !written[0]?.trim();
       if (isBlankLine) continue;
       if (quoted.size === 0 && written.every((cell) => cell === '')) {
-        if (columns) context.warn('rows without any content are skipped');
-        continue;
+        if (!columns || emptyRows === 'skip') continue;
+        if (emptyRows === undefined) {
+          if (options.isStrict) throw new Error(`line ${line} has only empty cells; ${SET_EMPTY_ROWS}`);
+          skipped.count++;
+          skipped.firstLine ||= line;
+          continue;
+        }
       }
       const cells = written.map((cell) => unescaped(cell, line, options.spreadsheet));
       if (!columns) {
@@ -71,6 +80,10 @@ export async function* csvRows(
         continue;
       }
       checkRow({ line, cells }, columns);
+      if (mayMissTitle && columns.length === 1 && /[;\t|]/.test(cells[0]))
+        context.warn(
+          `the file is read as one column, although cells contain separators (${ONE_COLUMN_ADVICE})`,
+        );
       const record = new Map<string, Value>();
       const row: Row = { unit: 'row', number: ++number, line, separator, record };
       for (const [at, column] of columns.entries()) {
@@ -85,6 +98,10 @@ export async function* csvRows(
     }
     yield rows;
   }
+  if (skipped.count > 0)
+    context.warn(
+      `skipped ${skipped.count} empty row${skipped.count > 1 ? 's' : ''}, beginning at line ${skipped.firstLine}; ${SET_EMPTY_ROWS}`,
+    );
 }
 
 /** Returns a function that resolves the null markers and the backslashes of one file. */
@@ -186,7 +203,7 @@ function checkRow({ line, cells }: Line, columns: readonly Column[]): void {
         ? 'quote a cell that contains the separator or a decimal comma; '
         : '';
     return new Error(
-      `line ${line} has ${cells.length} cells, and the header row has ${names} (${cause}${TITLE_ADVICE})`,
+      `line ${line} has ${cells.length} cells, and the header row has ${names} (${columns.length === 1 ? ONE_COLUMN_ADVICE : cause + TITLE_ADVICE})`,
     );
   };
   for (let index = 0; index < Math.max(cells.length, columns.length); index++) {

@@ -38,8 +38,11 @@ export class InputReader {
       (options.csvSeparator ?? options.skipLines ?? options.spreadsheet) !== undefined
     )
       throw new UsageError('--csv-separator, --skip-lines and --spreadsheet require --input csv');
-    if (options.input !== 'csv' && (options.nullMarker ?? options.backslashEscapes) !== undefined)
-      throw new UsageError('--null-marker and --backslash-escapes require --input csv');
+    if (
+      options.input !== 'csv' &&
+      (options.nullMarker ?? options.backslashEscapes ?? options.emptyRows) !== undefined
+    )
+      throw new UsageError('--empty-rows, --null-marker and --backslash-escapes require --input csv');
     this.#options = options;
     this.#warn = warn;
     this.#parse = lineParser(options);

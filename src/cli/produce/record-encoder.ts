@@ -71,10 +71,10 @@ export function checkSchemaOptions(
       '--ignore-unknown-fields requires a schema',
     ],
     [
-      (options.decimalMark ?? options.dateOrder ?? options.timeZone) !== undefined &&
+      (options.decimalMark ?? options.dateOrder ?? options.timeZone ?? options.bytes) !== undefined &&
         !schemas &&
         (schema ?? keySchema) === undefined,
-      '--decimal-mark, --date-order and --time-zone require a schema; without one, text is sent as written',
+      '--bytes, --decimal-mark, --date-order and --time-zone require a schema; without one, text is sent as written',
     ],
   ];
   for (const [isBroken, message] of rules) if (isBroken) throw new UsageError(message);

@@ -242,3 +242,47 @@ test('the advice for the text NULL says that it makes empty cells null', async (
   const { warnings } = await produced('a,b\nNULL,', { input: 'csv' });
   expect(warnings).toEqual([expect.stringContaining("--null-marker '' if only empty cells do")]);
 });
+
+test.each<[string, Options, object]>([
+  ['at\n1930-06-01 13:19:32+01:19:32', {}, { at: '1930-06-01T12:00:00Z' }],
+  ['at\n0044-03-15 23:59:30.5-00:00:45 BC', {}, { at: '-000043-03-16T00:00:15.500Z' }],
+  [
+    'day,local\n0044-03-15 BC,0001-02-29 10:00:00 BC',
+    {},
+    { day: '-000043-03-15', local: '0000-02-29T10:00:00' },
+  ],
+  ['paid\nWAHR', {}, { paid: true }],
+  ['paid\nFALSCH', {}, { paid: false }],
+  ['ratio\n1,5', { decimalMark: 'comma' }, { ratio: 1.5 }],
+  ['ratio\tday\n1.234\t31.12.2024', { backslashEscapes: true }, { ratio: 1.234, day: '2024-12-31' }],
+  ['data\ntest ', { bytes: 'text' }, { data: btoa('test ') }],
+  ['data\n00FF', { bytes: 'hex' }, { data: 'AP8=' }],
+  ['data\ntest', { bytes: 'base64' }, { data: 'test' }],
+])('%j with %j has one meaning', async (text, options, row) => {
+  expect(await read(text, { isStrict: true, ...options })).toMatchObject({ rows: [row], warnings: [] });
+});
+
+test.each<[string, Options]>([
+  ['day\n0000-01-01 BC', {}],
+  ['day\n0004-02-29 BC', {}],
+  ['at\n1930-06-01 13:19:32+01:19:60', {}],
+  ['data\ntest', { bytes: 'hex' }],
+])('%j with %j has no meaning', async (text, options) => {
+  await expect(read(text, options)).rejects.toThrow('does not fit');
+});
+
+test.each([
+  ['ratio\tday\n1.234\t31.12.2024', { ratio: 1.234 }, '--decimal-mark'],
+  ['paid,ratio\nWAHR,1.234', { ratio: 1.234 }, '--decimal-mark'],
+  ['data\ntest', { data: 'test' }, '--bytes'],
+])('%j causes a warning, and the edition rejects it', async (text, row, option) => {
+  const { rows, warnings } = await read(text);
+  expect(rows).toMatchObject([row]);
+  expect(warnings[0]).toContain(option);
+  await expect(read(text, { isStrict: true })).rejects.toThrow(option);
+});
+
+test('tabs alone cause a warning about 1.234, because consume writes such files too', async () => {
+  const { warnings } = await read('qty\tratio\n1\t1.234', { isStrict: true });
+  expect(warnings).toEqual([expect.stringContaining('--decimal-mark')]);
+});

@@ -112,3 +112,34 @@ test('any text survives printing and reading, and no cell begins a formula under
     { numRuns: Number(process.env.FUZZ_RUNS ?? 300) },
   );
 });
+
+test.each<[string, Options, object[]]>([
+  [
+    'a,b\n,\n\n"",""\n',
+    { nullMarker: '' },
+    [
+      { a: null, b: null },
+      { a: '', b: '' },
+    ],
+  ],
+  ['a\n\np;q|\n', { nullMarker: '' }, [{ a: null }, { a: 'p;q|' }]],
+  ['a\n\\N\n\n', { backslashEscapes: true }, [{ a: null }, { a: '' }]],
+  ['\n,\na,b\n,\n', { emptyRows: 'keep' }, [{ a: '', b: '' }]],
+  ['a,b\n,\n', { nullMarker: '', emptyRows: 'skip' }, []],
+])('the empty rows of %j with %j', async (text, options, rows) => {
+  const { values } = await read(text, { isStrict: true, ...options });
+  expect(values).toEqual(rows.map((row) => JSON.stringify(row)));
+});
+
+test('other empty rows are skipped with their count, and the edition rejects them', async () => {
+  const text = 'a,b\n1,2\n,\n,\n';
+  expect((await read(text)).warnings).toEqual([expect.stringMatching(/2 empty rows.*line 3.*--empty-rows/)]);
+  await expect(read(text, { isStrict: true })).rejects.toThrow(/^line 3 .*--empty-rows/);
+});
+
+test('a title and a single column are not confused silently', async () => {
+  const text = 'a\nx\np;q\n';
+  await expect(read(text)).rejects.toThrow(/single column.*--csv-separator/);
+  expect((await read(text, { nullMarker: '' })).warnings).toEqual([expect.stringContaining('--skip-lines')]);
+  expect((await read(text, { nullMarker: '', csvSeparator: ',' })).warnings).toEqual([]);
+});
