@@ -61,13 +61,23 @@ async function rejectCappedLists(source: RemoteRegistry, listed: readonly Listed
     [...ids].flatMap((id) => [id - 1, id + 1]).filter((id) => id > 0 && !ids.has(id)),
   );
   const unlisted: string[] = [];
+  let failure: SchemaRegistryError | undefined;
   // Some registries still serve the schema of a permanently deleted version, but name no subject for it.
-  for (const id of [...neighbors].slice(-ID_PROBES_MAX))
-    if ((await source.find<unknown[]>(`/schemas/ids/${id}/versions`))?.length) unlisted.push(`${id}`);
+  for (const id of [...neighbors].slice(-ID_PROBES_MAX)) {
+    try {
+      if ((await source.find<unknown[]>(`/schemas/ids/${id}/versions`))?.length) unlisted.push(`${id}`);
+    } catch (error) {
+      if (!(error instanceof SchemaRegistryError)) throw error;
+      failure = error;
+      // A denial concerns one subject. Any other error would repeat, each time with its retries.
+      if (error.status !== 403) break;
+    }
+  }
   if (unlisted.length > 0)
     throw new MirrorError(
       `nothing was copied, because the source's lists have no pages, and lack at least the schemas ${listOf(unlisted)}; raise its limit on the size of lists, or try again if these schemas are new`,
     );
+  if (failure) throw failure;
 }
 
 /**

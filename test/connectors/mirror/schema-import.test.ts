@@ -68,6 +68,12 @@ test('everything is copied or reported, despite capped lists and a rate limit', 
     return void searchParams.delete('offset');
   });
   await expect(importSchemas(pageless, behind(to))).rejects.toThrow('lack at least the schemas 3;');
+  const partlyDenied = behind(from, ({ pathname, searchParams }) => {
+    searchParams.delete('offset');
+    if (pathname.endsWith('/subjects')) return Response.json(['a', 'c']);
+    return pathname.includes('/schemas/ids/4/') ? rejection(403) : undefined;
+  });
+  await expect(importSchemas(partlyDenied, behind(to), true)).rejects.toThrow('lack at least the schemas 6;');
   const limited = behind(from, (url) => {
     url.searchParams.delete('offset');
     if (url.pathname.includes('/schemas/ids/')) return rejection(403);
