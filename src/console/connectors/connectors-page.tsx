@@ -151,7 +151,7 @@ function Problems({ connectors }: { readonly connectors: readonly Connector[] })
   );
 }
 
-/** A repair is a sentence, which indented SQL statements may follow. */
+/** A repair is a sentence, which indented SQL statements may follow. A long one is truncated, and must not be run. */
 function Repair({ text }: { readonly text: string }) {
   const [sentence, ...lines] = text.split('\n    ');
   const sql = lines.join('\n');
@@ -161,9 +161,11 @@ function Repair({ text }: { readonly text: string }) {
       {sql && (
         <div>
           <pre>{sql}</pre>
-          <button type="button" class="small" onClick={() => copy(sql, 'the SQL')}>
-            Copy
-          </button>
+          {sql.endsWith(';') && (
+            <button type="button" class="small" onClick={() => copy(sql, 'the SQL')}>
+              Copy
+            </button>
+          )}
         </div>
       )}
     </>
