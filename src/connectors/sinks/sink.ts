@@ -216,7 +216,7 @@ export class Sink {
       commit: (...offset) => this.#commitFor({ topic, partition }, ...offset),
       read: 0,
       stored: 0,
-      // An offset without metadata is committed again, so that a restore can tell that it belongs to a sink.
+      // An offset without metadata is committed again, so that a restore can detect that it belongs to a sink.
       // So is one with a failure, which is over now.
       committed: group?.metadata && !group.metadata.startsWith(FAILURE_PREFIX) ? group : undefined,
       mark: null,
