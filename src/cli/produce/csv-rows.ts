@@ -56,9 +56,9 @@ export async function* csvRows(
   const valueOfCell = cellValues(options, context.warn);
   let columns: readonly Column[] | undefined;
   let number = 0;
-  const { nullMarker, backslashEscapes, csvSeparator } = options;
+  const { nullMarker, backslashEscapes } = options;
   const emptyRows = options.emptyRows ?? (nullMarker !== undefined || backslashEscapes ? 'keep' : undefined);
-  const mayMissTitle = nullMarker !== undefined && !backslashEscapes && csvSeparator === undefined;
+  const ignoredSeparator = ignoredSeparatorOf(options);
   const skipped = { count: 0, firstLine: 0 };
   for await (const records of csvRecords(checkedUtf8(text), options, context.rowBytesMax)) {
     const rows: Row[] = [];
@@ -80,7 +80,7 @@ export async function* csvRows(
         continue;
       }
       checkRow({ line, cells }, columns);
-      if (mayMissTitle && columns.length === 1 && /[;\t|]/.test(cells[0]))
+      if (columns.length === 1 && ignoredSeparator?.test(cells[0]))
         context.warn(
           `the file is read as one column, although cells contain separators (${ONE_COLUMN_ADVICE})`,
         );
@@ -238,4 +238,11 @@ async function* checkedUtf8(text: Chunks): Chunks {
     yield checked(bytes.subarray(0, end));
   }
   yield checked(Buffer.from(rest));
+}
+
+/** Matches a cell that only the options have kept from being split, so that the header may be a title. */
+function ignoredSeparatorOf(options: CsvInputOptions): RegExp | undefined {
+  if (options.backslashEscapes || options.csvSeparator !== undefined) return undefined;
+  if (options.decimalMark === 'comma') return /\D,|,\D/;
+  return options.nullMarker === undefined ? undefined : /[;\t|]/;
 }

@@ -142,4 +142,6 @@ test('a title and a single column are not confused silently', async () => {
   await expect(read(text)).rejects.toThrow(/single column.*--csv-separator/);
   expect((await read(text, { nullMarker: '' })).warnings).toEqual([expect.stringContaining('--skip-lines')]);
   expect((await read(text, { nullMarker: '', csvSeparator: ',' })).warnings).toEqual([]);
+  expect((await read('Title\na,b\n', { decimalMark: 'comma' })).warnings).toHaveLength(1);
+  expect((await read('a\n1,5\n', { decimalMark: 'comma' })).warnings).toEqual([]);
 });
