@@ -69,8 +69,8 @@ async function rejectCappedLists(source: RemoteRegistry, listed: readonly Listed
     } catch (error) {
       if (!(error instanceof SchemaRegistryError)) throw error;
       failure = error;
-      // A denial concerns one subject. Any other error would repeat, each time with its retries.
-      if (error.status !== 403) break;
+      // A denial concerns one subject. An outage would repeat, each time with its retries.
+      if (error.isOutage) break;
     }
   }
   if (unlisted.length > 0)
