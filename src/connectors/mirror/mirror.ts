@@ -62,7 +62,9 @@ const RECREATED_SIGHTINGS = 3;
 
 /** The output of a token command can contain a secret, so it stays in the log. */
 const storable = (text: string) =>
-  text.replace(/(no token from --source-token-command).*/s, '$1').slice(0, MIRROR_TEXT_MAX);
+  text
+    .replace(/(?:cannot read the source \()?(no token from --source-token-command).*/s, '$1')
+    .slice(0, MIRROR_TEXT_MAX);
 const arePromoted = (topics: readonly MirroredTopic[]): boolean =>
   topics.length > 0 && topics.every(({ state }) => state === MIRROR_STATE.promoted);
 
