@@ -1,6 +1,7 @@
 /** One person's data is deleted, and the application falls idle. No file of the cluster or its standby may keep it. */
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import { scratchDirectory } from '../../scratch.ts';
@@ -9,7 +10,8 @@ import { start } from './commands.ts';
 
 /** The simulator checks the exact time. Here, a busy machine may take longer. */
 const config = { erasureDeadlineMs: 16_000 };
-const SEARCH = { interval: 500 };
+/** A search blocks the event loop of all four nodes, so frequent ones would delay the erasure. */
+const SEARCH_PAUSE_MS = 2_000;
 
 export const erasure: Event = async (cell) => {
   const directory = scratchDirectory('odradek-erasure-');
@@ -32,12 +34,14 @@ export const erasure: Event = async (cell) => {
   await cell.deploy({ bootstrap: primary.bootstrap, standbyMirror: 'default' });
   const { marker, erase } = await cell.app.addPerson(cell.operator);
   // Otherwise, a search that cannot read the files' format would pass.
-  for (const cluster of clusters) await expect.poll(() => filesWith(cluster, marker), SEARCH).not.toEqual([]);
+  for (const cluster of clusters)
+    await expect.poll(() => filesWith(cluster, marker), { interval: 500 }).not.toEqual([]);
 
   await erase();
-  await cell.settle(() =>
-    clusters.flatMap((each) => filesWith(each, marker)).map((file) => `not erased: ${file}`),
-  );
+  await cell.settle(async () => {
+    await sleep(SEARCH_PAUSE_MS);
+    return clusters.flatMap((each) => filesWith(each, marker)).map((file) => `not erased: ${file}`);
+  });
   await cell.settle();
   await cell.stopReaders();
   await cell.startReaders();
