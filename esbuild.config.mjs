@@ -299,8 +299,9 @@ const programUrl = require('node:url').pathToFileURL(__filename).href;`,
   });
   await build({
     ...options,
-    entryPoints: ['src/cli/launch.ts'],
-    outfile: join(outdir, 'programs/launch.cjs'),
+    entryPoints: { launch: 'src/cli/launch.ts', 'import-module': 'src/cli/app/import-module.ts' },
+    outdir: join(outdir, 'programs'),
+    outExtension: { '.js': '.cjs' },
     format: 'cjs',
     define: { 'import.meta.dirname': '__dirname' },
   });

@@ -17,6 +17,7 @@ export const PEER_RANGES: Readonly<Record<string, `${'^' | '>='}${number}.${numb
   'hyparquet-writer': '>=0.17.0',
   lmdb: '^3.0.0',
   pg: '^8.0.3',
+  tsx: '^4.23.0',
 };
 
 const checked = new Set<string>();
