@@ -1,9 +1,9 @@
 /** Reads a backup as docs/internals/backup-format.md specifies, independently of the restore. */
 
 import type { PartitionBackup } from '../../src/connectors/backup/manifest.ts';
-import { ATTRIBUTE, splitBatches, verifyBatch } from '../../src/protocol/record-batch.ts';
-import { RecordCursor } from '../../src/protocol/record-cursor.ts';
-import { readUtf8 } from '../../src/protocol/utf8.ts';
+import { readUtf8 } from '../../src/protocol/bytes/utf8.ts';
+import { ATTRIBUTE, splitBatches, verifyBatch } from '../../src/protocol/records/record-batch.ts';
+import { RecordCursor } from '../../src/protocol/records/record-cursor.ts';
 import { readFooter, readSegmentObject } from '../../src/storage/log/segment-object/reader.ts';
 import type { ReadableObjectStore } from '../../src/storage/object-store/object-store.ts';
 

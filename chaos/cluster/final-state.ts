@@ -1,6 +1,6 @@
 import { string, type TopicPartition } from '../../src/client/index.ts';
-import { splitBatches } from '../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { splitBatches } from '../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import type { FetchedRecords } from '../../src/storage/log/log-state.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { TextRecord } from '../workloads/recorder.ts';

@@ -1,5 +1,5 @@
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
-import { readBatchHeader } from '../../src/protocol/record-batch.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';

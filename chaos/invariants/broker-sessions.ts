@@ -1,5 +1,5 @@
 import type { Api } from '../../src/protocol/api.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import {
   BrokerHeartbeat,
   type BrokerHeartbeatRequest,

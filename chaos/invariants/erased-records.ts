@@ -3,9 +3,9 @@
 import type { MetadataImage, TopicImage } from '../../src/cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../src/cluster/metadata/sections/share-state.ts';
 import { isFinished } from '../../src/cluster/metadata/share-ranges.ts';
-import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../src/protocol/record-decoder.ts';
-import { parseRemovals } from '../../src/protocol/removed-offsets.ts';
+import { parseRemovals } from '../../src/protocol/queues/removed-offsets.ts';
+import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import type { PartitionId } from '../../src/storage/replication/types.ts';
 import { InvariantViolation } from './violation.ts';
 

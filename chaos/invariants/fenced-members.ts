@@ -1,6 +1,6 @@
 import { GROUP_LIMITS } from '../../src/cluster/coordinator/limits.ts';
 import type { GroupMemberImage, MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import type { HeartbeatRequest } from '../../src/protocol/messages/heartbeat.ts';
 import type { OffsetCommitRequest } from '../../src/protocol/messages/offset-commit.ts';

@@ -3,7 +3,7 @@ import type { MetadataImage, TopicImage } from '../../src/cluster/metadata/image
 import { sharePartitionOf } from '../../src/cluster/metadata/sections/share-state.ts';
 import { gapsIn } from '../../src/cluster/metadata/sections/topic-origins.ts';
 import { topicConfigOf } from '../../src/cluster/metadata/topic-config.ts';
-import { pastGaps } from '../../src/protocol/offset-gaps.ts';
+import { pastGaps } from '../../src/protocol/recovery/offset-gaps.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';

@@ -1,6 +1,6 @@
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { Api } from '../../src/protocol/api.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import {
   CreateTopics,
   type CreateTopicsRequest,

@@ -3,9 +3,9 @@
  * a connection. The messages of a subscription have no response, and rely on the order that WebSocket guarantees.
  */
 
-import { decodeRequestHeader, decodeResponseHeader } from '../../src/protocol/codec.ts';
+import { decodeRequestHeader, decodeResponseHeader } from '../../src/protocol/encoding/codec.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
 import { GrantCredit, PUSH_CORRELATION_ID, Unsubscribe } from '../../src/protocol/messages/subscribe.ts';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 
 /** Returns true for a message that can be lost only together with its connection. */
 export function reliesOnOrder(parts: readonly Uint8Array[], isFromCaller: boolean): boolean {

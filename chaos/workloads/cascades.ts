@@ -4,7 +4,7 @@
  */
 
 import { ClaimClient } from '../../src/client/queue/claims/claim-client.ts';
-import type { NewJob } from '../../src/protocol/job-calls.ts';
+import type { NewJob } from '../../src/protocol/queues/job-calls.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { persist, tolerate } from './queues/queue-run.ts';
 import type { Workload, WorkloadContext } from './workload.ts';

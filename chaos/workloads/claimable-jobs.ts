@@ -15,7 +15,7 @@ import {
   type Claimed,
   type ClaimRequest,
   type NewJob,
-} from '../../src/protocol/job-calls.ts';
+} from '../../src/protocol/queues/job-calls.ts';
 import {
   type ClaimHistory,
   checkClaimableJobs,

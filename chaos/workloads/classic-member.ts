@@ -7,18 +7,18 @@ import {
   type TopicPartition,
 } from '../../src/client/index.ts';
 import type { Api } from '../../src/protocol/api.ts';
-import {
-  readAssignment,
-  readSubscription,
-  writeAssignment,
-  writeSubscription,
-} from '../../src/protocol/consumer-protocol.ts';
 import { Heartbeat } from '../../src/protocol/messages/heartbeat.ts';
 import { JoinGroup, type JoinGroupResponse } from '../../src/protocol/messages/join-group.ts';
 import { LeaveGroup } from '../../src/protocol/messages/leave-group.ts';
 import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import { SyncGroup } from '../../src/protocol/messages/sync-group.ts';
+import {
+  readAssignment,
+  readSubscription,
+  writeAssignment,
+  writeSubscription,
+} from '../../src/protocol/reading/consumer-protocol.ts';
 import type { ClientMachine } from './client-machine.ts';
 import { type CommitOutcome, clientErrorOf } from './member-history.ts';
 import { MemberProcess } from './member-process.ts';

@@ -1,4 +1,5 @@
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
+import { scramCredential } from '../../src/protocol/access/scram.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import {
   CreateConsoleSession,
@@ -6,7 +7,6 @@ import {
   sessionPassword,
 } from '../../src/protocol/messages/console-sessions.ts';
 import { DescribeFreezes } from '../../src/protocol/messages/freeze.ts';
-import { scramCredential } from '../../src/protocol/scram.ts';
 import { type Login, ScramClient } from '../../src/security/scram-client.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';

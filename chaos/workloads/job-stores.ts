@@ -5,8 +5,8 @@
  */
 
 import { sleep } from '../../src/platform/time/retry.ts';
-import { CLAIMABLE_STATES } from '../../src/protocol/job-calls.ts';
 import { JOB_STATES } from '../../src/protocol/messages/list-jobs.ts';
+import { CLAIMABLE_STATES } from '../../src/protocol/queues/job-calls.ts';
 import type { StatusReplica } from '../../src/queues/jobs/store/status-replica.ts';
 import { StoreClosedError } from '../../src/storage/trees/page-file.ts';
 import { InvariantViolation } from '../invariants/violation.ts';

@@ -1,5 +1,5 @@
-import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/protocol/access.ts';
-import { apiActionOf } from '../../src/protocol/actions.ts';
+import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/protocol/access/access.ts';
+import { apiActionOf } from '../../src/protocol/access/actions.ts';
 import * as apis from '../../src/server/apis/handlers/index.ts';
 import { markdownTable } from './markdown.ts';
 

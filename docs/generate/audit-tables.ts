@@ -3,7 +3,7 @@ import {
   CALL_ACTIONS,
   JOB_CALL_ACTIONS,
   JOB_COMMAND_ACTIONS,
-} from '../../src/protocol/actions.ts';
+} from '../../src/protocol/access/actions.ts';
 import * as handlers from '../../src/server/apis/handlers/index.ts';
 import { administrativeRuleOf } from '../../src/server/apis/logging/administrative-changes.ts';
 import { AUDIT_EVENTS } from '../../src/server/apis/logging/audit.ts';

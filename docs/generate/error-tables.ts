@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CLIENT_ADVICE, type ClientErrorCode } from '../../src/client/error-advice.ts';
-import { adviceFor } from '../../src/protocol/error-advice.ts';
-import { ERRORS } from '../../src/protocol/errors.ts';
+import { adviceFor } from '../../src/protocol/errors/error-advice.ts';
+import { ERRORS } from '../../src/protocol/errors/errors.ts';
 import { markdownTable } from './markdown.ts';
 
 /** The meaning of each `ClientError` code. */
@@ -51,7 +51,7 @@ export function clientErrorTable(): string {
 const SRC = join(import.meta.dirname, '../../src');
 /** Files that mention error codes without returning them: client code, and the tables of all Kafka errors. */
 const NOT_SERVER_CODE =
-  /^(cli|client|mirror|streams|testing)\/|^protocol\/error-(table|advice)\.ts$|^transport\/kafka\/kafka-client\.ts$/;
+  /^(cli|client|mirror|streams|testing)\/|^protocol\/errors\/error-(table|advice)\.ts$|^transport\/kafka\/kafka-client\.ts$/;
 
 /** Collects the error codes that appear in server code. A node cannot return any other code. */
 function returnedCodes(): ReadonlySet<string> {

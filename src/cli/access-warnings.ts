@@ -2,9 +2,9 @@
 
 import type { NewAclEntry } from '../client/node.ts';
 import { printable } from '../platform/text/printable.ts';
+import { SCRAM_MECHANISMS } from '../protocol/access/scram.ts';
 import type { ResponseOf } from '../protocol/api.ts';
 import type { DescribeUser } from '../protocol/messages/sessions.ts';
-import { SCRAM_MECHANISMS } from '../protocol/scram.ts';
 import type { Connection } from './connection.ts';
 import { note } from './output.ts';
 

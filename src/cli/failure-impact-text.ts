@@ -1,6 +1,6 @@
 import type { FailureReport } from '../client/admin/health/redundancy.ts';
 import { printable } from '../platform/text/printable.ts';
-import { impactTexts } from '../protocol/failure-impact.ts';
+import { impactTexts } from '../protocol/recovery/failure-impact.ts';
 import { green, yellow } from './style.ts';
 
 /** Formats what the failure of one node would affect. */

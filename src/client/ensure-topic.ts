@@ -1,7 +1,7 @@
 /** Creates a topic that an integration or a connector needs. */
 
-import type { Purpose } from '../protocol/denials.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import type { Purpose } from '../protocol/access/denials.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import type { NewTopic } from './admin/types.ts';
 import type { OdradekClient, Producer } from './index.ts';
 

@@ -4,8 +4,8 @@
  */
 
 import { asError } from '../platform/as-error.ts';
-import { KafkaError } from '../protocol/errors.ts';
-import type { RecordHeader } from '../protocol/record-batch-builder.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
+import type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
 import { adviceFor, type ClientErrorCode } from './error-advice.ts';
 
 export type { ClientErrorCode };

@@ -1,6 +1,6 @@
 /** Sends a dead letter whose error text can be shortened to a topic whose size limit is not known yet. */
 
-import { KafkaError } from '../protocol/errors.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import type { Admin } from './admin/admin.ts';
 
 /**

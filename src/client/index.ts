@@ -13,7 +13,7 @@
 import { type WithoutSerde, withEdition } from '../platform/editions.ts';
 import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Clock, Dialer, Digests, Isolate, Logger, Random, Timers } from '../platform/ports.ts';
-import { type CodecLoader, setCodecLoader } from '../protocol/compression.ts';
+import { type CodecLoader, setCodecLoader } from '../protocol/codecs/compression.ts';
 import type { ClientAuthenticator } from '../transport/rpc/sasl-client.ts';
 import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from './admin/types.ts';
@@ -53,9 +53,9 @@ import { TokenSource } from './token-source.ts';
 import { unknownOptions, warnOfUnknown } from './unknown-options.ts';
 import { bounded, type CallOptions } from './waiting.ts';
 
-export { type ErrorName, KafkaError } from '../protocol/errors.ts';
-export type { RecordHeader } from '../protocol/record-batch-builder.ts';
-export { BatchLimitError } from '../protocol/record-decoder.ts';
+export { type ErrorName, KafkaError } from '../protocol/errors/errors.ts';
+export type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
+export { BatchLimitError } from '../protocol/records/record-decoder.ts';
 export { Admin } from './admin/admin.ts';
 export type * from './admin/operation-types.ts';
 export type { DrainedJobs, DrainOptions, FoundJob } from './admin/queues/job-control-types.ts';

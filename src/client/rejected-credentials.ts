@@ -1,6 +1,6 @@
 /** The rule by which readers with `autoRecover` wait for their credentials to be repaired. */
 
-import { KafkaError } from '../protocol/errors.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 
 /**
  * Returns whether a node has rejected a password or token, which an operator or a rotation can repair. A sign-out has

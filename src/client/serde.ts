@@ -1,7 +1,7 @@
 /** Converts application values to bytes and back. A null key or value (a tombstone) never reaches a serde. */
 
-import type { RecordHeader } from '../protocol/record-batch-builder.ts';
-import { writeUtf8 } from '../protocol/utf8.ts';
+import { writeUtf8 } from '../protocol/bytes/utf8.ts';
+import type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
 import { parseExact, stringifyExact } from './exact-json.ts';
 import { type JsonContext, type JsonOptions, jsonOptions, lossHandler } from './json-options.ts';
 import { check } from './option-rules.ts';

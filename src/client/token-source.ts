@@ -5,7 +5,7 @@
 
 import type { Random, Timer } from '../platform/ports.ts';
 import { backoffMs } from '../platform/time/retry.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import { BEARER, tokenMessages } from '../security/token-client.ts';
 import {
   type ClientAuthenticator,

@@ -1,6 +1,6 @@
 /** The hooks through which the client reports spans. `odradek/otel` implements them, so the client imports no SDK. */
 
-import type { RecordHeader } from '../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
 import type { Delivery } from './producer/accumulator.ts';
 import type { ProducerRecord } from './producer/record.ts';
 

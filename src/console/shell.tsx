@@ -1,7 +1,7 @@
 import type { ComponentType } from 'preact';
 import { useEffect } from 'preact/hooks';
-import type { Operation } from '../protocol/access.ts';
-import { COMPRESSION, loadCodec } from '../protocol/compression.ts';
+import type { Operation } from '../protocol/access/access.ts';
+import { COMPRESSION, loadCodec } from '../protocol/codecs/compression.ts';
 import { ClusterPage } from './cluster/cluster-page.tsx';
 import { ConnectionBanner } from './connection-banner.tsx';
 import { useFeeds } from './feed.ts';

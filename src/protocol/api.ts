@@ -1,8 +1,8 @@
 /** Declares an API: its key, versions, request and response. */
 
-import type { Access, AccessTo, Path } from './access.ts';
+import type { Access, AccessTo, Path } from './access/access.ts';
+import { type Compiled, compile } from './encoding/schema-compiler.ts';
 import type { Complete, Schema } from './schema.ts';
-import { type Compiled, compile } from './schema-compiler.ts';
 
 /** An inclusive version range. */
 export type Versions = readonly [min: number, max: number];

@@ -1,4 +1,4 @@
-import { type ErrorName, KafkaError } from './errors.ts';
+import { type ErrorName, KafkaError } from './errors/errors.ts';
 
 /**
  * The features that nodes of an older release cannot handle, and the feature level that enables each. The cluster's

@@ -4,10 +4,10 @@
  * need no checks of their own.
  */
 
-import { CLUSTER_NAME, type Operation, type Resource, type Rule } from '../protocol/access.ts';
-import type { Denial } from '../protocol/denials.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
-import { ZERO_UUID } from '../protocol/uuid.ts';
+import { CLUSTER_NAME, type Operation, type Resource, type Rule } from '../protocol/access/access.ts';
+import type { Denial } from '../protocol/access/denials.ts';
+import { ZERO_UUID } from '../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors/errors.ts';
 import { CONFIG_REFERENCES, CONFIGS_OF_GROUP, type Configured } from './config-references.ts';
 
 /** Makes the authorization decisions for one caller. */

@@ -2,7 +2,7 @@
 
 import { canonicalGroupConfig, DEAD_LETTER_TOPIC_CONFIG } from '../cluster/metadata/group-config.ts';
 import { itemsOf } from '../cluster/metadata/topic-config-definition.ts';
-import type { ConfigReference } from '../protocol/access.ts';
+import type { ConfigReference } from '../protocol/access/access.ts';
 
 /** Kafka's ConfigResource.Type of groups. */
 export const CONFIGS_OF_GROUP = 32;

@@ -4,7 +4,7 @@ import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { ConsoleSession } from '../cluster/metadata/sections/console-sessions.ts';
 import { credentialKey, passwordsOf } from '../cluster/metadata/sections/scram-credentials.ts';
 import { sessionEndKey } from '../cluster/metadata/session-end-keys.ts';
-import { isEqual } from '../protocol/scram.ts';
+import { isEqual } from '../protocol/access/scram.ts';
 import { type Principal, parsePrincipal, sessionNamesOf, USER } from './principal.ts';
 
 /** True if no credential can have ended between two images. */

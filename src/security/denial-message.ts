@@ -1,8 +1,8 @@
 /** Words the message of a denial. It depends only on the request and the ACLs, so it never reveals what exists. */
 
 import { shellWord } from '../platform/text/shell-word.ts';
-import { type Operation, type Resource, WILDCARD } from '../protocol/access.ts';
-import { SOME_TOPIC } from '../protocol/denials.ts';
+import { type Operation, type Resource, WILDCARD } from '../protocol/access/access.ts';
+import { SOME_TOPIC } from '../protocol/access/denials.ts';
 
 export interface Denied {
   readonly principal: string;

@@ -6,7 +6,7 @@
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Metric, ThreadLoad, Timers } from '../platform/ports.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
-import { errorDefinition, KafkaError } from '../protocol/errors.ts';
+import { errorDefinition, KafkaError } from '../protocol/errors/errors.ts';
 import { PrincipalLogLimiter } from './principal-log-limiter.ts';
 
 /** The defaults of the config keys under `limits`. `endUser…` limits each end user, and `endUsers…` all together. */

@@ -12,7 +12,7 @@ import {
   type ScramCredential,
   type ScramMechanism,
   textOf,
-} from '../protocol/scram.ts';
+} from '../protocol/access/scram.ts';
 
 /** The properties of a credential that a caller can observe, apart from the random value of its salt. */
 interface Shape {

@@ -4,7 +4,6 @@
  */
 
 import type { Digests, HashName, Random } from '../platform/ports.ts';
-import { KafkaError } from '../protocol/errors.ts';
 import {
   attributesOf,
   bytesOf,
@@ -17,7 +16,8 @@ import {
   toBase64,
   unescapedName,
   xor,
-} from '../protocol/scram.ts';
+} from '../protocol/access/scram.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import type { Principal } from './principal.ts';
 
 /**

@@ -12,7 +12,7 @@ import {
   RESOURCE,
   type Resource,
   WILDCARD,
-} from '../protocol/access.ts';
+} from '../protocol/access/access.ts';
 import { hasKeys, type KeyScope, NO_KEYS, type ScopeProblem, type ScopeRules, scopeOf } from './key-scope.ts';
 import {
   DEFAULT_ISSUER,

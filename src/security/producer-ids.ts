@@ -10,8 +10,8 @@
  */
 
 import type { Digests } from '../platform/ports.ts';
-import { readUint32 } from '../protocol/bytes.ts';
-import { endUserProducerId, OWNED_IDS_START } from '../protocol/producer-id-ranges.ts';
+import { readUint32 } from '../protocol/bytes/bytes.ts';
+import { endUserProducerId, OWNED_IDS_START } from '../protocol/records/producer-id-ranges.ts';
 
 /** Serial numbers wrap around, so they cannot be used up. */
 const SERIALS = 2 ** 32;

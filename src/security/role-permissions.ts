@@ -15,15 +15,15 @@ import {
   RESOURCE,
   type Resource,
   WILDCARD,
-} from '../protocol/access.ts';
-import { apiActionOf } from '../protocol/actions.ts';
+} from '../protocol/access/access.ts';
+import { apiActionOf } from '../protocol/access/actions.ts';
+import { callPermissionsOf } from '../protocol/access/roles.ts';
 import type { AnyApi } from '../protocol/api.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
-import { SCHEMAS_TOPIC } from '../protocol/internal-topics.ts';
 import { Fetch, type FetchRequest } from '../protocol/messages/fetch.ts';
 import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
-import { callPermissionsOf } from '../protocol/roles.ts';
 import type { Complete } from '../protocol/schema.ts';
+import { SCHEMAS_TOPIC } from '../protocol/topics/internal-topics.ts';
 import { preparesQueue } from './additions.ts';
 import type { Fields } from './admission.ts';
 import { Permissions, type Sender } from './permissions.ts';

@@ -1,5 +1,4 @@
 import type { Digests, Random } from '../platform/ports.ts';
-import { ProtocolError } from '../protocol/protocol-error.ts';
 import {
   attributesOf,
   bytesOf,
@@ -11,7 +10,8 @@ import {
   textOf,
   toBase64,
   xor,
-} from '../protocol/scram.ts';
+} from '../protocol/access/scram.ts';
+import { ProtocolError } from '../protocol/errors/protocol-error.ts';
 
 export interface Login {
   readonly username: string;

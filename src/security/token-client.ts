@@ -1,4 +1,4 @@
-import { bytesOf } from '../protocol/scram.ts';
+import { bytesOf } from '../protocol/access/scram.ts';
 
 /** The SASL mechanism in which a client presents a signed token (KIP-255). */
 export const BEARER = 'OAUTHBEARER';

@@ -3,8 +3,8 @@
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import { truncated } from '../platform/logging/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
-import { KafkaError } from '../protocol/errors.ts';
-import { fromBase64, textOf } from '../protocol/scram.ts';
+import { fromBase64, textOf } from '../protocol/access/scram.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import { claimOf, claimsOf } from './claims.ts';
 import { type AsyncExchange, AuthenticationError, checkAuthorizationId } from './mechanisms.ts';
 import { DEFAULT_ISSUER, GROUP, type Principal, typeAt, USER } from './principal.ts';

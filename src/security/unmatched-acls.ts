@@ -1,7 +1,7 @@
 /** Finds ACLs that no caller can match. Kafka accepts them too, and an issuer may be configured later. */
 
 import { canonicalAddress } from '../platform/text/address.ts';
-import { WILDCARD } from '../protocol/access.ts';
+import { WILDCARD } from '../protocol/access/access.ts';
 import { DEFAULT_ISSUER, GROUP } from './principal.ts';
 import type { TokenRules } from './tokens.ts';
 

@@ -1,6 +1,6 @@
 import { asError } from '../platform/as-error.ts';
 import type { Clock, Logger, Timer, Timers } from '../platform/ports.ts';
-import { errorFor, KafkaError } from '../protocol/errors.ts';
+import { errorFor, KafkaError } from '../protocol/errors/errors.ts';
 import {
   BrokerHeartbeat,
   type BrokerHeartbeatRequest,

@@ -1,5 +1,5 @@
 import type { Api } from '../protocol/api.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import { RpcError } from '../transport/rpc/rpc-error.ts';
 import type { Channel, Peers } from './peers.ts';
 

@@ -1,5 +1,5 @@
 import type { Disk, Random } from '../platform/ports.ts';
-import { uuidFrom } from '../protocol/uuid.ts';
+import { uuidFrom } from '../protocol/bytes/uuid.ts';
 import { makeDirectory } from '../storage/log/file-helpers.ts';
 import type { ExpandedVariables } from './config.ts';
 import type { ClusterLocation } from './relocation.ts';

@@ -4,7 +4,7 @@
  * an encoding, a bind address and an advertised address.
  */
 import * as z from 'zod';
-import type { Encoding } from '../protocol/encoding.ts';
+import type { Encoding } from '../protocol/encoding/encoding.ts';
 import type { ProxyProtocol } from '../transport/tcp/listener-front.ts';
 
 export const port = z.int().min(0).max(65_535);

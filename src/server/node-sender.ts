@@ -4,7 +4,7 @@ import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { LeaderClient, type SendToNode } from '../cluster/metadata/leader-client.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import { NODE } from '../security/principal.ts';
 import { RpcError } from '../transport/rpc/rpc-error.ts';
 import type { BrokerContext } from './apis/context.ts';

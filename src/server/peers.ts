@@ -12,7 +12,7 @@ import type {
 } from '../platform/ports.ts';
 import { addressText } from '../platform/text/address.ts';
 import type { Api, RequestOf, ResponseOf } from '../protocol/api.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { KafkaError } from '../protocol/errors/errors.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
 import { ProbeNode } from '../protocol/messages/probe-node.ts';
 import { type OriginalCaller, ProxyConnection } from '../protocol/messages/proxy-connection.ts';

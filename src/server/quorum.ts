@@ -6,7 +6,7 @@ import type { QuorumDescription, ReplicaDescription } from '../cluster/raft/desc
 import { DEFAULT_RAFT_NODE_LIMITS, type RaftNode, type RaftNodeLimits } from '../cluster/raft/raft-node.ts';
 import type { VoterChange } from '../cluster/raft/types.ts';
 import type { AnyApi, RequestOf } from '../protocol/api.ts';
-import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors/errors.ts';
 import { AddRaftVoter, type VoterChangeResponse } from '../protocol/messages/add-raft-voter.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import { RemoveRaftVoter } from '../protocol/messages/remove-raft-voter.ts';

@@ -14,8 +14,8 @@ import { startBackgroundThread } from '../../src/platform/process/background-thr
 import { packageRoot } from '../../src/platform/process/package.ts';
 import { nodeClock as clock } from '../../src/platform/time/clock.ts';
 import { nodeTimers as timers } from '../../src/platform/time/timers.ts';
-import { crc32cJs, setCrc32c } from '../../src/protocol/crc32c.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { crc32cJs, setCrc32c } from '../../src/protocol/bytes/crc32c.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
 import { LogDirectory } from '../../src/storage/log/log-directory.ts';
 import { PERMIT_ALL } from '../storage/log/support.ts';

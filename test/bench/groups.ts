@@ -12,12 +12,12 @@ import { nodeRandom } from '../../src/platform/crypto/random.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import type { Api } from '../../src/protocol/api.ts';
-import { writeSubscription } from '../../src/protocol/consumer-protocol.ts';
-import { ERROR_CODE, errorFor } from '../../src/protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../src/protocol/errors/errors.ts';
 import { Heartbeat } from '../../src/protocol/messages/heartbeat.ts';
 import { JoinGroup } from '../../src/protocol/messages/join-group.ts';
 import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
 import { SyncGroup } from '../../src/protocol/messages/sync-group.ts';
+import { writeSubscription } from '../../src/protocol/reading/consumer-protocol.ts';
 import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 

@@ -4,15 +4,15 @@
  */
 
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,
   type CompressionId,
   loadCompressor,
   setCodecLoader,
-} from '../../src/protocol/compression.ts';
-import { readBatchHeader } from '../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+} from '../../src/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
+import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
 import { checkRecords } from '../../src/storage/log/record-checks.ts';
 import { jsonValue } from './json-value.ts';

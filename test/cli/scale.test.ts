@@ -6,7 +6,7 @@ import { tryUnregister } from '../../src/cli/scale/removal.ts';
 import { Throttle } from '../../src/cli/scale/throttle.ts';
 import { describeFailureImpacts } from '../../src/client/admin/health/redundancy.ts';
 import { readPlacement, toReassignment } from '../../src/client/admin/rebalance/placement.ts';
-import { ERROR_CODE, KafkaError } from '../../src/protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../src/protocol/errors/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { addNodes } from '../testing/added-nodes.ts';
 

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { Producer } from '../../src/client/producer/producer.ts';
 import { SenderCore } from '../../src/client/producer/sender.ts';
 import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
-import { readBatchHeader } from '../../src/protocol/record-batch.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 describe('a batch that is too large for its topic (KIP-126)', () => {

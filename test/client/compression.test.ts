@@ -4,14 +4,14 @@ import { Consumer } from '../../src/client/consumer/consumer.ts';
 import { CompressionRatio } from '../../src/client/producer/accumulator.ts';
 import { Producer } from '../../src/client/producer/producer.ts';
 import { string } from '../../src/client/serde.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,
   DECOMPRESSED_BYTES_MAX,
   loadCompressor,
   setCodecLoader,
-} from '../../src/protocol/compression.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/record-batch.ts';
+} from '../../src/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 const setUp = (seed: string | number = 1, partitions = 3) => {

@@ -3,7 +3,7 @@ import { Consumer } from '../../src/client/consumer/consumer.ts';
 import type { RecordHandler, RunOptions } from '../../src/client/consumer/options.ts';
 import { string } from '../../src/client/serde.ts';
 import { sleep } from '../../src/platform/time/retry.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { P0, setUp } from './support/consuming.ts';
 import { simulated } from './support/simulated.ts';
 

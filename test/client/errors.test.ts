@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { ClientError, DeliveryError, LogTruncationError, OffsetResetError } from '../../src/client/errors.ts';
 import { SendManyError } from '../../src/client/producer/delivery.ts';
-import { KafkaError } from '../../src/protocol/errors.ts';
+import { KafkaError } from '../../src/protocol/errors/errors.ts';
 
 const cause = new KafkaError('NOT_ENOUGH_REPLICAS');
 const at = { topic: 't', partition: 0, maybeWritten: false, retriable: true, cause };

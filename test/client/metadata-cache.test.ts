@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { MetadataCache } from '../../src/client/cluster/metadata-cache.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import type { MetadataResponse } from '../../src/protocol/messages/metadata.ts';
 
 /**

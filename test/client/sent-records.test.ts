@@ -9,9 +9,9 @@ import type { ProducerOptions } from '../../src/client/producer/options.ts';
 import { Producer } from '../../src/client/producer/producer.ts';
 import type { HeadersInput } from '../../src/client/producer/record.ts';
 import { bufferReusingVariants } from '../../src/client/serde.ts';
+import { setCodecLoader } from '../../src/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { setCodecLoader } from '../../src/protocol/compression.ts';
-import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));

@@ -9,7 +9,7 @@ import { TRANSACTION_LIMITS } from '../../src/cluster/coordinator/transactions/l
 import { initProducer } from '../../src/cluster/coordinator/transactions/producers.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
-import { KafkaError } from '../../src/protocol/errors.ts';
+import { KafkaError } from '../../src/protocol/errors/errors.ts';
 import { topicRecords } from '../cluster/coordinator/support/fakes.ts';
 
 const ID = 'payments';

@@ -12,11 +12,11 @@ import {
   json,
   text,
 } from '../../src/client/index.ts';
+import { crc32c } from '../../src/protocol/bytes/crc32c.ts';
+import { COMPRESSION, setCodecLoader } from '../../src/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { COMPRESSION, setCodecLoader } from '../../src/protocol/compression.ts';
-import { crc32c } from '../../src/protocol/crc32c.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { append, P0, setUp } from './support/consuming.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 // The admin client loads this on demand, which virtual time does not wait for.
 import '../../src/client/admin/operations.ts';
 import { json, OdradekClient, string } from '../../src/client/index.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../src/protocol/messages/create-topics.ts';
 import { ElectLeaders, type ElectLeadersRequest } from '../../src/protocol/messages/elect-leaders.ts';

@@ -8,8 +8,8 @@ import { type Certificate, makeCertificate } from '../../src/cli/cluster/certifi
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
+import { SCRAM_MECHANISMS, scramCredential } from '../../src/protocol/access/scram.ts';
 import { AlterUserScramCredentials } from '../../src/protocol/messages/alter-user-scram-credentials.ts';
-import { SCRAM_MECHANISMS, scramCredential } from '../../src/protocol/scram.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';

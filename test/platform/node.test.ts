@@ -3,7 +3,7 @@ import { installNativeCrc32c, installNativeCrc32cLater } from '../../src/platfor
 import { nodeRandom } from '../../src/platform/crypto/random.ts';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { type Crc32c, crc32cJs } from '../../src/protocol/crc32c.ts';
+import { type Crc32c, crc32cJs } from '../../src/protocol/bytes/crc32c.ts';
 import { runScript } from './support/run-script.ts';
 
 describe('the Node.js ports', () => {

@@ -1,6 +1,11 @@
 import { expect, test } from 'vitest';
-import { NODES_ONLY } from '../../src/protocol/access.ts';
-import { API_ACTIONS, apiActionOf, jobCallActionOf, jobCommandActionOf } from '../../src/protocol/actions.ts';
+import { NODES_ONLY } from '../../src/protocol/access/access.ts';
+import {
+  API_ACTIONS,
+  apiActionOf,
+  jobCallActionOf,
+  jobCommandActionOf,
+} from '../../src/protocol/access/actions.ts';
 import { JOB_COMMAND } from '../../src/protocol/messages/update-jobs.ts';
 import { declaredApis } from './support/declared-apis.ts';
 

@@ -9,12 +9,12 @@ import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 
 const entry = `
-  import { decodeRequestBody, decodeRequestHeader, encodeRequest } from './codec.ts';
+  import { decodeRequestBody, decodeRequestHeader, encodeRequest } from './encoding/codec.ts';
   import { Produce } from './messages/produce.ts';
-  import { verifyBatch } from './record-batch.ts';
-  import { RecordBatchBuilder } from './record-batch-builder.ts';
-  import { decodeRecords } from './record-decoder.ts';
-  import { uuidFrom } from './uuid.ts';
+  import { verifyBatch } from './records/record-batch.ts';
+  import { RecordBatchBuilder } from './records/record-batch-builder.ts';
+  import { decodeRecords } from './records/record-decoder.ts';
+  import { uuidFrom } from './bytes/uuid.ts';
 
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
   const value = new TextEncoder().encode('a spool of thread');

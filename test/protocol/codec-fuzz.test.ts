@@ -10,9 +10,9 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/codec.ts';
-import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/protocol/msgpack.ts';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+} from '../../src/protocol/encoding/codec.ts';
+import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
 import { runs } from '../runs.ts';
 import { anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';

@@ -8,10 +8,10 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/codec.ts';
-import { packArrays, readMsgpack } from '../../src/protocol/msgpack.ts';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/record-batch.ts';
+} from '../../src/protocol/encoding/codec.ts';
+import { packArrays, readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
 import {
   array,
   bool,

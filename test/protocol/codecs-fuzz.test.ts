@@ -6,12 +6,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { COMPRESSION, type CompressionId, setCodec } from '../../src/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { COMPRESSION, type CompressionId, setCodec } from '../../src/protocol/compression.ts';
-import { RecordBatchError } from '../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { RecordBatchError } from '../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import { runs } from '../runs.ts';
 
 const BYTES_MAX = 300_000;

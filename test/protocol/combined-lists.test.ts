@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { encodeResponse } from '../../src/protocol/codec.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { encodeResponse } from '../../src/protocol/encoding/codec.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { AlterUserScramCredentials } from '../../src/protocol/messages/alter-user-scram-credentials.ts';
 import { ARRAY_LENGTH_MAX } from '../../src/protocol/schema.ts';
 

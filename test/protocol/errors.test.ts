@@ -7,9 +7,9 @@ import {
   errorDefinition,
   errorFor,
   KafkaError,
-} from '../../src/protocol/errors.ts';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
-import { RecordBatchError } from '../../src/protocol/record-batch-error.ts';
+} from '../../src/protocol/errors/errors.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
+import { RecordBatchError } from '../../src/protocol/errors/record-batch-error.ts';
 
 const kafka: { errors: [code: number, name: string, retriable: boolean][] } = JSON.parse(
   readFileSync(new URL('golden/errors.json', import.meta.url), 'utf8'),

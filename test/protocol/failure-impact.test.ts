@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { failureImpacts, impactTexts, type Redundancy } from '../../src/protocol/failure-impact.ts';
+import { failureImpacts, impactTexts, type Redundancy } from '../../src/protocol/recovery/failure-impact.ts';
 
 const topic = (name: string, isr: number[], minIsr = 1, queue?: string) => ({
   name,

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AnyApi, api } from '../../src/protocol/api.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -8,22 +9,21 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/codec.ts';
+} from '../../src/protocol/encoding/codec.ts';
 import {
   decodeKafkaRequestBody,
   decodeKafkaRequestHeader,
   decodeKafkaResponse,
   encodeKafkaRequest,
   encodeKafkaResponse,
-} from '../../src/protocol/kafka-codec.ts';
+} from '../../src/protocol/encoding/kafka-codec.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
 import { AlterClientQuotas } from '../../src/protocol/messages/alter-client-quotas.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { Produce, type ProduceRequest } from '../../src/protocol/messages/produce.ts';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { array, bytes, int8, int32, string, struct } from '../../src/protocol/schema.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { runs } from '../runs.ts';
 import { anyDraft, anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';

@@ -12,8 +12,8 @@ import {
   decodeKafkaResponse,
   encodeKafkaRequest,
   encodeKafkaResponse,
-} from '../../src/protocol/kafka-codec.ts';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+} from '../../src/protocol/encoding/kafka-codec.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
 import { runs } from '../runs.ts';
 import { join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';

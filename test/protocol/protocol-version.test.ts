@@ -8,8 +8,8 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/codec.ts';
-import { readMsgpack } from '../../src/protocol/msgpack.ts';
+} from '../../src/protocol/encoding/codec.ts';
+import { readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, type Schema, string, struct } from '../../src/protocol/schema.ts';
 import { declaredApis } from './support/declared-apis.ts';

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import type { Rule } from '../../src/protocol/access.ts';
+import type { Rule } from '../../src/protocol/access/access.ts';
 import type { AnyApi } from '../../src/protocol/api.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
+import { rejectionFor } from '../../src/protocol/errors/rejection.ts';
 import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
 import { FindCoordinator } from '../../src/protocol/messages/find-coordinator.ts';
 import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
-import { rejectionFor } from '../../src/protocol/rejection.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import {
   type Authorizer,
   admit,

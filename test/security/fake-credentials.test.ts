@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { bytesOf, textOf, toBase64 } from '../../src/protocol/scram.ts';
+import { bytesOf, textOf, toBase64 } from '../../src/protocol/access/scram.ts';
 import { FakeCredentials } from '../../src/security/fake-credentials.ts';
 
 const NAMES = Array.from({ length: 400 }, (_, index) => `nobody-${index}`);

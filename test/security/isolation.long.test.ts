@@ -4,11 +4,11 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { AnyApi } from '../../src/protocol/api.ts';
-import { COMPRESSION, loadCompressor } from '../../src/protocol/compression.ts';
+import { COMPRESSION, loadCompressor } from '../../src/protocol/codecs/compression.ts';
 import { ListShareKeys } from '../../src/protocol/messages/list-share-keys.ts';
 import { ShareFetch } from '../../src/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../src/protocol/messages/share-group-heartbeat.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { AccessControl } from '../../src/server/apis/auth/access-control.ts';
 import { OPERATIONS } from '../../src/server/http/operations.ts';
 import { EXISTING } from '../fuzz/harness/target.ts';

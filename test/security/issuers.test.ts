@@ -6,7 +6,7 @@ import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
 import { createBackup } from '../../src/connectors/backup/create.ts';
 import { planRestore, runRestore } from '../../src/connectors/backup/restore/restore.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { CreateAcls } from '../../src/protocol/messages/create-acls.ts';
 import { parsePrincipal, quotaUserOf, storedPrincipal } from '../../src/security/principal.ts';

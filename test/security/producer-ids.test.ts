@@ -5,8 +5,8 @@ import {
   END_USER_IDS_START,
   endUserProducerId,
   OWNED_IDS_START,
-} from '../../src/protocol/producer-id-ranges.ts';
-import { readBatchHeader } from '../../src/protocol/record-batch.ts';
+} from '../../src/protocol/records/producer-id-ranges.ts';
+import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { ownedProducerId, ownsProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
 import { ProducerStates } from '../../src/storage/log/producer-states.ts';
 import { batch, TestNode, TOPIC } from '../storage/log/support.ts';

@@ -10,7 +10,7 @@ import {
   scramCredential,
   textOf,
   toBase64,
-} from '../../src/protocol/scram.ts';
+} from '../../src/protocol/access/scram.ts';
 import {
   type Authenticated,
   type Exchange,

@@ -5,7 +5,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string } from '../../src/client/index.ts';
-import { encodeRequest } from '../../src/protocol/codec.ts';
+import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';

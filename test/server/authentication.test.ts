@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import { Vote } from '../../src/protocol/messages/vote.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';

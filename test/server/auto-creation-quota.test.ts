@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 
 test('the partitions of auto-created topics count against the mutation quota', async () => {

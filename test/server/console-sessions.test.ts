@@ -8,13 +8,13 @@ import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { nodeRandom } from '../../src/platform/crypto/random.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
+import { scramCredential, toBase64 } from '../../src/protocol/access/scram.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import {
   CreateConsoleSession,
   EndConsoleSession,
   sessionPassword,
 } from '../../src/protocol/messages/console-sessions.ts';
-import { scramCredential, toBase64 } from '../../src/protocol/scram.ts';
 import { Authenticator } from '../../src/server/apis/auth/authenticator.ts';
 import { ConsoleSessions, SESSIONS_PER_MINUTE_MAX } from '../../src/server/apis/auth/console-sessions.ts';
 import { senderOf } from '../../src/server/apis/auth/http-access.ts';

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Api } from '../../src/protocol/api.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/kafka-codec.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/encoding/kafka-codec.ts';
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { LeaveGroup } from '../../src/protocol/messages/leave-group.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';

@@ -2,8 +2,8 @@
 
 import { expect, onTestFinished, test } from 'vitest';
 import type { Api } from '../../src/protocol/api.ts';
-import { writeSubscription } from '../../src/protocol/consumer-protocol.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/kafka-codec.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/encoding/kafka-codec.ts';
 import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
 import { ConsumerGroupDescribe } from '../../src/protocol/messages/consumer-group-describe.ts';
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
@@ -16,7 +16,7 @@ import { OffsetDelete } from '../../src/protocol/messages/offset-delete.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import { TxnOffsetCommit } from '../../src/protocol/messages/txn-offset-commit.ts';
 import { WriteTxnMarkers } from '../../src/protocol/messages/write-txn-markers.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
+import { writeSubscription } from '../../src/protocol/reading/consumer-protocol.ts';
 import { errorName, kafkaListener } from './support/kafka-listener.ts';
 import type { KafkaPeer } from './support/kafka-peer.ts';
 

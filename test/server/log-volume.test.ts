@@ -1,7 +1,7 @@
 /** A control character has one byte in a request and six in a log line, and an administrative change is logged twice. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { AnyApi } from '../../src/protocol/api.ts';
-import { encodeKafkaRequest } from '../../src/protocol/kafka-codec.ts';
+import { encodeKafkaRequest } from '../../src/protocol/encoding/kafka-codec.ts';
 import { AlterClientQuotas } from '../../src/protocol/messages/alter-client-quotas.ts';
 import { AlterUserScramCredentials } from '../../src/protocol/messages/alter-user-scram-credentials.ts';
 import { CreateAcls } from '../../src/protocol/messages/create-acls.ts';

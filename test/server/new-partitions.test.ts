@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
 import { CreatePartitions } from '../../src/protocol/messages/create-partitions.ts';
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
 import { DescribeQuorum } from '../../src/protocol/messages/describe-quorum.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { ListOffsets } from '../../src/protocol/messages/list-offsets.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { batch, errorName, fetchOf } from './support/kafka-listener.ts';
 

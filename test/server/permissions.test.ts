@@ -1,6 +1,6 @@
 /** Tests authorization from a client's point of view, on both listeners of a node. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';

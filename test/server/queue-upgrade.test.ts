@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../src/client/queue/engine.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
 import { ShareGroupHeartbeat } from '../../src/protocol/messages/share-group-heartbeat.ts';

@@ -5,7 +5,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { idIn, tagOf } from '../../src/schemas/serdes/wire-format.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { errorName, produceOf } from './support/kafka-listener.ts';

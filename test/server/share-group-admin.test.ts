@@ -1,6 +1,6 @@
 /** Tests group configs and the share group admin APIs through the Kafka listener of a node with ACLs. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { AlterConfigs } from '../../src/protocol/messages/alter-configs.ts';
 import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../src/protocol/messages/delete-share-group-offsets.ts';

@@ -4,7 +4,7 @@ import { get, request } from 'node:http';
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import { nodeConfig } from '../../src/server/config-check.ts';

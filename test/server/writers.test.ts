@@ -3,9 +3,11 @@ import { SignJWT } from 'jose';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { writeInt16, writeInt32 } from '../../src/protocol/bytes.ts';
+import { writeInt16, writeInt32 } from '../../src/protocol/bytes/bytes.ts';
+import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
+import { COMPRESSION, loadCompressor, setCodecLoader } from '../../src/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../src/protocol/compression.ts';
+import { partitionOfKey } from '../../src/protocol/keys/murmur2.ts';
 import { AddOffsetsToTxn } from '../../src/protocol/messages/add-offsets-to-txn.ts';
 import { AddPartitionsToTxn } from '../../src/protocol/messages/add-partitions-to-txn.ts';
 import { EndTxn } from '../../src/protocol/messages/end-txn.ts';
@@ -15,22 +17,20 @@ import { Produce } from '../../src/protocol/messages/produce.ts';
 import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import { TxnOffsetCommit } from '../../src/protocol/messages/txn-offset-commit.ts';
-import { partitionOfKey } from '../../src/protocol/murmur2.ts';
-import { END_USER_IDS_START } from '../../src/protocol/producer-id-ranges.ts';
+import { END_USER_IDS_START } from '../../src/protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   FIELD,
   readBatchHeader,
   splitBatches,
   stampProducer,
-} from '../../src/protocol/record-batch.ts';
+} from '../../src/protocol/records/record-batch.ts';
 import {
   RecordBatchBuilder,
   type RecordBatchOptions,
   type RecordInput,
-} from '../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/record-decoder.ts';
-import { ZERO_UUID } from '../../src/protocol/uuid.ts';
+} from '../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import { ownedProducerId } from '../../src/security/producer-ids.ts';
 import { bearerMessage } from '../../src/security/token-client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';

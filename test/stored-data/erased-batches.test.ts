@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import { countRecords } from '../../src/storage/log/record-count.ts';
 
 /** Two batches of three records, of which feature level 24 has erased all but offset 1. */

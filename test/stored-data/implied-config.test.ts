@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords, type MetadataRecord } from '../../src/cluster/metadata/records.ts';
 import { topics } from '../../src/cluster/metadata/sections/topics.ts';
-import { uuidFrom } from '../../src/protocol/uuid.ts';
+import { uuidFrom } from '../../src/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
 const RECORD = { type: 'ImpliedConfig', topicId, name: 'segment.ms' } as const;

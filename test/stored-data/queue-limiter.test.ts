@@ -5,7 +5,7 @@ import { shareConfigOf } from '../../src/cluster/metadata/group-settings.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { queueLimiters } from '../../src/cluster/metadata/sections/queue-limiters.ts';
-import { uuidFrom } from '../../src/protocol/uuid.ts';
+import { uuidFrom } from '../../src/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
 const RECORD = {

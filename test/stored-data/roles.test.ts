@@ -7,7 +7,7 @@ import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { rolesIn } from '../../src/cluster/metadata/roles.ts';
 import { roles } from '../../src/cluster/metadata/sections/roles.ts';
-import { flowMessage } from '../../src/protocol/job-calls.ts';
+import { flowMessage } from '../../src/protocol/queues/job-calls.ts';
 
 const ROLE = { principal: 'User:a', role: 'worker', name: 'q', options: 'queue=r' };
 const RECORDS = [

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Acceptor, ConnectionHandlers, ListenOptions, Timers } from '../../src/platform/ports.ts';
-import { encodeRequest } from '../../src/protocol/codec.ts';
-import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
+import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
 import {

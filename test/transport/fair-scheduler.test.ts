@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Acceptor, Connection, ConnectionHandlers, Timers } from '../../src/platform/ports.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
-import { encodeRequest } from '../../src/protocol/codec.ts';
+import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { FairScheduler } from '../../src/transport/limits/fair-scheduler.ts';
 import { route } from '../../src/transport/rpc/rpc-route.ts';

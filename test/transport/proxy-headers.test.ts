@@ -1,7 +1,7 @@
 /** The parsers of forwarding headers and of the PROXY protocol. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
 import { parseProxyHeader } from '../../src/transport/tcp/proxy-protocol.ts';
 import { subnetOf, TrustedProxies } from '../../src/transport/tcp/trusted-proxies.ts';
 import { proxyV2 } from './support/proxy-v2.ts';

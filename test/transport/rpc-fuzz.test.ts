@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { encodeRequest } from '../../src/protocol/codec.ts';
+import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { FindCoordinator } from '../../src/protocol/messages/find-coordinator.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';

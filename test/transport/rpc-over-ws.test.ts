@@ -2,7 +2,7 @@ import { afterEach, expect, test } from 'vitest';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { encodeRequest } from '../../src/protocol/codec.ts';
+import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../src/protocol/messages/fetch.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { route } from '../../src/transport/rpc/rpc-route.ts';

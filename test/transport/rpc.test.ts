@@ -1,8 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import type { RequestOf } from '../../src/protocol/api.ts';
-import { decodeResponseBody, decodeResponseHeader, encodeRequest } from '../../src/protocol/codec.ts';
-import { KafkaError } from '../../src/protocol/errors.ts';
+import {
+  decodeResponseBody,
+  decodeResponseHeader,
+  encodeRequest,
+} from '../../src/protocol/encoding/codec.ts';
+import { KafkaError } from '../../src/protocol/errors/errors.ts';
 import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../src/protocol/messages/produce.ts';

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { encodeRequest } from '../../src/protocol/codec.ts';
+import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
 import { route } from '../../src/transport/rpc/rpc-route.ts';

@@ -4,10 +4,10 @@
  */
 
 import { sleep } from '../../../src/platform/time/retry.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
-import { stampBatch } from '../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../../src/storage/log/log-config.ts';
 import { LogDirectory, type LogPolicy } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';

@@ -4,17 +4,21 @@
  */
 
 import type { OffsetRange } from '../../../src/cluster/metadata/share-ranges.ts';
-import { ATTEMPTS_HEADER, JOB_DUE_HEADER, JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   type AcknowledgementBatch,
   type ShareAcknowledgeRequest,
 } from '../../../src/protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../../src/protocol/messages/share-fetch.ts';
-import { splitBatches } from '../../../src/protocol/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../../src/protocol/record-decoder.ts';
-import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import {
+  ATTEMPTS_HEADER,
+  JOB_DUE_HEADER,
+  JOB_ID_HEADER,
+} from '../../../src/protocol/queues/delay-headers.ts';
+import { splitBatches } from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../../src/protocol/records/record-decoder.ts';
 import type { Confirmations } from '../../../src/queues/share/confirmations.ts';
 import type { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { type Acknowledge, positionOf } from '../../checker/queues/history.ts';

@@ -1,9 +1,9 @@
 /** Reads logs directly from their leaders, so that the expected records do not depend on the code under test. */
 
-import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
-import { readMarker } from '../../../src/protocol/transaction-marker.ts';
-import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
+import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import type { FinalLog, LoggedRecord } from '../../checker/subscriptions/history.ts';
 import type { WorkloadContext } from '../workload.ts';

@@ -7,9 +7,9 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   splitBatches,
-} from '../../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
-import { readMarker } from '../../../src/protocol/transaction-marker.ts';
+} from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import type { AbortedTransaction } from '../../../src/storage/log/transactions.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';

@@ -3,8 +3,8 @@
 import type { AccessListing } from '../../client/admin/role-changes.ts';
 import { entriesOf, type Grant, grantIn, identityOf, storedGrantOf } from '../../client/admin/roles.ts';
 import type { AclEntry } from '../../client/node.ts';
-import { WILDCARD } from '../../protocol/access.ts';
-import { callPermissionsOf } from '../../protocol/roles.ts';
+import { WILDCARD } from '../../protocol/access/access.ts';
+import { callPermissionsOf } from '../../protocol/access/roles.ts';
 import { wildcardsOf } from '../../security/principal.ts';
 
 export interface HeldRole extends Grant {

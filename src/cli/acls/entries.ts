@@ -3,7 +3,7 @@
 import type { AclEntry, NewAclEntry } from '../../client/node.ts';
 import { overlapWarning } from '../../cluster/metadata/acls.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { PATTERN } from '../../protocol/access.ts';
+import { PATTERN } from '../../protocol/access/access.ts';
 import { note, table } from '../output.ts';
 
 export const entryTable = (entries: readonly AclEntry[]): string =>

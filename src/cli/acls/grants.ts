@@ -16,7 +16,7 @@ import type { AclEntry, Admin } from '../../client/node.ts';
 import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { shellWord } from '../../platform/text/shell-word.ts';
-import { WILDCARD } from '../../protocol/access.ts';
+import { WILDCARD } from '../../protocol/access/access.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, commandEdition, example, oneText } from '../options.ts';

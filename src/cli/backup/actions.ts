@@ -10,7 +10,7 @@ import { pruneBackups } from '../../connectors/backup/prune.ts';
 import { asError } from '../../platform/as-error.ts';
 import { installNativeCrc32c } from '../../platform/crypto/crc32c.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { crc32cJs, setCrc32c } from '../../protocol/crc32c.ts';
+import { crc32cJs, setCrc32c } from '../../protocol/bytes/crc32c.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import type { CommonOptions } from '../options.ts';

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import type { AclEntry, AclOperation } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { CLUSTER_NAME, OPERATION } from '../../protocol/access.ts';
+import { CLUSTER_NAME, OPERATION } from '../../protocol/access/access.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
 import { countOf, entryTable, warnOfOverlaps } from '../acls/entries.ts';
 import { grantCommands } from '../acls/grants.ts';

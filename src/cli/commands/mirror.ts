@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/standby-limits.ts';
+import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/recovery/standby-limits.ts';
 import { configOption, endpointOptions } from '../connector.ts';
 import { type CommonOptions, example, integer, NUMERIC, oneText, throttleRate } from '../options.ts';
 

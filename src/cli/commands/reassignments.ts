@@ -5,7 +5,7 @@ import type { PlacedPartition } from '../../client/admin/rebalance/layout.ts';
 import { readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
 import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
 import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
-import { appOfTopic } from '../../protocol/internal-topics.ts';
+import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
 import { type CommonOptions, example, integer, NUMERIC, optional, throttleRate } from '../options.ts';

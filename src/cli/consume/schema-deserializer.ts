@@ -2,7 +2,7 @@
 
 import type { Deserializer } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import type { Decoded, TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { idIn, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { printJson } from '../../values/json.ts';

@@ -6,9 +6,9 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
-import { COMPRESSION, loadCodec } from '../../protocol/compression.ts';
-import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
-import { BatchLimitError, iterateRecords } from '../../protocol/record-decoder.ts';
+import { COMPRESSION, loadCodec } from '../../protocol/codecs/compression.ts';
+import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
+import { BatchLimitError, iterateRecords } from '../../protocol/records/record-decoder.ts';
 import { classifyCorruption } from '../../storage/log/batch-scan.ts';
 import type { ProducerSnapshot } from '../../storage/log/checkpoint-format.ts';
 import type { Replay, ReplayedFile } from '../../storage/log/journal/replay.ts';

@@ -1,6 +1,6 @@
 import { silentLogger } from '../../client/cluster/rpc.ts';
+import { setCodecLoader } from '../../protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
-import { setCodecLoader } from '../../protocol/compression.ts';
 import { readIfExists } from '../../storage/log/file-helpers.ts';
 import { loadConfig } from '../node-config.ts';
 import { expandHome } from '../options.ts';

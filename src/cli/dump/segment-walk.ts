@@ -4,7 +4,7 @@ import {
   RECORD_BATCH_HEADER_BYTES,
   type RecordBatchHeader,
   readBatchHeader,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 import { scanBatches } from '../../storage/log/batch-scan.ts';
 import type { LogFiles } from '../../storage/log/log-files.ts';
 import { inspectCorruption } from '../../storage/log/segment-scan.ts';

@@ -1,7 +1,7 @@
 /** Checks a log's index files and its epoch checkpoint against its segments. */
 
 import type { Disk } from '../../platform/ports.ts';
-import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
+import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
 import type { OffsetsCheckpoint } from '../../storage/log/checkpoint-format.ts';
 import { readIfExists } from '../../storage/log/file-helpers.ts';
 import { type EpochStart, LeaderEpochs } from '../../storage/log/leader-epochs.ts';

@@ -4,7 +4,7 @@ import { exec } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';
 import { textOf } from '../text-encoding.ts';

@@ -4,7 +4,7 @@ import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import { isHolding } from '../../cluster/metadata/sections/standbys.ts';
 import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../protocol/messages/standby.ts';
 import { say, sayJson } from '../output.ts';
 import { withTarget } from './clusters.ts';

@@ -13,7 +13,7 @@ import {
 import { partitionName } from '../../client/topic-partition.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import {

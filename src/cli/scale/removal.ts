@@ -2,7 +2,7 @@
 
 import type { Admin } from '../../client/admin/admin.ts';
 import type { ClusterPlan } from '../../client/admin/rebalance/target.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { note } from '../output.ts';
 import { hiddenTopicsText } from './plan-text.ts';
 

@@ -1,6 +1,6 @@
 /** Lists, creates and deletes ACL entries, converting between names and protocol codes. */
 
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access/access.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';

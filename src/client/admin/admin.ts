@@ -1,6 +1,6 @@
 /** The admin client. `calls.ts` handles retries, and the other files build requests and convert responses. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import {

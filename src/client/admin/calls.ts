@@ -5,7 +5,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import type { TopicPartition } from '../consumer/options.ts';

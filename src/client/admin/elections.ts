@@ -1,6 +1,6 @@
 /** Preferred and unclean leader elections. */
 
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicPartition } from '../consumer/options.ts';

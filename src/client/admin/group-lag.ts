@@ -1,6 +1,6 @@
 /** Computes consumer lag from a group's committed offsets and the end offsets of its partitions. */
 
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import { BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from './calls.ts';
 import type { GroupLag, PartitionLag } from './operation-types.ts';
 import type { AdminRequests } from './requests.ts';

@@ -1,6 +1,6 @@
 /** Lists, describes and deletes consumer groups, and reads and changes their offsets. */
 
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { ConsumerGroupDescribe } from '../../protocol/messages/consumer-group-describe.ts';
 import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
 import { ListGroups } from '../../protocol/messages/list-groups.ts';

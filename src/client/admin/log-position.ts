@@ -1,6 +1,6 @@
 /** Resolves the start and end positions that the CLI and the console accept. */
 
-import { shifted } from '../../protocol/offset-gaps.ts';
+import { shifted } from '../../protocol/recovery/offset-gaps.ts';
 import type { AdminRequests } from './requests.ts';
 import type { ListedOffset } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** Deletes records from partition logs. */
 
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';

@@ -1,6 +1,6 @@
 /** Computes the new offsets for an offset reset. */
 
-import { type OffsetGaps, shifted } from '../../protocol/offset-gaps.ts';
+import { type OffsetGaps, shifted } from '../../protocol/recovery/offset-gaps.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import type { OffsetChange, OffsetResetTarget } from './operation-types.ts';

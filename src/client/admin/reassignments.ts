@@ -1,6 +1,6 @@
 /** Starts, cancels and lists partition reassignments. */
 
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import {
   AlterPartitionReassignments,
   type AlterPartitionReassignmentsRequest,

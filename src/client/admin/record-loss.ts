@@ -1,7 +1,7 @@
 /** Sends AcceptRecordLoss to a partition's leader. */
 
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { AcceptRecordLoss } from '../../protocol/messages/accept-record-loss.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 

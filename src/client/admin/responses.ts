@@ -1,6 +1,6 @@
 /** Converts protocol responses to the public result types: names replace codes, and undefined replaces -1. */
 
-import { OPERATION, type Operation } from '../../protocol/access.ts';
+import { OPERATION, type Operation } from '../../protocol/access/access.ts';
 import type { ConsumerGroupDescribeResponse } from '../../protocol/messages/consumer-group-describe.ts';
 import type { DescribeClusterResponse } from '../../protocol/messages/describe-cluster.ts';
 import type { DescribeConfigsResponse } from '../../protocol/messages/describe-configs.ts';

@@ -3,7 +3,7 @@
  * lost, so a later error such as "already exists" counts as success.
  */
 
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 
 /** After these errors, it is unknown whether the request took effect. */

@@ -1,11 +1,11 @@
 /** Lists, grants and revokes roles, for the CLI and the console. */
 
-import { OPERATION, PATTERN, RESOURCE } from '../../protocol/access.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { OPERATION, PATTERN, RESOURCE } from '../../protocol/access/access.ts';
+import { callPermissionsOf } from '../../protocol/access/roles.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import { AlterRole } from '../../protocol/messages/alter-role.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';
-import { callPermissionsOf } from '../../protocol/roles.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { createAcls, deleteAcls, entriesIn, filterOf } from './acls.ts';
 import { AdminCalls } from './calls.ts';

@@ -3,13 +3,24 @@
  * because the prefix `mail.` would also open the queue `mail.eu`.
  */
 
-import { CLUSTER_NAME, WILDCARD } from '../../protocol/access.ts';
-import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { CLUSTER_NAME, WILDCARD } from '../../protocol/access/access.ts';
+import {
+  callPermissionsOf,
+  markerNameOf,
+  parseMarkerName,
+  type StoredGrant,
+} from '../../protocol/access/roles.ts';
 import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
-import { deadEventsOf, inboxOf, REQUESTS_SUFFIX, requestsOf, topicOf } from '../../protocol/nest-names.ts';
-import { progressTopicOf } from '../../protocol/progress.ts';
-import { callPermissionsOf, markerNameOf, parseMarkerName, type StoredGrant } from '../../protocol/roles.ts';
-import { topicNameProblem } from '../../protocol/topic-name.ts';
+import { progressTopicOf } from '../../protocol/reading/progress.ts';
+import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
+import {
+  deadEventsOf,
+  inboxOf,
+  REQUESTS_SUFFIX,
+  requestsOf,
+  topicOf,
+} from '../../protocol/topics/nest-names.ts';
+import { topicNameProblem } from '../../protocol/topics/topic-name.ts';
 import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../queue/names.ts';
 import { semanticsTopicOf } from './streams-semantics.ts';
 import type { AclEntry, AclOperation } from './types.ts';
@@ -428,7 +439,7 @@ export function entriesOf(principal: string, grant: Grant): AclEntry[] {
   );
 }
 
-/** Returns the marker of a grant (`protocol/roles.ts`). */
+/** Returns the marker of a grant (`protocol/access/roles.ts`). */
 export const recordOf = (principal: string, grant: Grant): AclEntry => ({
   permission: 'deny',
   principal,

@@ -1,8 +1,9 @@
 /** Lists and ends sessions, rotates passwords, and finds ACLs that match no caller. */
 
 import { javascriptDigests } from '../../platform/crypto/sha256.ts';
+import { bytesOf, SCRAM_MECHANISMS } from '../../protocol/access/scram.ts';
 import type { ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
 import {
   CHECKED_ACLS_MAX,
@@ -13,7 +14,6 @@ import {
   ROTATION_STEP,
   RotatePassword,
 } from '../../protocol/messages/sessions.ts';
-import { bytesOf, SCRAM_MECHANISMS } from '../../protocol/scram.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import type { AdminCalls } from './calls.ts';

@@ -1,6 +1,6 @@
 /** Describes share groups, and reads, changes and deletes their start offsets (KIP-932). */
 
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { AlterShareGroupOffsets } from '../../protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../protocol/messages/delete-share-group-offsets.ts';
 import { DescribeShareGroupOffsets } from '../../protocol/messages/describe-share-group-offsets.ts';

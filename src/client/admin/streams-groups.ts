@@ -1,7 +1,7 @@
 /** Describes and resets stream processing applications, each of which is a streams group (KIP-1071). */
 
-import { OPERATION } from '../../protocol/access.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { OPERATION } from '../../protocol/access/access.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   type DescribedStreamsGroup,
   StreamsGroupDescribe,

@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { isRetriable } from '../errors.ts';
 import type { AdminRequests } from './requests.ts';
 

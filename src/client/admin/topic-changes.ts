@@ -1,10 +1,10 @@
 /** Creates and deletes topics, and adds partitions. */
 
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { ClientError } from '../errors.ts';
 import { unknownOptions } from '../unknown-options.ts';
 import type { AdminCalls } from './calls.ts';

@@ -1,10 +1,10 @@
 /** Lists and describes topics. */
 
 import { sleep } from '../../platform/time/retry.ts';
-import type { Explained, Purpose } from '../../protocol/denials.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import type { Explained, Purpose } from '../../protocol/access/denials.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { continues } from '../cluster/lineage.ts';
 import type { AdminCalls } from './calls.ts';

@@ -1,6 +1,6 @@
 /** Lists, describes and aborts the transactions of any producer. */
 
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { DescribeTransactions } from '../../protocol/messages/describe-transactions.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';

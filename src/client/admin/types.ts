@@ -1,8 +1,8 @@
 /** The option and result types of the admin client. */
 
-import type { Operation, Resource } from '../../protocol/access.ts';
-import type { Purpose } from '../../protocol/denials.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import type { Operation, Resource } from '../../protocol/access/access.ts';
+import type { Purpose } from '../../protocol/access/denials.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import type { CallOptions } from '../waiting.ts';
 

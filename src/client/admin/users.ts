@@ -1,10 +1,10 @@
 /** Manages the SCRAM credentials of users. */
 
 import { javascriptDigests } from '../../platform/crypto/sha256.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramCredential } from '../../protocol/access/scram.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { DescribeUserScramCredentials } from '../../protocol/messages/describe-user-scram-credentials.ts';
-import { SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramCredential } from '../../protocol/scram.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { check, only } from './retry.ts';
 import type { UserListing } from './types.ts';

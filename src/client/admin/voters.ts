@@ -1,7 +1,7 @@
 /** Describes the metadata quorum, changes its voters, one at a time, and unregisters brokers. */
 
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { AddRaftVoter } from '../../protocol/messages/add-raft-voter.ts';
 import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
 import { RemoveRaftVoter } from '../../protocol/messages/remove-raft-voter.ts';

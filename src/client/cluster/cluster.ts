@@ -6,9 +6,9 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
+import type { Purpose } from '../../protocol/access/denials.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
-import type { Purpose } from '../../protocol/denials.ts';
-import { errorFor, KafkaError } from '../../protocol/errors.ts';
+import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { Metadata, type MetadataResponse, NO_TOPICS } from '../../protocol/messages/metadata.ts';
 import type { ClientEvents, ClientStatus } from '../client-events.ts';

@@ -2,7 +2,7 @@
 
 import type { Timer } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
-import { ERROR_CODE, errorDefinition, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorDefinition, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { ANY_COORDINATOR, FindCoordinator } from '../../protocol/messages/find-coordinator.ts';
 import type { MetadataCache } from './metadata-cache.ts';
 import { notSentError } from './node-checks.ts';

@@ -1,8 +1,8 @@
 /** Looks up which topics a restored or promoted topic continues. */
 
-import { KafkaError } from '../../protocol/errors.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/topic-origins.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
 import type { Cluster } from './cluster.ts';
 
 /** Returns the origins of a topic, which has none unless it was restored or promoted. */

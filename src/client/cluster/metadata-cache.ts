@@ -6,8 +6,8 @@
  * written although they were deleted with the old topic.
  */
 
-import type { Explained, Purpose } from '../../protocol/denials.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import type { Explained, Purpose } from '../../protocol/access/denials.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { compareHistory, extendHistory, type History, NO_HISTORY, type ResetReason } from './history.ts';
 

@@ -4,8 +4,8 @@
  */
 
 import type { Api } from '../../protocol/api.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { Metadata, type MetadataRequest } from '../../protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
 import { Alarm } from '../waiting.ts';

@@ -4,7 +4,7 @@
  * restore. The check costs one round trip per new connection.
  */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { isRetriable, isTokenUnavailable } from '../errors.ts';
 import { generationOf } from './history.ts';

@@ -6,7 +6,7 @@
 import type { Clock, ConnectionStep, Dialer, Logger, Random } from '../../platform/ports.ts';
 import { addressOfNode, addressText, nodeIn, pointsTo } from '../../platform/text/address.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 
 /** The default of Kafka's `socket.connection.setup.timeout.max.ms` (KIP-601). */

@@ -8,7 +8,7 @@
 import { type Deadline, Deadlines } from '../../platform/time/deadlines.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { Fetch } from '../../protocol/messages/fetch.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce } from '../../protocol/messages/produce.ts';

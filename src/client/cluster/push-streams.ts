@@ -1,7 +1,7 @@
 /** Routes the Push messages of one connection to its subscriptions, and returns their credit. */
 
 import type { Api } from '../../protocol/api.ts';
-import { errorFor, KafkaError } from '../../protocol/errors.ts';
+import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   GrantCredit,
   type PushedPartition,

@@ -3,7 +3,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ClientStatus } from '../client-events.ts';
 import type { NodeDirectory } from './node-directory.ts';
 import type { ClientRuntime } from './rpc.ts';

@@ -7,7 +7,7 @@ import type { CloseReason, ConnectionStep, Timer } from '../../platform/ports.ts
 import { nodeIn } from '../../platform/text/address.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../../protocol/messages/api-versions.ts';
 import {
   Metadata,

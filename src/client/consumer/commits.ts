@@ -1,6 +1,6 @@
 /** Performs a consumer's manual and automatic offset commits. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, mustRejoin } from '../errors.ts';

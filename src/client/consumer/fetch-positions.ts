@@ -8,9 +8,9 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import type { AbortedBatches } from '../../protocol/aborted-batches.ts';
-import { COMPRESSION, codecOf } from '../../protocol/compression.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { COMPRESSION, codecOf } from '../../protocol/codecs/compression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -18,13 +18,13 @@ import {
   readBatchHeader,
   splitBatches,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 import {
   DEFAULT_DECODE_LIMITS,
   type DecodeLimits,
   decodeRecords,
   type RecordData,
-} from '../../protocol/record-decoder.ts';
+} from '../../protocol/records/record-decoder.ts';
 import {
   DeserializationError,
   LogTruncationError,

@@ -3,13 +3,13 @@
  * rack. Partitions that have caught up are handed to `push-receiver.ts`.
  */
 
-import { AbortedBatches } from '../../protocol/aborted-batches.ts';
-import { hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { errorIn } from '../../protocol/denials.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { errorIn } from '../../protocol/access/denials.ts';
+import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
-import { fetchRequest } from '../../protocol/read-requests.ts';
-import { compressionsIn } from '../../protocol/record-batch.ts';
+import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
+import { fetchRequest } from '../../protocol/reading/read-requests.ts';
+import { compressionsIn } from '../../protocol/records/record-batch.ts';
 import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';

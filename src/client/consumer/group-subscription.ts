@@ -3,9 +3,9 @@
  * rebalancer.
  */
 
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { uuidFrom, ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
-import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import type { ConsumerCommits } from './commits.ts';

@@ -2,7 +2,7 @@
  * Sends a member's heartbeats to the coordinator, independently of how the application handles its records.
  */
 
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import {
   ConsumerGroupHeartbeat,
   type ConsumerGroupHeartbeatRequest,

@@ -10,7 +10,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,

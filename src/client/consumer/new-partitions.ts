@@ -3,9 +3,9 @@
  * subscription, so even a consumer that starts at `latest` must read them from the beginning.
  */
 
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { check } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';

@@ -1,7 +1,7 @@
 /** Commits offsets one request at a time, so that a delayed or retried commit cannot overwrite a newer one. */
 
-import { errorIn } from '../../protocol/denials.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { errorIn } from '../../protocol/access/denials.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   OffsetCommit,
   type OffsetCommitRequest,

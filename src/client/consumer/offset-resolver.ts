@@ -3,13 +3,13 @@
  * results to `FetchPositions`.
  */
 
-import { errorIn, failureIn } from '../../protocol/denials.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { errorIn, failureIn } from '../../protocol/access/denials.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { OffsetFetch, type OffsetFetchResponse } from '../../protocol/messages/offset-fetch.ts';
 import { OffsetForLeaderEpoch } from '../../protocol/messages/offset-for-leader-epoch.ts';
-import type { OffsetGap } from '../../protocol/offset-gaps.ts';
-import { listOffsetsRequest } from '../../protocol/read-requests.ts';
+import { listOffsetsRequest } from '../../protocol/reading/read-requests.ts';
+import type { OffsetGap } from '../../protocol/recovery/offset-gaps.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { formerEndOf } from '../cluster/lineage.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';

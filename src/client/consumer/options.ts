@@ -1,8 +1,8 @@
 /** The options of a consumer with their defaults, and the types of its records, offsets and callbacks. */
 
 import { parseDuration } from '../../platform/time/duration.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { DEFAULT_DECODE_LIMITS } from '../../protocol/record-decoder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { DEFAULT_DECODE_LIMITS } from '../../protocol/records/record-decoder.ts';
 import { ClientError, type DeserializationError } from '../errors.ts';
 import { stringifyExact } from '../exact-json.ts';
 import { type KeyFilter, type KeyFilterOptions, keyFilterOf } from '../key-filter.ts';

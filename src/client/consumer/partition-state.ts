@@ -3,8 +3,8 @@
  * batches. Other fields, such as `busy` and `paused`, are also set elsewhere.
  */
 
-import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
 import type { DeserializationError } from '../errors.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 

@@ -1,7 +1,7 @@
 /** Handles a failed fetch or offset lookup: schedules a retry, or fails the partition if the error is fatal. */
 
-import { forTopic } from '../../protocol/denials.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import { forTopic } from '../../protocol/access/denials.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable, mustRejoin } from '../errors.ts';

@@ -6,10 +6,10 @@
  * errors alike. A consumer with a key filter always uses push, because Fetch has no filter.
  */
 
-import { hasCodec } from '../../protocol/compression.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { hasCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { FROM, type PushedPartition, Subscribe } from '../../protocol/messages/subscribe.ts';
-import { compressionsIn } from '../../protocol/record-batch.ts';
+import { compressionsIn } from '../../protocol/records/record-batch.ts';
 import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PushStream } from '../cluster/push-streams.ts';

@@ -3,7 +3,7 @@
  * await`. Only one call may be active at a time.
  */
 
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, DeserializationError } from '../errors.ts';
 import { check, deserializer, knownOptions } from '../option-rules.ts';

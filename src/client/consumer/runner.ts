@@ -3,8 +3,8 @@
  * busy, and applies backpressure through `RecordsInProgress.isFull`. `Consumer` loads this module on demand.
  */
 
-import { murmur2 } from '../../protocol/murmur2.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import { murmur2 } from '../../protocol/keys/murmur2.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { check, integer, object, oneOf } from '../option-rules.ts';

@@ -4,7 +4,7 @@
  */
 
 import { sleep } from '../../platform/time/retry.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { DeserializationError } from '../errors.ts';

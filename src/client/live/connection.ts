@@ -5,11 +5,11 @@
 
 import type { ConnectionStep, Random } from '../../platform/ports.ts';
 import type { Api, ResponseOf } from '../../protocol/api.ts';
-import { errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import { Subscribe, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { compareHistory, extendHistory, NO_HISTORY } from '../cluster/history.ts';
 import { NodeDirectory } from '../cluster/node-directory.ts';

@@ -2,8 +2,8 @@
 
 import { closeOutageMsOf, type WithoutSerde, withEdition } from '../../platform/editions.ts';
 import { consoleLogger } from '../../platform/logging/console-logger.ts';
-import { setCodecLoader } from '../../protocol/compression.ts';
-import { type RecordInput, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import { setCodecLoader } from '../../protocol/codecs/compression.ts';
+import { type RecordInput, sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
 import type { CloseOptions } from '../close-limit.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
@@ -23,7 +23,7 @@ import { Subscription } from './subscription.ts';
 import { Table } from './table.ts';
 import { TopicSender } from './topic-sender.ts';
 
-export { KafkaError } from '../../protocol/errors.ts';
+export { KafkaError } from '../../protocol/errors/errors.ts';
 export type { CloseOptions } from '../close-limit.ts';
 export type { ConsumerRecord } from '../consumer/options.ts';
 export { ClientError, DeliveryError } from '../errors.ts';

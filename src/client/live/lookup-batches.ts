@@ -1,7 +1,7 @@
 /** Lets the lookups that an application starts together share requests. */
 
-import { KafkaError } from '../../protocol/errors.ts';
-import type { FoundRecord } from '../../protocol/key-lookup.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { FoundRecord } from '../../protocol/keys/key-lookup.ts';
 import type { Abortable } from '../waiting.ts';
 
 export const BATCH_KEYS_MAX = 256;

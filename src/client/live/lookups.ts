@@ -1,10 +1,10 @@
 /** Reads records by key for `client.get` and `client.getLast`. Any node serves a lookup, so they use the home node. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/keys/key-lookup.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import { LOOKUP_RECORDS_MAX, LookupKeys } from '../../protocol/messages/lookup-keys.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError, DeserializationError, isRetriable } from '../errors.ts';
 import type { JsonContext } from '../json-options.ts';

@@ -4,12 +4,17 @@
  */
 
 import { withEdition } from '../../platform/editions.ts';
-import { hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { ERROR_CODE, errorFor, type KafkaError } from '../../protocol/errors.ts';
+import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, type KafkaError } from '../../protocol/errors/errors.ts';
+import { RecordBatchError } from '../../protocol/errors/record-batch-error.ts';
 import type { PushedPartition } from '../../protocol/messages/subscribe.ts';
-import { ATTRIBUTE, type RecordBatchHeader, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
-import { RecordBatchError } from '../../protocol/record-batch-error.ts';
-import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
+import {
+  ATTRIBUTE,
+  type RecordBatchHeader,
+  splitBatches,
+  verifyBatch,
+} from '../../protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import { totalBytes } from '../../transport/websocket/ws-fragments.ts';
 import type { History } from '../cluster/history.ts';
 import type { PushStream } from '../cluster/push-streams.ts';

@@ -3,7 +3,7 @@
  * which arrive in any order, so the last record that arrives is not always the newest.
  */
 
-import { newestOf, type RecordPlace } from '../../protocol/newest-record.ts';
+import { newestOf, type RecordPlace } from '../../protocol/keys/newest-record.ts';
 
 /** The deleted keys that a table remembers once it has caught up, in case an older record is still on its way. */
 export const DELETED_KEYS_MAX = 10_000;

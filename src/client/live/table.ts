@@ -1,7 +1,7 @@
 /** A live map of a compacted topic. Where a subscription would fail with a gap, a table loads the topic again. */
 
 import { warnOnce } from '../../platform/logging/console-logger.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { Emitter } from '../emitter.ts';
 import { bounded, type CallOptions } from '../waiting.ts';

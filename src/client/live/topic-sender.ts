@@ -3,13 +3,13 @@
  * the full producer's recovery of pipelined batches. Records that arrive meanwhile share the next batches.
  */
 
-import type { Explained } from '../../protocol/denials.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import type { Explained } from '../../protocol/access/denials.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../protocol/record-batch-builder.ts';
+import { RecordBatchBuilder, type RecordInput } from '../../protocol/records/record-batch-builder.ts';
 import { type ClientError, closedError, DeliveryError, isRetriable, isTokenUnavailable } from '../errors.ts';
 import type { RecordMetadata } from '../producer/record.ts';
 import { bounded, type CallOptions } from '../waiting.ts';

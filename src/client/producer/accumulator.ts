@@ -4,14 +4,14 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { COMPRESSION, DECOMPRESSED_BYTES_MAX } from '../../protocol/compression.ts';
-import { stampProducer } from '../../protocol/record-batch.ts';
+import { COMPRESSION, DECOMPRESSED_BYTES_MAX } from '../../protocol/codecs/compression.ts';
+import { stampProducer } from '../../protocol/records/record-batch.ts';
 import {
   RecordBatchBuilder,
   type RecordBatchOptions,
   type RecordInput,
-} from '../../protocol/record-batch-builder.ts';
-import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
+} from '../../protocol/records/record-batch-builder.ts';
+import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import type { ProducerRecord } from './record.ts';
 
 /** Receives the results of one `send` or `sendMany` call. `tag` is the index of a record within the call. */

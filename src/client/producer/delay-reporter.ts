@@ -1,6 +1,6 @@
 /** Reports why records are still not acknowledged after some seconds. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';

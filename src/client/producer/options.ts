@@ -1,6 +1,6 @@
 /** The options of a producer, and their defaults. */
 
-import { COMPRESSION, type CompressionId, type CompressionName } from '../../protocol/compression.ts';
+import { COMPRESSION, type CompressionId, type CompressionName } from '../../protocol/codecs/compression.ts';
 import { ClientError } from '../errors.ts';
 import { withLimits } from '../limits.ts';
 import { check, integer, keyOf, knownOptions, oneOf, orNull, rule } from '../option-rules.ts';

@@ -7,10 +7,10 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { COMPRESSION, DECOMPRESSED_BYTES_MAX, hasCompressor } from '../../protocol/compression.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
-import type { RecordInput } from '../../protocol/record-batch-builder.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import { COMPRESSION, DECOMPRESSED_BYTES_MAX, hasCompressor } from '../../protocol/codecs/compression.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import type { RecordInput } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { type CloseOptions, closeWithin, noteProgress, warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';

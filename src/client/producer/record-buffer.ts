@@ -3,7 +3,7 @@
  * limits.
  */
 
-import type { RecordInput } from '../../protocol/record-batch-builder.ts';
+import type { RecordInput } from '../../protocol/records/record-batch-builder.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { Alarm } from '../waiting.ts';

@@ -4,8 +4,8 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';

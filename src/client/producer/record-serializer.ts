@@ -1,6 +1,6 @@
 /** Validates and serializes the records passed to `send`. */
 
-import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader, RecordInput } from '../../protocol/records/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
 import type { JsonContext } from '../json-options.ts';
 import { check, knownOptions, shown, withMethods } from '../option-rules.ts';

@@ -5,11 +5,11 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { hasCompressor, loadCompressor } from '../../protocol/compression.ts';
-import { ERROR_CODE, errorDefinition, errorFor } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { hasCompressor, loadCompressor } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorDefinition, errorFor } from '../../protocol/errors/errors.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../protocol/messages/produce.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';

@@ -1,6 +1,6 @@
 /** The input and output types of `SenderCore`, and its classification of broker errors. */
 
-import type { ErrorName } from '../../protocol/errors.ts';
+import type { ErrorName } from '../../protocol/errors/errors.ts';
 import type { DeliveryError } from '../errors.ts';
 import type { BatchFormat, ProducerBatch } from './accumulator.ts';
 

@@ -27,8 +27,8 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { forTopic } from '../../protocol/denials.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { forTopic } from '../../protocol/access/denials.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { type ClientErrorCode, DeliveryError, isRetriable, isTokenUnavailable } from '../errors.ts';
 import { addTo } from '../grouping.ts';
 import { Accumulator, halvesOf, type PartitionQueue, type ProducerBatch } from './accumulator.ts';

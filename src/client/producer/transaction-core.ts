@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 
 /** The producer id and epoch written to record batches. Each transaction has its own epoch. */

@@ -1,8 +1,9 @@
 /** Sends a transactional producer's requests to the coordinator, retrying for up to `maxBlockMs`. */
 
+import { failureIn } from '../../protocol/access/denials.ts';
 import type { Api } from '../../protocol/api.ts';
-import { failureIn } from '../../protocol/denials.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import {
@@ -10,7 +11,6 @@ import {
   type TxnOffsetCommitRequest,
   type TxnOffsetCommitResponse,
 } from '../../protocol/messages/txn-offset-commit.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { check, retryChange } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Consumed } from '../consumer/offset-committer.ts';

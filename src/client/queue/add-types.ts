@@ -1,6 +1,6 @@
 /** The options and results of adding, delaying and scheduling jobs. */
 
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';

@@ -5,9 +5,9 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
+import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../protocol/queues/delay-headers.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { cancelUntracked } from '../admin/queues/job-control.ts';
 import { SCANNED_JOBS_MAX } from '../admin/queues/plain-jobs.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { Isolate, Timer } from '../../platform/ports.ts';
+import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
 import { JOB_PROGRESS_BYTES_MAX } from '../../protocol/messages/update-jobs.ts';
-import { utf8Bytes } from '../../protocol/utf8.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
 import { ClientError, UnrecoverableError } from '../errors.ts';

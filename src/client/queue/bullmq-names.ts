@@ -1,6 +1,6 @@
 /** Maps the names of BullMQ's queues, which can have any character, to ours and back. No two get the same name. */
 
-import { fromBase64, toBase64 } from '../../protocol/scram.ts';
+import { fromBase64, toBase64 } from '../../protocol/access/scram.ts';
 import { checkQueueName } from './names.ts';
 
 export const DEFAULT_PREFIX = 'bull';

@@ -1,6 +1,6 @@
 /** The state that the parts of a queue share: its names, serdes and producer, and the creation of its topics. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { Admin } from '../admin/admin.ts';
 import { AdminCalls } from '../admin/calls.ts';

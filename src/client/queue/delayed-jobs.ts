@@ -1,7 +1,7 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
 import { jsonSafe } from '../../platform/text/json-safe.ts';
-import { DELAY_HEADER, DELAY_HEADER_PREFIX, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
+import { DELAY_HEADER, DELAY_HEADER_PREFIX, SCHEDULE_PREFIX } from '../../protocol/queues/delay-headers.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import {
   contentOf,

@@ -1,12 +1,12 @@
 /** Reports an attempt at a record: to the owner of a tracked job or the caller of a request, and then to its partition. */
 
-import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { JOB_NAME_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
-import { keyHashOf } from '../../protocol/key-hash.ts';
+import { keyHashOf } from '../../protocol/keys/key-hash.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+import { JOB_NAME_HEADER, trackingOf } from '../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
 import { ENLIST, type Transaction, type TransactionParticipant } from '../producer/transactional-producer.ts';
 import type { Delivery } from '../share/delivery.ts';

@@ -1,13 +1,13 @@
 /** Turns a tree of jobs into the one command that adds them all, as a flow or to one. */
 
 import { asError } from '../../platform/as-error.ts';
-import { childIdOf } from '../../protocol/job-tracking.ts';
 import {
   contentBytesOf,
   FLOW_LIMITS,
   JOB_COMMAND,
   type JobCommandInput,
 } from '../../protocol/messages/update-jobs.ts';
+import { childIdOf } from '../../protocol/queues/job-tracking.ts';
 import { ClientError } from '../errors.ts';
 import { copied, type IdCheck, RecordSerializer } from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';

@@ -1,5 +1,7 @@
 /** Validates the options of jobs and schedules, and translates them to the headers of a delay topic. */
 
+import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
+import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import {
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
@@ -7,11 +9,14 @@ import {
   DELAY_MS_MAX,
   EVERY_MS,
   JOB_ID_HEADER,
-} from '../../protocol/delay-headers.ts';
-import { JOB_NAME_HEADER, TRACKING_HEADER, textBytes, trackingOf } from '../../protocol/job-tracking.ts';
-import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
-import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
-import { utf8Bytes } from '../../protocol/utf8.ts';
+} from '../../protocol/queues/delay-headers.ts';
+import {
+  JOB_NAME_HEADER,
+  TRACKING_HEADER,
+  textBytes,
+  trackingOf,
+} from '../../protocol/queues/job-tracking.ts';
+import type { RecordHeader, RecordInput } from '../../protocol/records/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
 import {
   check,

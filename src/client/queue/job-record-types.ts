@@ -1,6 +1,6 @@
 /** The public types for reading, listing, changing and cleaning tracked jobs. */
 
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import type { CallOptions } from '../waiting.ts';
 import type { JobOptions } from './add-types.ts';
 import type { FlowOptions } from './flow-types.ts';

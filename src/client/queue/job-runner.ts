@@ -3,9 +3,9 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Isolate } from '../../platform/ports.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
-import { REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
+import { REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
 import { warnUnconfirmed } from '../close-limit.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';

@@ -3,7 +3,7 @@
  * fence each other. The calls that arrive during one redrive therefore share the next.
  */
 
-import { trackingOf } from '../../protocol/job-tracking.ts';
+import { trackingOf } from '../../protocol/queues/job-tracking.ts';
 import type { AdminCalls } from '../admin/calls.ts';
 import { listDeadLetters, removeDeadLetters } from '../admin/queues/dead-letters.ts';
 import type { DeadLetter } from '../admin/queues/types.ts';

@@ -11,7 +11,7 @@ export {
   queueTopicConfigs,
   queueTopicNames,
   REPLY_RETENTION_MS,
-} from '../../protocol/queue-names.ts';
+} from '../../protocol/queues/queue-names.ts';
 
 /** The priorities, highest first. */
 export const PRIORITIES: readonly JobPriority[] = ['high', 'normal', 'low'];

@@ -1,7 +1,7 @@
 /** Keeps a queue from using an unrelated topic that has the name of one of its own. Brokers report the owner. */
 
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { AdminCalls } from '../admin/calls.ts';
 import { ClientError } from '../errors.ts';
 import { type QueueTopicNames, queueTopicNames } from './names.ts';

@@ -3,10 +3,10 @@
  * of the queue's reply topic, with that id as the key. Each caller reads the topic and picks out its own replies.
  */
 
-import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../protocol/messages/share-acknowledge.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { uuidFrom } from '../../protocol/uuid.ts';
+import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { Consumer } from '../consumer/consumer.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';

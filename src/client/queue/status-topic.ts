@@ -2,27 +2,11 @@
 
 import { warnOfDefault } from '../../platform/editions.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { uuidFrom, ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import type {
-  CallFailure,
-  ChangeArgs,
-  JobChange,
-  JobChangeResults,
-  JobQueryResults,
-} from '../../protocol/job-calls.ts';
-import { type Receipt, receiptIn } from '../../protocol/job-receipts.ts';
-import {
-  ASIDE_KEY_PREFIX,
-  CONTENT_KEY_PREFIX,
-  childIdOf,
-  contentIn,
-  type JobContent,
-  type StoredJobOptions,
-  statusTopicOf,
-  textBytes,
-} from '../../protocol/job-tracking.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/keys/key-lookup.ts';
 import {
   CLAIMABLE_TOKEN_PREFIX,
   FAILURE_MARK,
@@ -43,8 +27,24 @@ import {
   ONE_JOB,
   UpdateJobs,
 } from '../../protocol/messages/update-jobs.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
-import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
+import type {
+  CallFailure,
+  ChangeArgs,
+  JobChange,
+  JobChangeResults,
+  JobQueryResults,
+} from '../../protocol/queues/job-calls.ts';
+import { type Receipt, receiptIn } from '../../protocol/queues/job-receipts.ts';
+import {
+  ASIDE_KEY_PREFIX,
+  CONTENT_KEY_PREFIX,
+  childIdOf,
+  contentIn,
+  type JobContent,
+  type StoredJobOptions,
+  statusTopicOf,
+  textBytes,
+} from '../../protocol/queues/job-tracking.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';

@@ -2,11 +2,11 @@
 
 import { jsonSafe } from '../../platform/text/json-safe.ts';
 import { backoffMs, sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { fromBase64, toBase64 } from '../../protocol/access/scram.ts';
+import { readUtf8, utf8Bytes } from '../../protocol/bytes/utf8.ts';
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import type { NewJob } from '../../protocol/job-calls.ts';
-import { isReceiptKey } from '../../protocol/job-receipts.ts';
-import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../protocol/job-tracking.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import {
   JOB_COMMAND,
@@ -14,9 +14,9 @@ import {
   JOB_VERDICT,
   type JobCommandInput,
 } from '../../protocol/messages/update-jobs.ts';
-import { fromBase64, toBase64 } from '../../protocol/scram.ts';
-import { readUtf8, utf8Bytes } from '../../protocol/utf8.ts';
-import { uuidFrom } from '../../protocol/uuid.ts';
+import type { NewJob } from '../../protocol/queues/job-calls.ts';
+import { isReceiptKey } from '../../protocol/queues/job-receipts.ts';
+import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../protocol/queues/job-tracking.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { TOPIC_RESOURCE } from '../admin/configs.ts';
 import { check, isUnknownTopic, only } from '../admin/retry.ts';

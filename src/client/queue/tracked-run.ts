@@ -3,9 +3,8 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { TRACKING_HEADER, type Tracking, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
 import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import {
   JOB_COMMAND,
@@ -13,7 +12,13 @@ import {
   type JobCommandInput,
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
-import { utf8Bytes } from '../../protocol/utf8.ts';
+import { JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+import {
+  TRACKING_HEADER,
+  type Tracking,
+  trackingOf,
+  trackingText,
+} from '../../protocol/queues/job-tracking.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import type { Time } from '../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../errors.ts';

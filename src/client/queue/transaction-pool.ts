@@ -1,6 +1,6 @@
 /** The transactional producers of a worker. A producer runs one transaction at a time, but jobs run concurrently. */
 
-import { uuidFrom } from '../../protocol/uuid.ts';
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { type Transaction, TransactionalProducer } from '../producer/transactional-producer.ts';

@@ -1,6 +1,6 @@
 /** Errors for queue features that the cluster's nodes are too old for. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { levelMessage, type Requirement } from '../../protocol/feature-levels.ts';
 
 export const unsupported = (level: number, what: Requirement): KafkaError =>

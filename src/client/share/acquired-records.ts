@@ -9,8 +9,8 @@ import {
   readBatchHeader,
   splitBatches,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
+} from '../../protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import { Delivery, type HeldPartition } from './delivery.ts';
 
 export type FetchedPartition = ShareFetchResponse['responses'][number]['partitions'][number];

@@ -1,7 +1,7 @@
 /** The acquired records that the application has not taken yet, ordered by priority and then by arrival. */
 
 import { assert } from '../../platform/assert.ts';
-import { keyHashOf } from '../../protocol/key-hash.ts';
+import { keyHashOf } from '../../protocol/keys/key-hash.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { addTo } from '../grouping.ts';
 import type { Delivery } from './delivery.ts';

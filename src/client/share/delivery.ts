@@ -1,7 +1,7 @@
 /** A record that a share group member has acquired, from the fetch until its outcome is known. */
 
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import { ClientError, DeserializationError } from '../errors.ts';
 import { stringifyExact } from '../exact-json.ts';
 import type { OpenTransaction, TransactionParticipant } from '../producer/transactional-producer.ts';

@@ -1,6 +1,6 @@
 /** Builds the partitions of a ShareAcknowledge request from deliveries, and finds their results in the response. */
 
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ACKNOWLEDGEMENT_ERROR_CHARS_MAX,

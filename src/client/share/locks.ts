@@ -10,7 +10,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   LEASE_GRACE_MS,

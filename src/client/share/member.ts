@@ -7,8 +7,8 @@
  * all. Records that the application does not take soon are returned, so that an idle member can have them.
  */
 
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import { uuidFrom } from '../../protocol/uuid.ts';
 import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { closedError } from '../errors.ts';

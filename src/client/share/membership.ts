@@ -4,7 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import {
   ShareGroupHeartbeat,
   type ShareGroupHeartbeatResponse,

@@ -2,8 +2,8 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Api } from '../../protocol/api.ts';
-import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   SHARE_SESSION_EPOCH,
   ShareAcknowledge,
@@ -16,7 +16,7 @@ import {
   type ShareFetchResponse,
 } from '../../protocol/messages/share-fetch.ts';
 import { workerLimitIn } from '../../protocol/messages/worker-limits.ts';
-import { compressionsIn } from '../../protocol/record-batch.ts';
+import { compressionsIn } from '../../protocol/records/record-batch.ts';
 import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable, isTokenUnavailable } from '../errors.ts';

@@ -2,7 +2,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
 import { ENLIST, type TransactionParticipant } from '../producer/transactional-producer.ts';

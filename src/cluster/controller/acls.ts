@@ -1,8 +1,8 @@
 /** Handles CreateAcls, DeleteAcls and AlterRole. */
 
-import { OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../../protocol/access.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../../protocol/access/access.ts';
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterRole } from '../../protocol/messages/alter-role.ts';
 import type { CreateAclsRequest, CreateAclsResponse } from '../../protocol/messages/create-acls.ts';

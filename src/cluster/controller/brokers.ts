@@ -1,6 +1,6 @@
 /** Manages the lifecycle of brokers: registration, heartbeats, unfencing, controlled shutdown and fencing. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type {
   BrokerHeartbeatRequest,

@@ -1,6 +1,6 @@
 /** Handles AlterClientQuotas, which sets and removes client quotas. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type {
   AlterClientQuotasRequest,
   AlterClientQuotasResponse,

@@ -1,7 +1,7 @@
 /** Stores the sessions of the console, and bounds their number and size. */
 
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { AlterConsoleSessions } from '../../protocol/messages/console-sessions.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { ConsoleSession } from '../metadata/sections/console-sessions.ts';

@@ -10,7 +10,7 @@
  */
 
 import type { Api } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { AllocateProducerIds } from '../../protocol/messages/allocate-producer-ids.ts';
 import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
 import { AlterConfigs } from '../../protocol/messages/alter-configs.ts';

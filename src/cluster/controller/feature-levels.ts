@@ -4,7 +4,7 @@
  * their version when they register and in every heartbeat, and the controller keeps it only in memory.
  */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { COMPRESSION_IGNORED, COMPRESSION_TYPE } from '../metadata/ignored-compression.ts';
 import type { MetadataImage } from '../metadata/image.ts';

@@ -1,6 +1,6 @@
 /** AlterPartition: a leader changes its partitions' ISRs by compare-and-set (KIP-497, KIP-841, KIP-903). */
 
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import type {
   AlterPartitionRequest,
   AlterPartitionResponse,

@@ -1,6 +1,6 @@
 /** Handles ElectLeaders and the periodic preferred leader election. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ElectLeadersRequest, ElectLeadersResponse } from '../../protocol/messages/elect-leaders.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from '../metadata/image.ts';
 import { isFollower } from '../metadata/priority-leaders.ts';

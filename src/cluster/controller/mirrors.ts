@@ -1,7 +1,7 @@
 /** Handles the metadata of mirrors: their lease, their topics, the offsets of groups, and promotions. */
 
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import {
   FAILURE_NOTE,
@@ -18,7 +18,7 @@ import {
   type PromoteMirror,
 } from '../../protocol/messages/mirror.ts';
 import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
-import { gapsOf, pastGaps } from '../../protocol/offset-gaps.ts';
+import { gapsOf, pastGaps } from '../../protocol/recovery/offset-gaps.ts';
 import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
 import { raiseFloor } from '../metadata/job-offsets.ts';

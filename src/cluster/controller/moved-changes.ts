@@ -1,6 +1,6 @@
 /** Rejects the changes to a former primary that belong to the cluster which has taken over in a planned switch. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FREEZE_STATE } from '../../protocol/messages/freeze.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';

@@ -1,6 +1,6 @@
 /** Assigns replicas to new partitions, either automatically or by validating a manual assignment. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { isCordoned } from '../metadata/broker-configs.ts';
 import { type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';

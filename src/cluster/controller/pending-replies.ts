@@ -1,6 +1,6 @@
 /** A FIFO queue of responses that wait for their log entry to be committed and applied. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /**
  * Leadership was lost before the change committed, so its outcome is unknown: the next controller may still

@@ -1,6 +1,6 @@
 /** Allocates blocks of producer ids to brokers. No id is allocated twice. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import {
   type AllocateProducerIdsRequest,

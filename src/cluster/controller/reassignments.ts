@@ -2,7 +2,7 @@
  * Partition reassignment (KIP-455). This file starts reassignments, and `partition-change.ts` completes them.
  */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type {
   AlterPartitionReassignmentsRequest,

@@ -1,6 +1,6 @@
 /** Tiered storage (KIP-405): commits the uploads and deletions of partition leaders, and validates topic configs. */
 
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type {
   AlterRemoteLogRequest,
   AlterRemoteLogResponse,

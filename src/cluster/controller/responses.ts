@@ -1,7 +1,7 @@
 /** Helpers for building the controller's responses. */
 
-import { KafkaError } from '../../protocol/errors.ts';
-import { utf8Bytes } from '../../protocol/utf8.ts';
+import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 
 export interface Outcome {
   errorCode: number;

@@ -3,7 +3,7 @@
  * cannot be found by name. An interrupted restore therefore never exposes a part of its data.
  */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type {
   BeginRestoreRequest,

@@ -1,12 +1,12 @@
 /** Sets read-only topics back to a cut, and turns the topics of a former primary into copies. */
 
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import { FREEZE_STATE } from '../../protocol/messages/freeze.ts';
 import { MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { REVERSING, type ReverseMirror, type RewindMirror } from '../../protocol/messages/rewind.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
 import type { MetadataRecord } from '../metadata/records.ts';

@@ -1,15 +1,15 @@
 /** Handles AlterUserScramCredentials and RotatePassword. */
 
 import { nodeDigests } from '../../platform/crypto/digests.ts';
+import { isEqual, SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramKeys } from '../../protocol/access/scram.ts';
 import type { RequestOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type {
   AlterUserScramCredentialsRequest,
   AlterUserScramCredentialsResponse,
 } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { ROTATION_STEP, type RotatePassword } from '../../protocol/messages/sessions.ts';
-import { isEqual, SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramKeys } from '../../protocol/scram.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import {

@@ -1,6 +1,6 @@
 /** Handles EndSessions, and stores the ends of a backup or of a standby's source. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { isNamespace, type SessionEnd, sessionEndKey } from '../metadata/session-end-keys.ts';

@@ -1,6 +1,6 @@
 /** The configs and the partition count on which job tracking relies in a queue's status topic. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { TopicImage } from '../metadata/image.ts';
 import { topicConfigOf } from '../metadata/topic-config.ts';
 import { itemsOf } from '../metadata/topic-config-definition.ts';

@@ -4,7 +4,7 @@
  */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { HTTP_STATE_TOPICS, INTERNAL_SUFFIX, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { HTTP_STATE_TOPICS, INTERNAL_SUFFIX, SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { persistentMap } from '../metadata/persistent-map.ts';
 import { isQueue, queueOf } from '../metadata/queue-topics.ts';

@@ -3,8 +3,8 @@
  * beyond it, so that topics from before the policy stay usable.
  */
 
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
-import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
+import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { matches } from '../metadata/name-patterns.ts';
 import type { MetadataRecord } from '../metadata/records.ts';

@@ -1,14 +1,14 @@
 /** Handles CreateTopics, DeleteTopics and CreatePartitions. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type {
   CreatePartitionsRequest,
   CreatePartitionsResponse,
 } from '../../protocol/messages/create-partitions.ts';
 import type { CreateTopicsRequest, CreateTopicsResponse } from '../../protocol/messages/create-topics.ts';
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../protocol/messages/delete-topics.ts';
-import { topicNameProblem } from '../../protocol/topic-name.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { topicNameProblem } from '../../protocol/topics/topic-name.ts';
 import { ALL_BROKERS, brokerConfigIn, DEFAULT_FACTOR } from '../metadata/broker-configs.ts';
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { retireOffsets, skipLostOffsets, skipUsedOffsets } from '../metadata/job-offsets.ts';

@@ -1,7 +1,7 @@
 /** Removes a retired broker from the cluster's metadata. */
 
 import type { ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import type { MetadataImage } from '../metadata/image.ts';

@@ -13,7 +13,8 @@ import type { Isolation } from '../../platform/isolation.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { ConsumerGroupDescribe } from '../../protocol/messages/consumer-group-describe.ts';
 import { ConsumerGroupHeartbeat } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
@@ -30,7 +31,6 @@ import { StreamsGroupDescribe } from '../../protocol/messages/streams-group-desc
 import { StreamsGroupHeartbeat } from '../../protocol/messages/streams-group-heartbeat.ts';
 import { SyncGroup } from '../../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommit } from '../../protocol/messages/txn-offset-commit.ts';
-import { uuidFrom } from '../../protocol/uuid.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';

@@ -14,7 +14,8 @@
  * Responses are sent in log order.
  */
 
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -31,7 +32,6 @@ import type {
 } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { SyncGroupRequest } from '../../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommitRequest } from '../../protocol/messages/txn-offset-commit.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import type { Phase } from './classic/classic-group.ts';

@@ -1,9 +1,9 @@
 /** Handles DeleteGroups and OffsetDelete as pure functions of the image. */
 
-import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/consumer-protocol.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { DeleteGroupsResponse } from '../../protocol/messages/delete-groups.ts';
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../../protocol/messages/offset-delete.ts';
+import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/reading/consumer-protocol.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { retireOffsets } from '../metadata/job-offsets.ts';
 import type { MetadataRecord } from '../metadata/records.ts';

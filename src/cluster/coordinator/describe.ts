@@ -1,6 +1,6 @@
 /** Lists and describes groups for admin clients, as pure functions of the image and the rebalances in progress. */
 
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { ConsumerGroupDescribeResponse } from '../../protocol/messages/consumer-group-describe.ts';
 import type { DescribeGroupsResponse } from '../../protocol/messages/describe-groups.ts';
 import type { ListGroupsRequest, ListGroupsResponse } from '../../protocol/messages/list-groups.ts';

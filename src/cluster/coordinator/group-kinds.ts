@@ -4,15 +4,15 @@
  * other kind's `conflicts`.
  */
 
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   readAssignment,
   writeAssignment,
   writeSubscription,
-} from '../../protocol/consumer-protocol.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+} from '../../protocol/reading/consumer-protocol.ts';
 import type { GroupImage, GroupKind, MetadataImage, TopicPartitions } from '../metadata/image.ts';
 import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';

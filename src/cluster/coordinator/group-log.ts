@@ -5,7 +5,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
 import { LimitError } from './limit-errors.ts';

@@ -4,7 +4,7 @@ import { discardAfter, type Isolation } from '../../platform/isolation.ts';
 import { LogRateLimiter } from '../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../platform/ports.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
 import type { TransactionLimits } from './transactions/limits.ts';

@@ -4,10 +4,14 @@
  * These pure functions return the records for each conversion.
  */
 
-import { CONSUMER_PROTOCOL_TYPE, readAssignment, writeAssignment } from '../../protocol/consumer-protocol.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  readAssignment,
+  writeAssignment,
+} from '../../protocol/reading/consumer-protocol.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { resolveTopic } from '../metadata/resolve-topic.ts';

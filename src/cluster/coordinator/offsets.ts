@@ -1,9 +1,9 @@
 /** Validates, fetches and expires committed offsets, as pure functions of the image. */
 
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { OffsetCommitRequest, OffsetCommitResponse } from '../../protocol/messages/offset-commit.ts';
 import type { OffsetFetchRequest, OffsetFetchResponse } from '../../protocol/messages/offset-fetch.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
 import { resolveTopic, unknownTopic } from '../metadata/resolve-topic.ts';

@@ -2,7 +2,7 @@
  * Determines whether a group has members and which topics they subscribe to, so that offsets in use are kept.
  */
 
-import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../protocol/consumer-protocol.ts';
+import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../protocol/reading/consumer-protocol.ts';
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { TopicPatterns } from './consumer/topic-patterns.ts';

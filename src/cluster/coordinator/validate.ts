@@ -1,6 +1,6 @@
 /** Validates group requests against the protocol and the configured limits. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';

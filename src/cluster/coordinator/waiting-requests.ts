@@ -1,3 +1,4 @@
+import { rejectionFor } from '../../protocol/errors/rejection.ts';
 import {
   JoinGroup,
   type JoinGroupRequest,
@@ -8,7 +9,6 @@ import {
   type SyncGroupRequest,
   type SyncGroupResponse,
 } from '../../protocol/messages/sync-group.ts';
-import { rejectionFor } from '../../protocol/rejection.ts';
 import type { DelayedResponse } from './classic/responses.ts';
 
 type Request = DelayedResponse['to'];

@@ -1,6 +1,13 @@
 /** Matches and validates ACLs for Kafka's admin APIs. */
 
-import { CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../../protocol/access.ts';
+import {
+  CLUSTER_NAME,
+  OPERATION,
+  PATTERN,
+  PERMISSION,
+  RESOURCE,
+  WILDCARD,
+} from '../../protocol/access/access.ts';
 import { clashOf, keyPatternProblem, parseKeyPattern } from './key-pattern.ts';
 import type { AclImage } from './sections/acls.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { didYouMean } from '../../platform/text/nearest.ts';
-import { topicNameProblem } from '../../protocol/topic-name.ts';
+import { topicNameProblem } from '../../protocol/topics/topic-name.ts';
 import { canonicalValue } from './config-text.ts';
 import { valueProblem } from './topic-config.ts';
 import { BOOLEANS, INT_MAX, LONG_MAX, type TopicConfigRow } from './topic-config-definition.ts';

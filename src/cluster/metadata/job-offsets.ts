@@ -1,8 +1,8 @@
 /** Keeps the offsets of a deleted queue or a lost primary, and thus the ids of jobs, from being used again. */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
-import { resumeOffsetAfter } from '../../protocol/offset-gaps.ts';
+import { resumeOffsetAfter } from '../../protocol/recovery/offset-gaps.ts';
+import { SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import type { MetadataRecord } from './records.ts';
 import { firstOffsetOf } from './sections/topics.ts';

@@ -6,7 +6,7 @@
 import type { Clock, Timers } from '../../platform/ports.ts';
 import { backoffMs, retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { ListOffsets, type ListOffsetsResponse } from '../../protocol/messages/list-offsets.ts';
 import {
@@ -20,8 +20,8 @@ import {
   fetchRequest,
   listOffsetsRequest,
   type PartitionRead,
-} from '../../protocol/read-requests.ts';
-import { verifiedLookup } from '../../protocol/verify-fetched.ts';
+} from '../../protocol/reading/read-requests.ts';
+import { verifiedLookup } from '../../protocol/reading/verify-fetched.ts';
 import type { MetadataImage } from './image.ts';
 
 export type Produced = ProduceResponse['responses'][number]['partitionResponses'][number];

@@ -6,8 +6,8 @@
 import { type Isolation, isolate, isolateQuietly } from '../../platform/isolation.ts';
 import type { Timer, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { rejectionFor } from '../../protocol/rejection.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { rejectionFor } from '../../protocol/errors/rejection.ts';
 
 interface LeadershipOptions<Term> {
   readonly timers: Timers;

@@ -1,6 +1,6 @@
 /** The patterns with which a mirror selects topics and groups. */
 
-import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
 
 export interface Patterns {
   readonly include: readonly string[];

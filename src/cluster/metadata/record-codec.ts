@@ -1,10 +1,10 @@
 /** Encodes and decodes metadata log entries from a set of record declarations. */
 
-import { KafkaError } from '../../protocol/errors.ts';
-import { PartsReader } from '../../protocol/message-parts.ts';
-import { packArrays, readMsgpack } from '../../protocol/msgpack.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
-import { type Compiled, compile } from '../../protocol/schema-compiler.ts';
+import { PartsReader } from '../../protocol/encoding/message-parts.ts';
+import { packArrays, readMsgpack } from '../../protocol/encoding/msgpack.ts';
+import { type Compiled, compile } from '../../protocol/encoding/schema-compiler.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import type { RecordDeclarations } from './section.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME, offsetsTopicIn } from './offsets-topic.ts';
 import { isNamed } from './sections/topics.ts';

@@ -1,7 +1,7 @@
 /** Converts between the records of roles and their markers, so that whatever copies or removes ACL entries covers roles. */
 
+import { parseMarkerName } from '../../protocol/access/roles.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { parseMarkerName } from '../../protocol/roles.ts';
 import type { MetadataImage } from './image.ts';
 import type { MetadataRecord } from './records.ts';
 import { type AclImage, aclKey } from './sections/acls.ts';

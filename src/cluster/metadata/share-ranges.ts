@@ -5,7 +5,7 @@
  */
 
 import type { shareRange } from '../../protocol/messages/write-share-state.ts';
-import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
 import type { Infer } from '../../protocol/schema.ts';
 import { bitsOf, bitsWithin, blockOf, countBits, forEachRun, hasBit } from './packed-ranges.ts';
 

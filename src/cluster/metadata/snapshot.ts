@@ -3,7 +3,7 @@
  * (u32). The record order depends only on ids, so equal images produce identical bytes on every node.
  */
 
-import { ProtocolError } from '../../protocol/protocol-error.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { MetadataImage } from './image.ts';
 import { decodeRecords, encodeRecords, featureLevelIn, type MetadataRecord } from './records.ts';

@@ -1,6 +1,6 @@
 /** Decides what a standby copies. A queue or a streams application is selected as a whole, as a restore requires. */
 
-import { HTTP_STATE_TOPICS } from '../../protocol/internal-topics.ts';
+import { HTTP_STATE_TOPICS } from '../../protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import { isSelected, isSelectedTopic, matches, type Patterns } from './name-patterns.ts';
 import { queueOf } from './queue-topics.ts';

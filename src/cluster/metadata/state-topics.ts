@@ -5,7 +5,7 @@
  * Captured tables and the outputs of tables are not among them: joins and consistent views read their history.
  */
 
-import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import { appOfTopic } from './streams-apps.ts';
 

@@ -1,6 +1,6 @@
 /** Finds the topics of streams applications, which a restore and a standby must not separate. */
 
-import { appOfTopic } from '../../protocol/internal-topics.ts';
+import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
 import type { MetadataImage } from './image.ts';
 
 export { appOfTopic };

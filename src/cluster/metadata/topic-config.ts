@@ -3,7 +3,7 @@
  * The reference documentation is generated from this table.
  */
 import { didYouMean } from '../../platform/text/nearest.ts';
-import { COMPRESSION, type CompressionId } from '../../protocol/compression.ts';
+import { COMPRESSION, type CompressionId } from '../../protocol/codecs/compression.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 
 import { canonicalValue, parseDouble } from './config-text.ts';

@@ -1,6 +1,6 @@
 /** Finds what a new user would inherit from an earlier one of the same name. */
 
-import { PERMISSION } from '../../protocol/access.ts';
+import { PERMISSION } from '../../protocol/access/access.ts';
 import { EVERYBODY } from './acls.ts';
 import type { MetadataImage } from './image.ts';
 import { inOrder } from './in-order.ts';

@@ -4,7 +4,7 @@
  * quorum. The generations then reject each other's messages, while clients still see the same cluster id.
  */
 
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 
 /** The parts of a quorum id. */
 export interface QuorumId {

@@ -4,7 +4,7 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { QuorumHello } from '../../protocol/messages/quorum-hello.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import type { Complete } from '../../protocol/schema.ts';

@@ -1,5 +1,5 @@
 import type { Disk } from '../../platform/ports.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { RaftError } from './errors.ts';
 import type { SnapshotMeta, Voter } from './types.ts';
 

@@ -1,5 +1,5 @@
 import { assert } from '../../platform/assert.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import type { Progress } from './progress.ts';
 import { becomeProbe } from './progress.ts';
 import { adoptEpoch, followLeader } from './roles.ts';

@@ -1,7 +1,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import type { Disk, DiskFile, Logger } from '../../platform/ports.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { RaftError } from './errors.ts';
 import type { LogBase, LogPosition } from './log-view.ts';
 import type { SnapshotHeader } from './snapshot-file.ts';

@@ -1,6 +1,6 @@
 import type { Platform } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { RaftCore } from './core.ts';
 import type { Input, VoterChange, VoterRejection } from './types.ts';
 

@@ -1,5 +1,5 @@
 import { endsWithUnwrittenSector, hasUnwrittenSector } from '../../platform/disk/blocks.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { RaftError } from './errors.ts';
 import type { Entry, HardState } from './types.ts';
 import { decodeVoterSet, encodeVoterSet } from './voter-set.ts';

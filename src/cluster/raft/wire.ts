@@ -1,6 +1,6 @@
 import { assert } from '../../platform/assert.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AppendEntries } from '../../protocol/messages/append-entries.ts';
 import { EndQuorumEpoch } from '../../protocol/messages/end-quorum-epoch.ts';

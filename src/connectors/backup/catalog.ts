@@ -4,7 +4,7 @@ import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { decodeSnapshot } from '../../cluster/metadata/snapshot.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Random } from '../../platform/ports.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import {
   ArchivedObjectError,

@@ -11,7 +11,7 @@ import { assert } from '../../platform/assert.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { type Cut, isExcluded } from '../../protocol/messages/backups.ts';
 import type { ObjectStore } from '../../storage/object-store/object-store.ts';
 import { whileUnavailable } from '../../storage/object-store/retrying-store.ts';

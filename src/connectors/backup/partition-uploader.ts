@@ -1,13 +1,13 @@
 /** Copies one partition up to the cut, and shares the segments of an earlier backup where that is safe. */
 
 import { assert } from '../../platform/assert.ts';
-import type { Gap } from '../../protocol/corrupt-records.ts';
+import type { Gap } from '../../protocol/errors/corrupt-records.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
   type RecordBatchHeader,
   readBatchHeader,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 import { emptyBatch } from '../../storage/log/gaps.ts';
 import type { EpochStart } from '../../storage/log/leader-epochs.ts';
 import { writeSegmentObject } from '../../storage/log/segment-object/writer.ts';

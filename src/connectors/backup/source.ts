@@ -2,7 +2,7 @@
 
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { levelMessage } from '../../protocol/feature-levels.ts';
 import {
   BeginBackup,
@@ -12,7 +12,7 @@ import {
   ReadBackupRecords,
   RenewBackup,
 } from '../../protocol/messages/backups.ts';
-import { verifyFetched } from '../../protocol/verify-fetched.ts';
+import { verifyFetched } from '../../protocol/reading/verify-fetched.ts';
 import { BackupError } from './errors.ts';
 
 /** The time for which a request to the cluster is retried before the backup fails. */

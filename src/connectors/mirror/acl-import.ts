@@ -1,8 +1,8 @@
 /** Copies the ACL entries of the source once. It only adds entries, and never allows more than the source does. */
 
 import { isFeeder, roleIn } from '../../cluster/metadata/roles.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access/access.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { DescribeAcls } from '../../protocol/messages/describe-acls.ts';
 import { inRequests } from '../backup/restore/target.ts';

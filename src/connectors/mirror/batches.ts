@@ -6,10 +6,10 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { readInt16, readInt32, readInt64, readUint32, writeInt16 } from '../../protocol/bytes.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { readInt16, readInt32, readInt64, readUint32, writeInt16 } from '../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import type { CopiedLog } from '../../protocol/messages/mirror.ts';
-import { mirroredProducerId } from '../../protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -21,9 +21,9 @@ import {
   stampBatch,
   stampProducer,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
-import { encodeMarker } from '../../protocol/transaction-marker.ts';
+} from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
+import { encodeMarker } from '../../protocol/records/transaction-marker.ts';
 import { BatchPacker, isErased } from '../../storage/log/compaction/batch-packer.ts';
 import { addView } from '../backup/restore/partition-restorer.ts';
 

@@ -1,18 +1,18 @@
 /** Rereads offsets that were already copied from both clusters, to learn what happened on the source since. */
 
-import { loadCodec } from '../../protocol/compression.ts';
-import { type Decompressor, decompressWithin } from '../../protocol/decompression.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { isEqual } from '../../protocol/access/scram.ts';
+import { loadCodec } from '../../protocol/codecs/compression.ts';
+import { type Decompressor, decompressWithin } from '../../protocol/codecs/decompression.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import type { CopiedLog } from '../../protocol/messages/mirror.ts';
-import { mirroredProducerId } from '../../protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   lastOffsetOf,
   type RecordBatchHeader,
-} from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
-import { isEqual } from '../../protocol/scram.ts';
+} from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import { type Batch, batchesOf, Diverged } from './batches.ts';
 import { type PartitionName, type RemoteCluster, STORED_WAIT_MS, succeeded } from './remote-cluster.ts';
 

@@ -3,15 +3,15 @@
  * topic is also the only record of progress, so a repeated command saves nothing twice.
  */
 
-import { AbortedBatches } from '../../protocol/aborted-batches.ts';
-import { loadCodec } from '../../protocol/compression.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { loadCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
-import { ATTRIBUTE, compressionOf, lastOffsetOf } from '../../protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../protocol/record-batch-builder.ts';
-import { iterateRecords, type RecordData } from '../../protocol/record-decoder.ts';
+import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
+import { ATTRIBUTE, compressionOf, lastOffsetOf } from '../../protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
+import { iterateRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import { batchesOf } from './batches.ts';
 import { MirrorError, type PartitionName, type RemoteCluster, succeeded } from './remote-cluster.ts';
 

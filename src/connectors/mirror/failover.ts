@@ -5,10 +5,10 @@
  */
 
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
 import { MIRROR_STATE, type MirroredTopic, PromoteMirror } from '../../protocol/messages/mirror.ts';
 import { type RewindableLog, SkipOffsets } from '../../protocol/messages/rewind.ts';
-import { resumeOffsetAfter } from '../../protocol/offset-gaps.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
+import { resumeOffsetAfter } from '../../protocol/recovery/offset-gaps.ts';
 import {
   chosenTopics,
   notCopiedBy,

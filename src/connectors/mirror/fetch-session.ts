@@ -4,9 +4,9 @@
  */
 
 import { addTo } from '../../client/grouping.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
-import { type FetchOptions, fetchRequest, type PartitionRead } from '../../protocol/read-requests.ts';
+import { type FetchOptions, fetchRequest, type PartitionRead } from '../../protocol/reading/read-requests.ts';
 
 type Fetched = FetchResponse['responses'][number]['partitions'][number];
 

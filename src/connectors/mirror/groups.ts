@@ -4,7 +4,7 @@ import { addTo } from '../../client/grouping.ts';
 import { canonicalGroupConfig } from '../../cluster/metadata/group-config.ts';
 import { CONFIG_SOURCE } from '../../cluster/metadata/topic-config.ts';
 import { asError } from '../../platform/as-error.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { DescribeShareGroupOffsets } from '../../protocol/messages/describe-share-group-offsets.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';

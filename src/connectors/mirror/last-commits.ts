@@ -5,7 +5,7 @@
 
 import { addTo } from '../../client/grouping.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import { DescribeProducers } from '../../protocol/messages/describe-producers.ts';
 import { DescribeTransactions } from '../../protocol/messages/describe-transactions.ts';

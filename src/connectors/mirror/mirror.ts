@@ -6,7 +6,7 @@ import { InvariantError } from '../../platform/assert.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import {
   DescribeMirrors,

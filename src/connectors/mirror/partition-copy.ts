@@ -8,9 +8,9 @@ import { assert, InvariantError } from '../../platform/assert.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
-import { readInt64 } from '../../protocol/bytes.ts';
-import { loadCompressor } from '../../protocol/compression.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { readInt64 } from '../../protocol/bytes/bytes.ts';
+import { loadCompressor } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   type CopiedLog,
   MIRROR_STATE,
@@ -19,8 +19,8 @@ import {
   MirrorRecords,
   NO_LEASE,
 } from '../../protocol/messages/mirror.ts';
-import { gapsOf, isResumeOffset, pastGaps } from '../../protocol/offset-gaps.ts';
-import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
+import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../protocol/records/record-batch.ts';
+import { gapsOf, isResumeOffset, pastGaps } from '../../protocol/recovery/offset-gaps.ts';
 import {
   batchesOf,
   chunkOf,

@@ -4,11 +4,11 @@
  */
 
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
-import { readUint32 } from '../../protocol/bytes.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
-import { ATTRIBUTE, lastOffsetOf } from '../../protocol/record-batch.ts';
-import type { RecordCursor } from '../../protocol/record-cursor.ts';
-import { isEqual } from '../../protocol/scram.ts';
+import { isEqual } from '../../protocol/access/scram.ts';
+import { readUint32 } from '../../protocol/bytes/bytes.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
+import { ATTRIBUTE, lastOffsetOf } from '../../protocol/records/record-batch.ts';
+import type { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import { headerName, idBytes, idIn, type SchemaId } from '../../schemas/serdes/wire-format.ts';
 import { batchesOf } from './batches.ts';
 import { cursorOf } from './copied-range.ts';

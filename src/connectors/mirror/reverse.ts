@@ -7,9 +7,9 @@
 import { isHolding } from '../../cluster/metadata/sections/standbys.ts';
 import { selectsName } from '../../cluster/metadata/standby-selection.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
 import { MIRROR_STATE, type MirroredTopic, type MirrorsDescription } from '../../protocol/messages/mirror.ts';
 import {
@@ -21,7 +21,7 @@ import {
 } from '../../protocol/messages/rewind.ts';
 import { DescribeStandbys } from '../../protocol/messages/standby.ts';
 import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/topic-origins.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
 import { inRequests } from '../backup/restore/target.ts';
 import { Diverged } from './batches.ts';
 import { checkRecord } from './copied-range.ts';

@@ -1,7 +1,7 @@
 /** Compares the schema ids of two registries. A record has only the id, so another schema under it decodes wrongly. */
 
 import { parseExact } from '../../client/exact-json.ts';
-import { ATTRIBUTE } from '../../protocol/record-batch.ts';
+import { ATTRIBUTE } from '../../protocol/records/record-batch.ts';
 import { readRecord, registeredSchema } from '../../schemas/registry/records.ts';
 import { contextOf, unqualified } from '../../schemas/registry/schema.ts';
 import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';

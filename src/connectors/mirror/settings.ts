@@ -1,7 +1,7 @@
 /** Defines and validates the config file of a mirror. Each key has the name of an option of `odradek mirror run`. */
 
 import * as z from 'zod';
-import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/standby-limits.ts';
+import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/recovery/standby-limits.ts';
 import { checkedConfig, editionKey, endpointKeys } from '../runtime/config.ts';
 import { SetupError } from '../runtime/errors.ts';
 

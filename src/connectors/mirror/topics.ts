@@ -10,8 +10,8 @@ import {
 } from '../../cluster/metadata/topic-config.ts';
 import { LONG_MAX } from '../../cluster/metadata/topic-config-definition.ts';
 import type { RequestOf } from '../../protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeConfigs, type DescribeConfigsResponse } from '../../protocol/messages/describe-configs.ts';
 import {
   MIRROR_STATE,
@@ -21,7 +21,7 @@ import {
   MirrorTopics,
 } from '../../protocol/messages/mirror.ts';
 import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/topic-origins.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
 import { inRequests } from '../backup/restore/target.ts';
 import type { Link } from './partition-copy.ts';
 import type { RemoteTopic } from './remote-cluster.ts';

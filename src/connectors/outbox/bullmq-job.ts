@@ -4,8 +4,8 @@ import { between, knownOptions, object, ofType, orNull, type Rule, rule } from '
 import { trackedId } from '../../client/queue/job-options.ts';
 import { newJobOf, numberOf } from '../../integrations/bullmq/jobs.ts';
 import { queueNameOf } from '../../integrations/bullmq/names.ts';
-import type { NewJob } from '../../protocol/job-calls.ts';
-import { utf8Bytes } from '../../protocol/utf8.ts';
+import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
+import type { NewJob } from '../../protocol/queues/job-calls.ts';
 import type { BullMqJobOptions } from './bullmq-types.ts';
 
 /** The limit of a job's data, and of its options, in a status topic with the default `max.message.bytes`. */

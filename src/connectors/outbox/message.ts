@@ -12,7 +12,7 @@ import {
 } from '../../client/queue/job-options.ts';
 import { string } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
-import type { NewJob } from '../../protocol/job-calls.ts';
+import type { NewJob } from '../../protocol/queues/job-calls.ts';
 import { bytesOfBase64 } from '../../values/base64.ts';
 import { ValueError } from '../../values/errors.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';

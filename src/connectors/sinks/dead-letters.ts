@@ -7,7 +7,7 @@ import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '.
 import { DEAD_LETTERS_PREFIX, SINK_COMMIT } from '../../client/sink-commits.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
-import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
+import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';
 import { SINK_METRICS } from './metrics.ts';
 import type { RejectedRecord, SinkPartition } from './store.ts';

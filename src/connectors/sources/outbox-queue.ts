@@ -3,7 +3,7 @@
 import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
 import { bytes } from '../../client/serde.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
-import { newJob } from '../../protocol/job-calls.ts';
+import { newJob } from '../../protocol/queues/job-calls.ts';
 import { ValueError } from '../../values/errors.ts';
 import { largestPartBytes } from '../outbox/bullmq-job.ts';
 import type { JobMessage } from '../outbox/message.ts';

@@ -1,5 +1,5 @@
 import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
-import { impactTexts } from '../../protocol/failure-impact.ts';
+import { impactTexts } from '../../protocol/recovery/failure-impact.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { nodes, topics } from '../feeds.ts';
 import { admin, theClient } from '../session.ts';

@@ -2,7 +2,7 @@
 
 import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 import type { ReplicaLogSize } from '../../client/admin/types.ts';
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 
 /**
  * The offset range and size of each partition at time `atMs`, taken from the replica with the highest end

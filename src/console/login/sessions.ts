@@ -3,13 +3,13 @@
 import { AdminCalls } from '../../client/admin/calls.ts';
 import type { Odradek } from '../../client/browser.ts';
 import { javascriptDigests } from '../../platform/crypto/sha256.ts';
+import { scramCredential } from '../../protocol/access/scram.ts';
 import type { Api } from '../../protocol/api.ts';
 import {
   CreateConsoleSession,
   EndConsoleSession,
   sessionPassword,
 } from '../../protocol/messages/console-sessions.ts';
-import { scramCredential } from '../../protocol/scram.ts';
 import { actAs, admin, connect, enterSession, theClient } from '../session.ts';
 import type { Session } from '../stored-login.ts';
 import { notify } from '../ui/notice.tsx';

@@ -3,8 +3,8 @@
 import { useState } from 'preact/hooks';
 import { stringifyExact } from '../../client/exact-json.ts';
 import { printableLines } from '../../platform/text/printable.ts';
-import { STACKS_HEADER } from '../../protocol/job-tracking.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { STACKS_HEADER } from '../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
 

@@ -1,7 +1,7 @@
 import { tierTotals } from '../../client/admin/health/partition-health.ts';
 import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import type { ConfigDescription, TopicDescription } from '../../client/index.ts';
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';
 import { bytes, duration } from '../text/format.ts';
 

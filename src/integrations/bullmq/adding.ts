@@ -1,9 +1,9 @@
 /** The part of a backend that adds jobs and flows. */
 
 import type { JobJson } from 'bullmq';
-import type { AddResult, NewJob } from '../../protocol/job-calls.ts';
-import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import { JOBS_ADDED_MAX } from '../../protocol/messages/job-calls.ts';
+import type { AddResult, NewJob } from '../../protocol/queues/job-calls.ts';
+import { jobKeyOf } from '../../protocol/queues/job-tracking.ts';
 import { coercedJobOptions } from './coercion.ts';
 import { conflictError } from './errors.ts';
 import { newJobOf } from './jobs.ts';

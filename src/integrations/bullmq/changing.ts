@@ -7,8 +7,8 @@ import { QUEUE_LIMITS, removeOtherLimits } from '../../client/admin/queues/limit
 import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
 import { StatusTopic } from '../../client/queue/status-topic.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
-import type { QueueEvent } from '../../protocol/job-calls.ts';
-import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
+import type { QueueEvent } from '../../protocol/queues/job-calls.ts';
+import { jobKeyOf, parseJobKey } from '../../protocol/queues/job-tracking.ts';
 import { numberOrNone } from './coercion.ts';
 import { conflictError, failing } from './errors.ts';
 import { clamped } from './jobs.ts';

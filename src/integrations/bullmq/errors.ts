@@ -2,7 +2,7 @@
 
 import { hasCode } from '../../client/fitted-send.ts';
 import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
-import type { Conflict } from '../../protocol/job-calls.ts';
+import type { Conflict } from '../../protocol/queues/job-calls.ts';
 
 /** The operation that has failed, as BullMQ names it, and what it was about. */
 export interface Operation {

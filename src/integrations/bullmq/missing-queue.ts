@@ -9,7 +9,7 @@ import type {
   JobChangeResults,
   JobQueryResults,
   QueryArgs,
-} from '../../protocol/job-calls.ts';
+} from '../../protocol/queues/job-calls.ts';
 
 type Results = JobQueryResults & JobChangeResults;
 type Settings = JobQueryResults['settings']['settings'];

@@ -1,7 +1,7 @@
 /** Maps the keys of BullMQ's jobs to ours and back. */
 
 import { qualifiedNameOf, queueOf } from '../../client/queue/bullmq-names.ts';
-import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
+import { jobKeyOf, parseJobKey } from '../../protocol/queues/job-tracking.ts';
 
 export { DEFAULT_PREFIX, qualifiedNameOf, queueNameOf, queueOf } from '../../client/queue/bullmq-names.ts';
 

@@ -8,7 +8,7 @@ import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
 import type { JobChanges } from '../../client/queue/job-record-types.ts';
 import type { Queue } from '../../client/queue/queue.ts';
 import type { StoredStatus } from '../../client/queue/status-topic.ts';
-import type { JobListName } from '../../protocol/job-calls.ts';
+import type { JobListName } from '../../protocol/queues/job-calls.ts';
 import { conflictError, failing, type Operation } from './errors.ts';
 import { isPlain, listOfOther, type OtherJob, STATES } from './other-jobs.ts';
 import type { QueueScope } from './scope.ts';

@@ -13,8 +13,8 @@ import { foreignTopics } from '../../client/queue/ownership.ts';
 import { lenientText } from '../../client/queue/replies.ts';
 import { isClaimable } from '../../client/queue/status-topic.ts';
 import { warnOfDefault } from '../../platform/editions.ts';
-import type { JobListName } from '../../protocol/job-calls.ts';
 import { JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
+import type { JobListName } from '../../protocol/queues/job-calls.ts';
 import type { Connection } from './connection.ts';
 import { DEFAULT_NAME } from './jobs.ts';
 

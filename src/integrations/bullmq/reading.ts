@@ -2,8 +2,8 @@
 
 import type { DependenciesOpts, JobJson, JobState, JobType } from 'bullmq';
 import { ClientError } from '../../client/errors.ts';
-import type { ChildState, IndexRange, JobListName } from '../../protocol/job-calls.ts';
-import { parseJobKey } from '../../protocol/job-tracking.ts';
+import type { ChildState, IndexRange, JobListName } from '../../protocol/queues/job-calls.ts';
+import { parseJobKey } from '../../protocol/queues/job-tracking.ts';
 import { indexRange, numberOrNone } from './coercion.ts';
 import { jobJsonOf } from './jobs.ts';
 import { bullKeyOf } from './names.ts';

@@ -4,9 +4,9 @@ import type { Cluster } from '../../client/cluster/cluster.ts';
 import { lenientText } from '../../client/queue/replies.ts';
 import type { ClientTracer, ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
-import type { ClaimableJobView, NewJob } from '../../protocol/job-calls.ts';
-import { textBytes } from '../../protocol/job-tracking.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { ClaimableJobView, NewJob } from '../../protocol/queues/job-calls.ts';
+import { textBytes } from '../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 
 const NO_DELIVERY = { delivered() {}, failed() {} };
 

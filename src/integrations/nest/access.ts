@@ -7,7 +7,7 @@ import type { OdradekClient } from '../../client/index.ts';
 import { queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { principalIn } from '../../client/role-advice.ts';
 import { shellWord } from '../../platform/text/shell-word.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /** A permission that a service needs. */
 export interface Grant {

@@ -20,7 +20,7 @@ import { EDITION } from '../../platform/editions.ts';
 import { checkPeer } from '../../platform/process/peers.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
-import { topicOf } from '../../protocol/nest-names.ts';
+import { topicOf } from '../../protocol/topics/nest-names.ts';
 import {
   fromKafkaMessage,
   isKafkaMessage,

@@ -9,9 +9,13 @@ import { asError } from '../../platform/as-error.ts';
 import { captureContext } from '../../platform/process/async-context.ts';
 import { atMost, backoffMs } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
-import { DEAD_LETTER_BYTES_MAX, DEAD_LETTER_HEADER, splitStack } from '../../protocol/dead-letter-headers.ts';
-import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
-import { deadEventsOf } from '../../protocol/nest-names.ts';
+import {
+  DEAD_LETTER_BYTES_MAX,
+  DEAD_LETTER_HEADER,
+  splitStack,
+} from '../../protocol/queues/dead-letter-headers.ts';
+import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
+import { deadEventsOf } from '../../protocol/topics/nest-names.ts';
 import type { Grant } from './access.ts';
 import {
   BACKOFF_MS_MAX,

@@ -17,9 +17,12 @@ import { checkQueueName, queueTopicConfigs, queueTopicNames } from '../../client
 import { checkOptions } from '../../client/queue/options.ts';
 import { headerText } from '../../client/queue/replies.ts';
 import { captureContext } from '../../platform/process/async-context.ts';
-import { DEAD_LETTER_BYTES_MAX, DEAD_LETTER_HEADER_PREFIX } from '../../protocol/dead-letter-headers.ts';
-import { murmur2 } from '../../protocol/murmur2.ts';
-import { inboxOf } from '../../protocol/nest-names.ts';
+import { murmur2 } from '../../protocol/keys/murmur2.ts';
+import {
+  DEAD_LETTER_BYTES_MAX,
+  DEAD_LETTER_HEADER_PREFIX,
+} from '../../protocol/queues/dead-letter-headers.ts';
+import { inboxOf } from '../../protocol/topics/nest-names.ts';
 import { type Grant, readerGrants } from './access.ts';
 import type { EventControl, EventHost, EventRecord, EventTarget } from './event-reader.ts';
 import type { MessageRecord } from './messages.ts';

@@ -2,7 +2,7 @@
 
 import { BaseRpcContext } from '@nestjs/microservices';
 import type { HeadersInput, Job, OdradekClient, Queue } from '../../client/index.ts';
-import { requestsOf } from '../../protocol/nest-names.ts';
+import { requestsOf } from '../../protocol/topics/nest-names.ts';
 
 /** A payload for `emit` or `send` that also has a key or headers. */
 export class OdradekRecord<T = unknown> {

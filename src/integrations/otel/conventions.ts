@@ -14,7 +14,7 @@ import {
   trace,
 } from '@opentelemetry/api';
 import { errorWithCauses } from '../../client/queue/error-report.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 
 /** The SDK's default limit. It would drop further links, so the client does not build them. */
 export const LINKS_MAX = 128;

@@ -12,8 +12,8 @@ import {
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../client/producer/record.ts';
 import { headersOf, isSerialized, recordError } from '../../client/producer/record-serializer.ts';
-import { DELAY_HEADER } from '../../protocol/delay-headers.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { DELAY_HEADER } from '../../protocol/queues/delay-headers.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import {
   contextHeaders,
   extract,

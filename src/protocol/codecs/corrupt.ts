@@ -1,4 +1,4 @@
-import { RecordBatchError } from '../record-batch-error.ts';
+import { RecordBatchError } from '../errors/record-batch-error.ts';
 
 /** Returns the error for malformed compressed data. */
 export function corrupt(what: string): RecordBatchError {

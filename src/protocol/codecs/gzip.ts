@@ -1,7 +1,7 @@
 /** The gzip codec, implemented in JavaScript. */
 
 import { Gunzip, gzipSync } from 'fflate';
-import type { Codec } from '../compression.ts';
+import type { Codec } from './compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 
 const LEVEL_DEFAULT = 6;

@@ -3,7 +3,7 @@
  * it in a separate chunk.
  */
 
-import { COMPRESSION, type Codec, type CodecLoader } from '../compression.ts';
+import { COMPRESSION, type Codec, type CodecLoader } from './compression.ts';
 
 export const javascriptCodecs: CodecLoader = async (id): Promise<Codec> => {
   switch (id) {

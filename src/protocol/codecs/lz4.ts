@@ -3,7 +3,7 @@
  * their size is computed before any allocation, so a native decoder never sees an invalid length.
  */
 
-import type { ChargeOverhead, Codec } from '../compression.ts';
+import type { ChargeOverhead, Codec } from './compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { lz4BlockBound, lz4BlockLength, lz4DecodeBlock, lz4EncodeBlock } from './lz4-block.ts';
 import { read32 } from './read32.ts';

@@ -2,7 +2,7 @@
 
 import { nativeGzip, nativeLz4, nativeSnappy, nativeZstd } from '../../platform/native-codecs.ts';
 import type { Logger } from '../../platform/ports.ts';
-import { COMPRESSION, type Codec, type CodecLoader } from '../compression.ts';
+import { COMPRESSION, type Codec, type CodecLoader } from './compression.ts';
 import { javascriptCodecs } from './javascript.ts';
 
 export function nodeCodecs(logger: Logger): CodecLoader {

@@ -4,7 +4,7 @@
  * all clients can read.
  */
 
-import type { ChargeOverhead, Codec } from '../compression.ts';
+import type { ChargeOverhead, Codec } from './compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { snappyLength } from './snappy-block.ts';
 

@@ -4,7 +4,7 @@
  * decoded individually.
  */
 
-import type { ChargeOverhead } from '../compression.ts';
+import type { ChargeOverhead } from './compression.ts';
 import { corrupt, tooLarge } from './corrupt.ts';
 
 export interface ZstdFrame {

@@ -3,7 +3,7 @@
  * JavaScript.
  */
 
-import type { Codec } from '../compression.ts';
+import type { Codec } from './compression.ts';
 import { joined, tooLarge } from './corrupt.ts';
 import { ZstdDecoder } from './zstd-decoder.ts';
 import { type ZstdFrame, zstdFrames } from './zstd-frames.ts';

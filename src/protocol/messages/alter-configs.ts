@@ -1,4 +1,4 @@
-import { ALTERING_CONFIGS } from '../access.ts';
+import { ALTERING_CONFIGS } from '../access/access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';

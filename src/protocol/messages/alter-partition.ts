@@ -1,4 +1,4 @@
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, struct, uuid } from '../schema.ts';

@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 
 /** Sets the start offsets of an empty share group, and discards its delivery state there (KIP-932). */
 export const AlterShareGroupOffsets = api({

@@ -1,9 +1,9 @@
 /** The APIs of online backups. docs/internals/backup-format.md explains holds and the cut. */
 
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
 import { api, type ResponseOf } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, bool, bytes, int32, int64, records, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 
 const VERSIONS = { since: 13, minVersion: 0, maxVersion: 0 };
 

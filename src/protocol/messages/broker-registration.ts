@@ -1,4 +1,4 @@
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';

@@ -4,11 +4,11 @@
  */
 
 import type { Digests } from '../../platform/ports.ts';
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
+import { toBase64 } from '../access/scram.ts';
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, bytes, int8, int32, int64, string, struct } from '../schema.ts';
-import { toBase64 } from '../scram.ts';
 
 const common = { since: FEATURE_LEVEL.sessions, minVersion: 0, maxVersion: 0 } as const;
 

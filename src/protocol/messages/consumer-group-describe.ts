@@ -1,4 +1,4 @@
-import { TOPICS_OF_GROUP } from '../access.ts';
+import { TOPICS_OF_GROUP } from '../access/access.ts';
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema.ts';

@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 
 /** Creates topics. A partition count or replication factor of -1 selects the cluster default. */
 export const CreateTopics = api({

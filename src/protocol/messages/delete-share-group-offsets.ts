@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, int16, int32, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 
 /** Deletes the start offsets and delivery state that an empty share group has for whole topics (KIP-932). */
 export const DeleteShareGroupOffsets = api({

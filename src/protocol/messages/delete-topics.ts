@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { ARRAY_LENGTH_MAX, array, int16, int32, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 
 /** Deletes topics by name or by id. */
 export const DeleteTopics = api({

@@ -22,7 +22,7 @@ export const DescribeAcls = api({
     permissionType: int8(),
     /** Null matches every entry, and an empty string those without a key pattern. */
     keyPatternFilter: string().nullable().notInKafka().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
-    /** If true, roles are listed as their markers (`../roles.ts`), and the response has `bypass`. */
+    /** If true, roles are listed as their markers (`../access/roles.ts`), and the response has `bypass`. */
     withRoles: bool().notInKafka().sinceProtocol(FEATURE_LEVEL.roles, { ignorable: true }).optional(),
   }),
   response: struct({

@@ -1,4 +1,4 @@
-import { TOPICS_OF_GROUP } from '../access.ts';
+import { TOPICS_OF_GROUP } from '../access/access.ts';
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, bytes, int16, int32, string, struct } from '../schema.ts';

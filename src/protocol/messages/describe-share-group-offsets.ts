@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 
 /** Returns the start offsets and lags of share groups, for all their topics if `topics` is null (KIP-932). */
 export const DescribeShareGroupOffsets = api({

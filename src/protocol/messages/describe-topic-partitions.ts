@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
-import { ZERO_UUID } from '../uuid.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
 /** A pagination cursor: the first partition of the next page. */

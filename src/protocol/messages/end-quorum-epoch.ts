@@ -1,4 +1,4 @@
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
 import { api } from '../api.ts';
 import { int16, int32, string, struct, uuid } from '../schema.ts';
 

@@ -1,4 +1,4 @@
-/** The requests for claimable jobs. `../job-calls.ts` declares the arguments and results of their calls. */
+/** The requests for claimable jobs. `../queues/job-calls.ts` declares the arguments and results of their calls. */
 
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';

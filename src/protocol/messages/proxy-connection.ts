@@ -1,4 +1,4 @@
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
 import { api, type RequestOf } from '../api.ts';
 import { bool, int16, string, struct } from '../schema.ts';
 

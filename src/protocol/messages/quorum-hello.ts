@@ -1,4 +1,4 @@
-import { NODES_ONLY } from '../access.ts';
+import { NODES_ONLY } from '../access/access.ts';
 import { api } from '../api.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';

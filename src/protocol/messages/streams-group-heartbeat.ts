@@ -1,7 +1,7 @@
-import { TOPICS_OF_GROUP } from '../access.ts';
+import { TOPICS_OF_GROUP } from '../access/access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { ERROR_CODE } from '../errors.ts';
+import { ERROR_CODE } from '../errors/errors.ts';
 import { array, bool, type Infer, int8, int16, int32, int64, string, struct, uint16 } from '../schema.ts';
 
 export const internalTopics = () =>

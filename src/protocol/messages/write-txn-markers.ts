@@ -1,5 +1,5 @@
 import { api } from '../api.ts';
-import { clampInt64 } from '../kafka-reader.ts';
+import { clampInt64 } from '../encoding/kafka-reader.ts';
 import { array, bool, int8, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Sent by the transaction coordinator to make partition leaders write commit or abort markers. */

@@ -1,7 +1,6 @@
 /** The commands with which applications and operators add, change and remove jobs. Each can be retried. */
 
-import { KafkaError } from '../../protocol/errors.ts';
-import { childIdOf } from '../../protocol/job-tracking.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   FLOW_LIMITS,
   HELD_JOBS,
@@ -11,6 +10,7 @@ import {
   type JobResult,
   ONE_JOB,
 } from '../../protocol/messages/update-jobs.ts';
+import { childIdOf } from '../../protocol/queues/job-tracking.ts';
 import type { Key } from '../../storage/trees/keys.ts';
 import type { Entry } from '../../storage/trees/tree.ts';
 import { parseOptions } from './job-format.ts';

@@ -6,7 +6,7 @@ import type { Erasure } from '../../platform/erasure.ts';
 import type { Isolation } from '../../platform/isolation.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { PageCache } from '../../storage/trees/page-cache.ts';
 import type { FollowerHost } from '../scheduler/log-follower.ts';
 import type { JobMemory } from './memory-budget.ts';

@@ -5,13 +5,13 @@
  * must discard the table if that fails.
  */
 
-import type { Tracking } from '../../protocol/job-tracking.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
+import type { Tracking } from '../../protocol/queues/job-tracking.ts';
 import { END } from '../../storage/trees/keys.ts';
 import { Scan } from '../../storage/trees/scan.ts';
 import type { Trees } from '../../storage/trees/tree-store.ts';

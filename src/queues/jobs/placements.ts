@@ -1,8 +1,13 @@
 /** Supplies the relay with the content of jobs, and stores the positions at which it has written their tickets. */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { CONTENT_KEY_PREFIX, contentIn, type JobContent, textBytes } from '../../protocol/job-tracking.ts';
-import { findNewest } from '../../protocol/key-lookup.ts';
+import { findNewest } from '../../protocol/keys/key-lookup.ts';
+import {
+  CONTENT_KEY_PREFIX,
+  contentIn,
+  type JobContent,
+  textBytes,
+} from '../../protocol/queues/job-tracking.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import type { JobHost } from './host.ts';
 import type { RelaySource } from './relay.ts';

@@ -4,7 +4,7 @@
  */
 
 import { Deadlines } from '../../platform/time/deadlines.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,

@@ -9,22 +9,22 @@ import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
 import type { RequestOf } from '../../protocol/api.ts';
-import { DEAD_LETTER_HEADER, splitStack } from '../../protocol/dead-letter-headers.ts';
-import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
-import { DELAY_HEADER, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import {
+  type DiscardShareRecords,
+  SHARE_RANGES_PER_REQUEST_MAX,
+} from '../../protocol/messages/share-records.ts';
+import { DEAD_LETTER_HEADER, splitStack } from '../../protocol/queues/dead-letter-headers.ts';
+import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
+import { DELAY_HEADER, JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
 import {
   type JobContent,
   TRACKING_HEADER,
   textBytes,
   trackedDelayKey,
   trackingText,
-} from '../../protocol/job-tracking.ts';
-import {
-  type DiscardShareRecords,
-  SHARE_RANGES_PER_REQUEST_MAX,
-} from '../../protocol/messages/share-records.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
+} from '../../protocol/queues/job-tracking.ts';
 import { END } from '../../storage/trees/keys.ts';
 import { StoreClosedError } from '../../storage/trees/page-file.ts';
 import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';

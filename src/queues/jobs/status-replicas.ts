@@ -1,7 +1,7 @@
 /** The job stores of all status topics of which this node has a replica, and the room that they share. */
 
 import type { Platform, Sample, Timer } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import { sampleBacklog } from './claims/statistics.ts';
 import type { JobHost, Shortage } from './host.ts';

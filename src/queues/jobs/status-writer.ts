@@ -4,7 +4,7 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { outsideIsolation } from '../../platform/isolation.ts';
 import { atMost } from '../../platform/time/retry.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
 import type { RecordContent } from '../scheduler/routing.ts';

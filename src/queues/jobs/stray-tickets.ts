@@ -10,21 +10,21 @@ import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
 import { type ErasureSchedule, graceMsOf } from '../../platform/erasure.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { AbortedBatches } from '../../protocol/aborted-batches.ts';
-import { loadCodec } from '../../protocol/compression.ts';
-import { JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { trackedDelayKey, trackingOf } from '../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { loadCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+import { trackedDelayKey, trackingOf } from '../../protocol/queues/job-tracking.ts';
+import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
+import { verifyFetched } from '../../protocol/reading/verify-fetched.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   lastOffsetOf,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
-import { verifyFetched } from '../../protocol/verify-fetched.ts';
+} from '../../protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { JobHost } from './host.ts';
 import type { Relay } from './relay.ts';

@@ -8,10 +8,10 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { ASIDE_KEY_PREFIX, CONTENT_KEY_PREFIX, textBytes } from '../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+import { ASIDE_KEY_PREFIX, CONTENT_KEY_PREFIX, textBytes } from '../../protocol/queues/job-tracking.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import { END } from '../../storage/trees/keys.ts';
 import type { Entry, Tree } from '../../storage/trees/tree.ts';
 import type { Trees } from '../../storage/trees/tree-store.ts';

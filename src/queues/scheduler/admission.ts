@@ -7,10 +7,10 @@
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { DELAY_HEADER, DELAY_ID_BYTES_MAX } from '../../protocol/delay-headers.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+import { DELAY_HEADER, DELAY_ID_BYTES_MAX } from '../../protocol/queues/delay-headers.ts';
 import type { DelayIndex } from './delay-index.ts';
 import { type DelayRecord, textHeader } from './delay-record.ts';
 import type { Digest } from './due-table.ts';

@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { KeyHasher } from '../../storage/log/compaction/offset-map.ts';
 import { type Digest, type DueRow, DueTable, digestOf, ROW_STATE } from './due-table.ts';
 

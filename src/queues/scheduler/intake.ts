@@ -2,19 +2,19 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { outsideIsolation } from '../../platform/isolation.ts';
-import { type CompressionId, hasCompressor, loadCompressor } from '../../protocol/compression.ts';
-import type { Decompressor } from '../../protocol/decompression.ts';
-import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors.ts';
-import { InvalidRecords } from '../../protocol/invalid-records.ts';
+import { type CompressionId, hasCompressor, loadCompressor } from '../../protocol/codecs/compression.ts';
+import type { Decompressor } from '../../protocol/codecs/decompression.ts';
+import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors/errors.ts';
+import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   RecordBatchError,
   type RecordBatchHeader,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../protocol/record-batch-builder.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
+} from '../../protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import type { CheckOptions } from '../../storage/log/producer-states.ts';
 import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
 import { produceRejection } from '../../storage/replication/rejections.ts';

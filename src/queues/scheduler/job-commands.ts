@@ -7,17 +7,17 @@
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { DELAY_HEADER, DELAY_ID_BYTES_MAX, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { readUtf8, utf8Bytes } from '../../protocol/bytes/utf8.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { JOB_COMMAND, type JobCommand } from '../../protocol/messages/update-jobs.ts';
+import { DELAY_HEADER, DELAY_ID_BYTES_MAX, JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
 import {
   commandRecord,
   decodeCommand,
   statusTopicOf,
   trackingOf,
   trackingText,
-} from '../../protocol/job-tracking.ts';
-import { JOB_COMMAND, type JobCommand } from '../../protocol/messages/update-jobs.ts';
-import { readUtf8, utf8Bytes } from '../../protocol/utf8.ts';
+} from '../../protocol/queues/job-tracking.ts';
 import type { JobPosition } from './delay-index.ts';
 import type { DelayRecord } from './delay-record.ts';
 import type { OutgoingRecord } from './routing.ts';

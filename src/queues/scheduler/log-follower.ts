@@ -4,9 +4,14 @@ import { outsideIsolation } from '../../platform/isolation.ts';
 import type { MaybePromise } from '../../platform/maybe-promise.ts';
 import type { Timers } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
-import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { compressionOf, lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import {
+  compressionOf,
+  lastOffsetOf,
+  readBatchHeader,
+  splitBatches,
+} from '../../protocol/records/record-batch.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 
 export const READ_BYTES = 256 * 1024;

@@ -3,8 +3,8 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { isFinished } from '../../cluster/metadata/share-ranges.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
 import type { JobPosition } from './delay-index.ts';
 import type { DelayRecord } from './delay-record.ts';
 import { isWritable } from './routing.ts';

@@ -1,10 +1,14 @@
 /** Chooses partitions for the records that a node writes, and packs the records into batches. */
 
 import { type MetadataImage, minIsrOf, type TopicImage } from '../../cluster/metadata/image.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
-import type { ProducerStamp } from '../../protocol/record-batch.ts';
-import { RecordBatchBuilder, type RecordInput, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import type { ProducerStamp } from '../../protocol/records/record-batch.ts';
+import {
+  RecordBatchBuilder,
+  type RecordInput,
+  sizeAsBatch,
+} from '../../protocol/records/record-batch-builder.ts';
 
 export type RecordContent = Omit<RecordInput, 'timestamp'>;
 

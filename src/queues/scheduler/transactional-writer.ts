@@ -6,9 +6,9 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import type { Clock, Timers } from '../../platform/ports.ts';
-import { NODE_TRANSACTION_PREFIX } from '../../protocol/access.ts';
+import { NODE_TRANSACTION_PREFIX } from '../../protocol/access/access.ts';
 import type { Api } from '../../protocol/api.ts';
-import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { AddPartitionsToTxn } from '../../protocol/messages/add-partitions-to-txn.ts';
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';

@@ -1,6 +1,6 @@
 /** Validates the acknowledgement batches of one partition, and turns them into ranges of one type each. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ACKNOWLEDGEMENT_ERROR_CHARS_MAX,

@@ -5,17 +5,21 @@
 
 import type { Timers } from '../../platform/ports.ts';
 import { SortedRows } from '../../platform/sorted-rows.ts';
-import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { DEAD_LETTER_ID_HEADERS, deadLetterId, deadLetterIdHash } from '../../protocol/dead-letter-id.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import {
+  DEAD_LETTER_ID_HEADERS,
+  deadLetterId,
+  deadLetterIdHash,
+} from '../../protocol/queues/dead-letter-id.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   RecordBatchError,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
+} from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 
 /** The number of dead letters in all indexes of a node. Each needs 20 to 40 bytes. */

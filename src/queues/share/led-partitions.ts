@@ -4,7 +4,7 @@ import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import { inOrder, inStableOrder } from '../../cluster/metadata/in-order.ts';
 import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';

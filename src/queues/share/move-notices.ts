@@ -5,9 +5,11 @@
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { queueOf } from '../../cluster/metadata/queue-topics.ts';
-import { DEAD_LETTER_HEADER } from '../../protocol/dead-letter-headers.ts';
-import { shortenedText, withErrorFitted } from '../../protocol/dead-letter-size.ts';
-import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
+import { DEAD_LETTER_HEADER } from '../../protocol/queues/dead-letter-headers.ts';
+import { shortenedText, withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
+import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
 import {
   commandRecord,
   statusTopicOf,
@@ -16,10 +18,8 @@ import {
   trackedDelayKey,
   trackingOf,
   trackingText,
-} from '../../protocol/job-tracking.ts';
-import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
-import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+} from '../../protocol/queues/job-tracking.ts';
+import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 

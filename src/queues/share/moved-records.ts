@@ -2,12 +2,14 @@
 
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { hasCodec, loadCodec } from '../../protocol/compression.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   DEAD_LETTER_HEADER,
   DEAD_LETTER_HEADER_PREFIX,
   splitStack,
-} from '../../protocol/dead-letter-headers.ts';
+} from '../../protocol/queues/dead-letter-headers.ts';
 import {
   ATTEMPTS_HEADER,
   DELAY_HEADER,
@@ -16,13 +18,16 @@ import {
   JOB_ID_HEADER,
   positionalJobId,
   retryKeyOf,
-} from '../../protocol/delay-headers.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { compressionOf, lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+} from '../../protocol/queues/delay-headers.ts';
+import {
+  compressionOf,
+  lastOffsetOf,
+  readBatchHeader,
+  splitBatches,
+} from '../../protocol/records/record-batch.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 

@@ -19,7 +19,7 @@ import { lagOf } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { ErasureSchedule } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import { countRecords } from '../../storage/log/record-count.ts';

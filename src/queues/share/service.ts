@@ -25,7 +25,7 @@ import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { SharedTimers } from '../../platform/time/shared-timers.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { NO_LEADER } from '../../protocol/messages/leader-hints.ts';
 import {
   LISTED_KEYS_MAX,

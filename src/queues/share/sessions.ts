@@ -1,6 +1,6 @@
 /** Share sessions (KIP-932): the partitions that a member fetches from this node, and the owner of its locks. */
 
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { LEASE_GRACE_MS, SHARE_SESSION_EPOCH } from '../../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchRequest } from '../../protocol/messages/share-fetch.ts';
 import { Confirmations } from './confirmations.ts';

@@ -18,10 +18,10 @@ import { type OffsetRange, overlapping, within } from '../../cluster/metadata/sh
 import { discardAfter, type Isolation, isolate, isolateQuietly } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timer, Timers } from '../../platform/ports.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
-import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors.ts';
-import { trackingOf } from '../../protocol/job-tracking.ts';
+import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors/errors.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { FailedTicket } from '../../protocol/messages/share-records.ts';
+import { trackingOf } from '../../protocol/queues/job-tracking.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import type { Acknowledgement } from './acknowledgements.ts';

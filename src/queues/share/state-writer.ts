@@ -7,7 +7,7 @@ import type { Owner, OwnerWriter, Permits } from '../../cluster/metadata/share-g
 import { asError } from '../../platform/as-error.ts';
 import type { Clock, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
-import { errorFor } from '../../protocol/errors.ts';
+import { errorFor } from '../../protocol/errors/errors.ts';
 import {
   SHARE_WRITE_RANGES_MAX,
   type WriteShareStateRequest,

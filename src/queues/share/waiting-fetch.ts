@@ -4,13 +4,13 @@ import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { isolateQuietly } from '../../platform/isolation.ts';
 import type { Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   SHARE_ACQUIRE_MODE,
   type ShareFetchRequest,
   type ShareFetchResponse,
 } from '../../protocol/messages/share-fetch.ts';
-import { RecordBatchError } from '../../protocol/record-batch.ts';
+import { RecordBatchError } from '../../protocol/records/record-batch.ts';
 import type { ReserveResponse } from '../../storage/replication/fetch-purgatory.ts';
 import { DEFAULT_REPLICATION_LIMITS } from '../../storage/replication/types.ts';
 import { hasPrecedingRetry } from './last-attempts.ts';

@@ -4,8 +4,8 @@
  */
 
 import { md5Of } from '../../platform/crypto/digests.ts';
-import { writeInt32 } from '../../protocol/bytes.ts';
-import { guidFromBytes } from '../../protocol/uuid.ts';
+import { writeInt32 } from '../../protocol/bytes/bytes.ts';
+import { guidFromBytes } from '../../protocol/bytes/uuid.ts';
 import { spend } from './formats/work-budget.ts';
 import type { Schema } from './schema.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { md5Of } from '../../platform/crypto/digests.ts';
-import { guidFromBytes } from '../../protocol/uuid.ts';
+import { guidFromBytes } from '../../protocol/bytes/uuid.ts';
 import type { ParsedSchema } from './compatibility.ts';
 import { RegistryError } from './errors.ts';
 import { InvalidSchema } from './formats/format.ts';

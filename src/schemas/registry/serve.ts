@@ -6,7 +6,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Dialer, HttpRequest, HttpResponse, Listener, Platform } from '../../platform/ports.ts';
 import { addressText } from '../../platform/text/address.ts';
-import { registryActionOf } from '../../protocol/actions.ts';
+import { registryActionOf } from '../../protocol/access/actions.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
 import type { HttpRouter } from '../../transport/http/http-router.ts';
 import type { HttpListenOptions } from '../../transport/rpc/rpc-server.ts';

@@ -4,7 +4,7 @@ import { bounded, type CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { parseUrl, quotedUrl } from '../../platform/text/passwords.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
-import { bytesOf, toBase64 } from '../../protocol/scram.ts';
+import { bytesOf, toBase64 } from '../../protocol/access/scram.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from '../registry/cluster-header.ts';
 import { PORTABLE_TIME, type RegistrySession } from './registry-session.ts';
 import { registryTokens } from './registry-tokens.ts';

@@ -4,7 +4,7 @@ import type { Serde } from '../../client/index.ts';
 import { bufferReusingVariants } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { EditionOption } from '../../platform/editions.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { Input, Output, type Writer } from './bytes.ts';
 import { Cache, SchemaCache } from './cache.ts';
 import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registry-client.ts';

@@ -3,9 +3,9 @@
  * schema id before the payload, or a magic byte and GUID in a record header.
  */
 
-import { readUint32, writeInt32 } from '../../protocol/bytes.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { guidFromBytes, guidToBytes } from '../../protocol/uuid.ts';
+import { readUint32, writeInt32 } from '../../protocol/bytes/bytes.ts';
+import { guidFromBytes, guidToBytes } from '../../protocol/bytes/uuid.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 
 const ID = 0;
 const ID_BYTES = 5;

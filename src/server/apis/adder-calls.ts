@@ -3,17 +3,9 @@
  * queues themselves. That reveals and can forge the messages of every flow, so for an adder the node does it.
  */
 
-import { jobCallActionOf } from '../../protocol/actions.ts';
+import { jobCallActionOf } from '../../protocol/access/actions.ts';
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { errorFor, KafkaError } from '../../protocol/errors.ts';
-import {
-  type AddResult,
-  type ChangeArgs,
-  JOB_CHANGES,
-  type JobChangeResults,
-  type NewJob,
-} from '../../protocol/job-calls.ts';
-import { jobKeyOf, statusTopicOf } from '../../protocol/job-tracking.ts';
+import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import {
   type CallBatch,
@@ -21,7 +13,15 @@ import {
   FAILURE_MARK,
   RunJobCalls,
 } from '../../protocol/messages/job-calls.ts';
-import { parseQueueTopic, queueTopicConfigs, queueTopicNames } from '../../protocol/queue-names.ts';
+import {
+  type AddResult,
+  type ChangeArgs,
+  JOB_CHANGES,
+  type JobChangeResults,
+  type NewJob,
+} from '../../protocol/queues/job-calls.ts';
+import { jobKeyOf, statusTopicOf } from '../../protocol/queues/job-tracking.ts';
+import { parseQueueTopic, queueTopicConfigs, queueTopicNames } from '../../protocol/queues/queue-names.ts';
 import { failureText } from '../../queues/jobs/claims/claim-table.ts';
 import { parseJson } from '../../queues/jobs/job-format.ts';
 import { excessOfJobs, withKeptMin } from '../../security/additions.ts';

@@ -5,9 +5,9 @@
 
 import { violatesTopicPolicy } from '../../cluster/controller/topic-policy.ts';
 import { asError } from '../../platform/as-error.ts';
-import type { Rule } from '../../protocol/access.ts';
+import type { Rule } from '../../protocol/access/access.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../protocol/messages/create-topics.ts';
 import { admit } from '../../security/admission.ts';
 import type { BrokerContext } from './context.ts';

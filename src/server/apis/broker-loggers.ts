@@ -8,7 +8,7 @@ import {
   type LogLevels,
   ROOT_LOGGER,
 } from '../../platform/logging/log-levels.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { DescribeConfigsResponse } from '../../protocol/messages/describe-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
 

@@ -1,7 +1,7 @@
 /** The brokers and partitions of the cluster as one caller sees them, which depends on its listener. */
 
 import type { BrokerImage, MetadataImage, PartitionImage } from '../../cluster/metadata/image.ts';
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { type BrokerContext, listenerOf } from './context.ts';
 import type { RequestContext } from './request-context.ts';

@@ -1,4 +1,4 @@
-import { CLUSTER_NAME } from '../../protocol/access.ts';
+import { CLUSTER_NAME } from '../../protocol/access/access.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { AlterConsoleSessions } from '../../protocol/messages/console-sessions.ts';
 import type { BrokerContext } from './context.ts';

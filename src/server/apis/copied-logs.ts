@@ -1,6 +1,6 @@
 /** What the handlers that write to the log of a mirrored topic share. */
 
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { ProducerEntry } from '../../storage/replication/types.ts';
 

@@ -1,7 +1,7 @@
 import { UnknownOutcomeError } from '../../cluster/controller/pending-replies.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { levelMessage } from '../../protocol/feature-levels.ts';
 import type { Complete } from '../../protocol/schema.ts';
 import type { BrokerContext } from './context.ts';

@@ -4,11 +4,11 @@
  * batches. The log keeps its empty batches, because replicas recover producer state from them.
  */
 
-import { readInt16, readInt64, writeInt16, writeInt32 } from '../../protocol/bytes.ts';
-import { loadCodec } from '../../protocol/compression.ts';
-import { fillerMarker, isFiller, NO_PRODUCER } from '../../protocol/filler.ts';
+import { readInt16, readInt64, writeInt16, writeInt32 } from '../../protocol/bytes/bytes.ts';
+import { loadCodec } from '../../protocol/codecs/compression.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
-import { WITH_ERASED } from '../../protocol/read-requests.ts';
+import { WITH_ERASED } from '../../protocol/reading/read-requests.ts';
+import { fillerMarker, isFiller, NO_PRODUCER } from '../../protocol/records/filler.ts';
 import {
   ATTRIBUTE,
   compressionOf,
@@ -16,8 +16,8 @@ import {
   lastOffsetOf,
   readBatchHeader,
   stampProducer,
-} from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
+} from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 
 type Responses = FetchResponse['responses'];
 type Request = Pick<FetchRequest, 'topics' | 'maxBytes'>;

@@ -6,14 +6,14 @@ import { isStatusTopic } from '../../cluster/metadata/queue-topics.ts';
 import { asError } from '../../platform/as-error.ts';
 import { allOf, andThen, isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import type {
   LookupKeysRequest,
   LookupKeysResponse,
   LookupPage,
   LookupPosition,
 } from '../../protocol/messages/lookup-keys.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import { BlamelessError, type EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { failedPage } from '../../storage/replication/key-reader.ts';

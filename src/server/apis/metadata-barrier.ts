@@ -8,7 +8,7 @@ import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import type { Clock, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /** The timeout for getting the read index, and separately for applying the metadata log up to it. */
 const ATTEMPT_MS = 1000;

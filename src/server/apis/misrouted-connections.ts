@@ -5,7 +5,7 @@
  */
 
 import type { Clock, Logger } from '../../platform/ports.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { RequestContext } from './request-context.ts';
 
 const WRONG_NODE: ReadonlySet<number> = new Set([

@@ -6,8 +6,8 @@
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import type { SharedMessage, Timer } from '../../platform/ports.ts';
-import { encodeResponse } from '../../protocol/codec.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { encodeResponse } from '../../protocol/encoding/codec.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { ANNOUNCEMENT_CORRELATION_ID, Metadata } from '../../protocol/messages/metadata.ts';
 import { controllerFor, viewOf } from './cluster-view.ts';
 import type { BrokerContext } from './context.ts';

@@ -5,10 +5,10 @@ import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic
 import { frozenAppendError, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
 import { andThen } from '../../platform/maybe-promise.ts';
-import { readInt8, readInt16, readInt64 } from '../../protocol/bytes.ts';
-import { COMPRESSION } from '../../protocol/compression.ts';
-import { type Decompressor, decompress } from '../../protocol/decompression.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { readInt8, readInt16, readInt64 } from '../../protocol/bytes/bytes.ts';
+import { COMPRESSION } from '../../protocol/codecs/compression.ts';
+import { type Decompressor, decompress } from '../../protocol/codecs/decompression.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
 import {
@@ -17,7 +17,7 @@ import {
   FIELD,
   RECORD_BATCH_HEADER_BYTES,
   RECORD_BATCH_MAGIC,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 import { NODE } from '../../security/principal.ts';
 import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
 import { produceRejection } from '../../storage/replication/rejections.ts';

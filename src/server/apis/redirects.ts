@@ -6,7 +6,8 @@
 
 import { type FreezeImage, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { AlterShareGroupOffsets } from '../../protocol/messages/alter-share-group-offsets.ts';
 import { ApiVersions } from '../../protocol/messages/api-versions.ts';
 import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
@@ -24,7 +25,6 @@ import { Produce, type ProduceResponse } from '../../protocol/messages/produce.t
 import { ProxyConnection } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { isApplication, isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 

@@ -5,8 +5,8 @@
 
 import { andThen } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Fields } from '../../security/admission.ts';
 import { isPeer } from './request-context.ts';
 import type { ServedApi } from './serves.ts';

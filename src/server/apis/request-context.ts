@@ -1,7 +1,7 @@
 import type { PushChannel } from '../../platform/ports.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import type { Encoding } from '../../protocol/encoding.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import type { Encoding } from '../../protocol/encoding/encoding.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { OriginalCaller } from '../../protocol/messages/proxy-connection.ts';
 import type { Principal } from '../../security/principal.ts';
 

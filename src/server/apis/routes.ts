@@ -3,7 +3,7 @@
 import { isFatal } from '../../platform/isolation.ts';
 import { isPromise } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../../protocol/messages/sasl-handshake.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';

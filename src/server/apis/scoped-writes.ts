@@ -2,11 +2,11 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { DecompressionLimitError } from '../../protocol/codecs/corrupt.ts';
-import { type Decompressor, decompressWithin } from '../../protocol/decompression.ts';
-import { codeOf, KafkaError } from '../../protocol/errors.ts';
+import { type Decompressor, decompressWithin } from '../../protocol/codecs/decompression.ts';
+import { codeOf, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { OWNED_IDS_START } from '../../protocol/producer-id-ranges.ts';
-import { ATTRIBUTE, type RecordBatchHeader, readBatchHeader } from '../../protocol/record-batch.ts';
+import { OWNED_IDS_START } from '../../protocol/records/producer-id-ranges.ts';
+import { ATTRIBUTE, type RecordBatchHeader, readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { type Cost, isViolation, roundTripsOfWrite } from '../../security/end-user-limiter.ts';
 import { type ScopedBatch, scopedBatch } from './auth/key-access.ts';
 import { admittedProducerId } from './auth/producer-access.ts';

@@ -1,5 +1,5 @@
 import type { AnyApi, Api } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Complete } from '../../protocol/schema.ts';
 import type { BrokerContext } from './context.ts';
 import { type Handler, isPeer } from './request-context.ts';

@@ -3,7 +3,7 @@
 import { LruMap } from '../../platform/lru-map.ts';
 import type { Clock } from '../../platform/ports.ts';
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import type { Owner } from '../subscriptions/subscription.ts';
 

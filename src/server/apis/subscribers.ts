@@ -7,7 +7,7 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import type { ResponseOf } from '../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FROM, Subscribe, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { scopeAdvice } from '../../security/key-scope.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../platform/ports.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import type { ReserveResponse } from '../../storage/replication/fetch-purgatory.ts';
 import type { ListedOffset } from '../../storage/replication/partition-reader.ts';

@@ -3,15 +3,15 @@
  * ignore the producer's timestamps there, but nodes and Odradek's clients could not parse the batch.
  */
 
-import { readInt32, readInt64, readUint32, writeInt64 } from '../../protocol/bytes.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { readInt32, readInt64, readUint32, writeInt64 } from '../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import { VarintReader, writeVarint } from '../../protocol/bytes/varint.ts';
 import {
   FIELD,
   RECORD_BATCH_HEADER_BYTES,
   RecordBatchError,
   stampAppendTime,
-} from '../../protocol/record-batch.ts';
-import { VarintReader, writeVarint } from '../../protocol/varint.ts';
+} from '../../protocol/records/record-batch.ts';
 
 /** A delta of up to 48 bits can be added to any time in milliseconds. */
 const DELTA_BYTES_MAX = 7;

@@ -12,10 +12,10 @@ import { type TopicConfig, topicConfigOf } from '../../cluster/metadata/topic-co
 import { asError } from '../../platform/as-error.ts';
 import { type Erasure, graceMsOf, type OverdueErasure } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { appOfTopic } from '../../protocol/internal-topics.ts';
 import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
+import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
 import { groupsByTopic } from '../../queues/share/retention.ts';
 import type { ErasureRequest } from '../../storage/log/compaction/unwanted-records.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';

@@ -8,22 +8,22 @@ import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts
 import { lineageOf } from '../../cluster/metadata/sections/topic-origins.ts';
 import { isFinished, lagOf } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
-import { AbortedBatches } from '../../protocol/aborted-batches.ts';
-import { loadCodec } from '../../protocol/compression.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { loadCodec } from '../../protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { parseRemovals, RemovedOffsets } from '../../protocol/queues/removed-offsets.ts';
+import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
+import { verifyFetched } from '../../protocol/reading/verify-fetched.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   lastOffsetOf,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/record-batch.ts';
-import type { RecordCursor } from '../../protocol/record-cursor.ts';
-import { decodeRecords } from '../../protocol/record-decoder.ts';
-import { parseRemovals, RemovedOffsets } from '../../protocol/removed-offsets.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
-import { verifyFetched } from '../../protocol/verify-fetched.ts';
+} from '../../protocol/records/record-batch.ts';
+import type { RecordCursor } from '../../protocol/records/record-cursor.ts';
+import { decodeRecords } from '../../protocol/records/record-decoder.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
 import type { ErasureRequest } from '../../storage/log/compaction/unwanted-records.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 

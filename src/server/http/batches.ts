@@ -4,9 +4,9 @@
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
-import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../protocol/records/record-batch.ts';
+import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
 import { isWritable, type OutgoingRecord, packBatch } from '../../queues/scheduler/routing.ts';
 
 export interface NewRecord extends OutgoingRecord {

@@ -1,8 +1,8 @@
 /** The record with which a request claims an idempotency key. */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
 import type { Batch, Layout } from './batches.ts';
 import { HttpError } from './errors.ts';
 import type { Appended } from './leaders.ts';

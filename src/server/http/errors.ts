@@ -1,7 +1,7 @@
 /** Maps the errors of the lower layers to HTTP statuses. */
 
 import { ClientError } from '../../client/errors.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { SchemaRegistryError } from '../../schemas/serdes/registry-client.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import { ValueError } from '../../values/errors.ts';

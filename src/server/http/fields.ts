@@ -1,6 +1,6 @@
 /** Converts the members of JSON objects in a request, exactly or not at all. */
 
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { bytesOfBase64 } from '../../values/base64.ts';
 import { conform } from '../../values/conform.ts';
 import { excerpt, printJson } from '../../values/json.ts';

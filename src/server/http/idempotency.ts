@@ -14,11 +14,11 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
-import { errorFor } from '../../protocol/errors.ts';
+import { errorFor } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
-import { splitBatches } from '../../protocol/record-batch.ts';
-import { decodeRecords } from '../../protocol/record-decoder.ts';
+import { splitBatches } from '../../protocol/records/record-batch.ts';
+import { decodeRecords } from '../../protocol/records/record-decoder.ts';
 import { principalText } from '../../security/principal.ts';
 import { IDEMPOTENCY_TOPIC } from '../apis/auth/http-access.ts';
 import { batched } from './batched.ts';

@@ -1,8 +1,8 @@
 /** The topics in which the HTTP API keeps the state that all nodes share. Each has one partition. */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { RecordBatchBuilder } from '../../protocol/record-batch-builder.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
 import type { HttpApiHost } from './host.ts';
 import type { Leaders } from './leaders.ts';
 import { ensureTopic } from './topics.ts';

@@ -1,7 +1,7 @@
 /** The operations that look up the records of one key. */
 
 import type { HttpResponse } from '../../platform/ports.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/keys/key-lookup.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { JSON_TYPE } from './body.ts';
 import { CONTAINER_BYTES } from './decoding-cost.ts';

@@ -1,7 +1,7 @@
 /** The operations that produce records to a topic. */
 
 import type { HttpResponse } from '../../platform/ports.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { headerName } from '../../schemas/serdes/wire-format.ts';
 import { excerpt } from '../../values/json.ts';
 import { isFields, type Value } from '../../values/value.ts';

@@ -2,8 +2,8 @@
 
 import { awaitedTopic } from '../../cluster/metadata/queue-topics.ts';
 import type { HttpResponse } from '../../platform/ports.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { excerpt } from '../../values/json.ts';
 import { checkSession } from './authentication.ts';
 import { JSON_TYPE } from './body.ts';

@@ -1,12 +1,12 @@
 /** Turns a push subscription into printed records that a request pulls one by one, and tracks its cursor. */
 
+import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
 import { DecompressionLimitError } from '../../protocol/codecs/corrupt.ts';
-import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { decompressWithin } from '../../protocol/decompression.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { decompressWithin } from '../../protocol/codecs/decompression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { FROM, type PushedPartition, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
-import { compressionOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
-import { DEFAULT_DECODE_LIMITS, RecordDecoder } from '../../protocol/record-decoder.ts';
+import { compressionOf, readBatchHeader, splitBatches } from '../../protocol/records/record-batch.ts';
+import { DEFAULT_DECODE_LIMITS, RecordDecoder } from '../../protocol/records/record-decoder.ts';
 import type { Delivery, Position } from '../subscriptions/delivery.ts';
 import { CURSOR_PARTITIONS_MAX, type Cursor } from './cursor.ts';
 import { badRequest, unavailable } from './errors.ts';

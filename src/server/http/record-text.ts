@@ -5,7 +5,7 @@
  */
 
 import { sleep } from '../../platform/time/retry.ts';
-import type { RecordData } from '../../protocol/record-decoder.ts';
+import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import { SchemaRegistryError } from '../../schemas/serdes/registry-client.ts';
 import type { TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { type Origin, tagIn } from '../../schemas/serdes/wire-format.ts';

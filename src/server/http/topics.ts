@@ -3,12 +3,12 @@
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { awaitedTopic } from '../../cluster/metadata/queue-topics.ts';
 import { movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
-import type { Denial } from '../../protocol/denials.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { isInternalName } from '../../protocol/internal-topics.ts';
+import type { Denial } from '../../protocol/access/denials.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { isInternalName } from '../../protocol/topics/internal-topics.ts';
 import { hasKeys, type KeyScope, scopeAdvice } from '../../security/key-scope.ts';
 import { excerpt } from '../../values/json.ts';
 import { hasPartition } from '../apis/metadata-catch-up.ts';

@@ -4,8 +4,8 @@
  */
 
 import { sleep } from '../../platform/time/retry.ts';
-import { lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
-import { decodeRecords } from '../../protocol/record-decoder.ts';
+import { lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/records/record-batch.ts';
+import { decodeRecords } from '../../protocol/records/record-decoder.ts';
 import { IDEMPOTENCY_TOPIC } from '../apis/auth/http-access.ts';
 import { type Claim, ownerOf, parseClaim } from './claim.ts';
 import { throttled, unavailable } from './errors.ts';

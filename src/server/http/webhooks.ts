@@ -1,7 +1,7 @@
 /** Stores a request as it was sent, so that a consumer can verify its signature. */
 
 import type { HttpResponse } from '../../platform/ports.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { excerpt } from '../../values/json.ts';
 import { CREDENTIALS_PARAMETER, TOKEN_PARAMETER } from './authentication.ts';
 import { readBody } from './body.ts';

@@ -5,12 +5,12 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
-import { END_USER_IDS_START, randomEndUserProducerId } from '../../protocol/producer-id-ranges.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
-import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import { END_USER_IDS_START, randomEndUserProducerId } from '../../protocol/records/producer-id-ranges.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../protocol/records/record-batch.ts';
+import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
 import { roundTripsOfWrite } from '../../security/end-user-limiter.ts';
 import { keyMatcher, scopeAdvice } from '../../security/key-scope.ts';
 import { IDEMPOTENCY_TOPIC } from '../apis/auth/http-access.ts';

@@ -8,8 +8,8 @@ import { encodeSnapshot } from '../../cluster/metadata/snapshot.ts';
 import { checkNotSuperseded } from '../../cluster/raft/generation-fence.ts';
 import { formatQuorumId, parseQuorumId, supersedes } from '../../cluster/raft/quorum-id.ts';
 import { isSame } from '../../cluster/raft/types.ts';
+import { uuidFrom, ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { GENERATION_ENTRIES } from '../../protocol/messages/metadata.ts';
-import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
 import { addressOf } from '../voter-addresses.ts';
 import {
   chooseReplicas,

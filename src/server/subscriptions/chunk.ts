@@ -2,8 +2,8 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { latin1Reader, pooledBytes } from '../../platform/node-bytes.ts';
-import { AbortedBatches } from '../../protocol/aborted-batches.ts';
-import { writeInt16, writeInt32 } from '../../protocol/bytes.ts';
+import { writeInt16, writeInt32 } from '../../protocol/bytes/bytes.ts';
+import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -14,8 +14,8 @@ import {
   splitBatches,
   stampProducer,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
+} from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
 import { Delivery, entryAt, type Position } from './delivery.ts';
 import { type FilterGroup, type FilterIndex, groupsIn, type Linked } from './filter-index.ts';

@@ -1,10 +1,10 @@
 /** The messages that subscriptions send to their readers. */
 
 import type { SharedMessage } from '../../platform/ports.ts';
-import { encodeResponse } from '../../protocol/codec.ts';
-import { ERROR_CODE, type KafkaError } from '../../protocol/errors.ts';
+import { encodeResponse } from '../../protocol/encoding/codec.ts';
+import { ERROR_CODE, type KafkaError } from '../../protocol/errors/errors.ts';
 import { PUSH_CORRELATION_ID, Push, type PushedPartition } from '../../protocol/messages/subscribe.ts';
-import { lastOffsetOf, readBatchHeader } from '../../protocol/record-batch.ts';
+import { lastOffsetOf, readBatchHeader } from '../../protocol/records/record-batch.ts';
 
 /** The next offset to read, and the leader epoch of the record before it or -1 (KIP-320). */
 export interface Position {

@@ -2,8 +2,8 @@
 
 import { warnOfDefault } from '../../platform/editions.ts';
 import type { Logger } from '../../platform/ports.ts';
-import { textBytes } from '../../protocol/job-tracking.ts';
 import type { LookupPage } from '../../protocol/messages/lookup-keys.ts';
+import { textBytes } from '../../protocol/queues/job-tracking.ts';
 import { Delivery } from './delivery.ts';
 import { publicBatch, publicPage } from './status-feed.ts';
 

@@ -1,8 +1,8 @@
 /** Finds where each partition must start so that a reader gets the last records of a topic. It performs no I/O. */
 
+import { isNewer, type RecordPlace } from '../../protocol/keys/newest-record.ts';
 import type { LookupPage } from '../../protocol/messages/lookup-keys.ts';
-import { isNewer, type RecordPlace } from '../../protocol/newest-record.ts';
-import { readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
+import { readBatchHeader, splitBatches } from '../../protocol/records/record-batch.ts';
 import type { Position } from './delivery.ts';
 
 interface Search {

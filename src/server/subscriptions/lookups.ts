@@ -5,9 +5,9 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { ERROR_CODE, errorDefinition, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorDefinition, errorFor } from '../../protocol/errors/errors.ts';
 import { LOOKUP_RECORDS_MAX, type LookupPage } from '../../protocol/messages/lookup-keys.ts';
-import { splitBatches } from '../../protocol/record-batch.ts';
+import { splitBatches } from '../../protocol/records/record-batch.ts';
 import { CHUNK_BYTES } from './chunk.ts';
 import { Delivery, entryAt, positionAfter, UNRESOLVED } from './delivery.ts';
 import type { Feed, FeedTopic } from './feed.ts';

@@ -8,7 +8,7 @@ import { LruMap } from '../../platform/lru-map.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
 import { CHUNK_BYTES } from './chunk.ts';

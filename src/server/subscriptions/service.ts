@@ -7,7 +7,7 @@
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { type AwaitedTopic, isStatusTopic } from '../../cluster/metadata/queue-topics.ts';
 import type { Sample, Timer } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { PUSH_KEEPALIVE_MS } from '../../protocol/messages/subscribe.ts';
 import { Delivery } from './delivery.ts';
 import type { KeyFilter } from './filter-index.ts';

@@ -4,10 +4,10 @@
  */
 
 import { latin1Reader, pooledBytes } from '../../platform/node-bytes.ts';
+import { varintBytes, writeVarint } from '../../protocol/bytes/varint.ts';
 import type { LookupPage } from '../../protocol/messages/lookup-keys.ts';
-import { RECORD_BATCH_HEADER_BYTES, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
-import { varintBytes, writeVarint } from '../../protocol/varint.ts';
+import { RECORD_BATCH_HEADER_BYTES, splitBatches, verifyBatch } from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import { sealCopy } from './chunk.ts';
 
 const INTERNAL_KEY_PREFIX = 'odradek.';

@@ -1,7 +1,7 @@
 /** The state of one reader: its credit, and its positions in the partitions in which it is not live. */
 
 import type { Timers } from '../../platform/ports.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { PushedPartition } from '../../protocol/messages/subscribe.ts';
 import { Delivery, entryAt, type Position } from './delivery.ts';
 import type { FilterGroup } from './filter-index.ts';

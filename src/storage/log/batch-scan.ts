@@ -4,7 +4,7 @@
  * were never acknowledged.
  */
 
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import {
   lastOffsetOf,
   RECORD_BATCH_HEADER_BYTES,
@@ -13,7 +13,7 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 
 /** Size of the base offset and length fields, which a batch's length field does not include. */
 const LENGTH_END = 12;

@@ -4,7 +4,7 @@
  * docs/internals/storage.md.
  */
 
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { decodePending, encodePending, type PendingErasure } from './erasure-backlog.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import type { ProducerBatch, ProducerEntry } from './producer-states.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Disk, DiskSpace } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /**
  * The free space threshold, below which logs reject appends, is capped at this fraction of the volume's size.

@@ -4,9 +4,9 @@
  */
 
 import type { Disk } from '../../platform/ports.ts';
-import type { Gap } from '../../protocol/corrupt-records.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { stampBatch } from '../../protocol/record-batch.ts';
+import type { Gap } from '../../protocol/errors/corrupt-records.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { stampBatch } from '../../protocol/records/record-batch.ts';
 import { BatchPacker } from './compaction/batch-packer.ts';
 import { isDiskFull, writeAtomically } from './file-helpers.ts';
 

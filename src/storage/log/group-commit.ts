@@ -6,7 +6,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Timers } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { isDiskFull } from './file-helpers.ts';
 import type { Journal, JournalWrite } from './journal/journal.ts';
 import type { LogContext } from './log-context.ts';

@@ -1,7 +1,7 @@
 /** Validates batches and appends them to a log's memory. Pure: no I/O, no clock. */
 
-import { COMPRESSION } from '../../protocol/compression.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { COMPRESSION } from '../../protocol/codecs/compression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -13,9 +13,9 @@ import {
   stampBatch,
   stampMaxTimestamp,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
-import { checkTimestampWidth } from '../../protocol/timestamp-units.ts';
-import { encodeMarker } from '../../protocol/transaction-marker.ts';
+} from '../../protocol/records/record-batch.ts';
+import { checkTimestampWidth } from '../../protocol/records/timestamp-units.ts';
+import { encodeMarker } from '../../protocol/records/transaction-marker.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogState } from './log-state.ts';
 import type { CheckOptions, SentMarker } from './producer-states.ts';

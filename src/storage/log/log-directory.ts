@@ -23,7 +23,7 @@ import type {
 } from '../../platform/ports.ts';
 import { Slabs } from '../../platform/slabs.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
 import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory, unlessFull } from './file-helpers.ts';

@@ -1,13 +1,13 @@
 /** Reads complete batches from a log's segment files in large chunks, and locates batches by offset. */
 
 import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   lastOffsetOf,
   RECORD_BATCH_HEADER_BYTES,
   type RecordBatchHeader,
   readBatchHeader,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 import { scanBatches } from './batch-scan.ts';
 import type { ProducerSnapshot } from './checkpoint-format.ts';
 import type { LogConfig } from './log-config.ts';

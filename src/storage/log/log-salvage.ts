@@ -5,9 +5,9 @@
 
 import { isPadding } from '../../platform/disk/blocks.ts';
 import { DiskError, type DiskFile } from '../../platform/ports.ts';
-import { readInt32, readUint32, writeInt32 } from '../../protocol/bytes.ts';
-import type { Gap } from '../../protocol/corrupt-records.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { readInt32, readUint32, writeInt32 } from '../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import type { Gap } from '../../protocol/errors/corrupt-records.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -15,7 +15,7 @@ import {
   RECORD_BATCH_MAGIC,
   readBatchHeader,
   stampBatch,
-} from '../../protocol/record-batch.ts';
+} from '../../protocol/records/record-batch.ts';
 import { findValidBatch, scanBatches } from './batch-scan.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
 import { isUnreadable, syncFile } from './file-helpers.ts';

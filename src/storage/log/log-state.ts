@@ -5,7 +5,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import type { RecordBatchHeader } from '../../protocol/record-batch.ts';
+import type { RecordBatchHeader } from '../../protocol/records/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
 import { NOTHING_PENDING, type PendingErasure } from './erasure-backlog.ts';
 import type { GapFiles } from './gaps.ts';

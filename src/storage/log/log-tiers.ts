@@ -5,7 +5,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogReader } from './log-reader.ts';
 import type { FetchedRecords, LogState } from './log-state.ts';

@@ -8,7 +8,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FailedSync, isDiskFull } from './file-helpers.ts';
 import type { JournalWrite } from './journal/journal.ts';
 import { agreeBelow, type EpochStart } from './leader-epochs.ts';

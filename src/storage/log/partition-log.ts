@@ -5,8 +5,8 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
-import { CorruptRecords } from '../../protocol/corrupt-records.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { CorruptRecords } from '../../protocol/errors/corrupt-records.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
 import { NOTHING_PENDING } from './erasure-backlog.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Logger, Meter } from '../../platform/ports.ts';
-import { endUserGroupOf } from '../../protocol/producer-id-ranges.ts';
+import { endUserGroupOf } from '../../protocol/records/producer-id-ranges.ts';
 import type { LogLimits } from './log-config.ts';
 import { LOG_METRICS } from './metrics.ts';
 

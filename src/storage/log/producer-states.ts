@@ -4,11 +4,11 @@
  * KIP-360).
  */
 
-import type { Decompressor } from '../../protocol/decompression.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { END_USER_IDS_START } from '../../protocol/producer-id-ranges.ts';
-import { ATTRIBUTE, type RecordBatchHeader } from '../../protocol/record-batch.ts';
-import { readMarker, type TransactionMarker } from '../../protocol/transaction-marker.ts';
+import type { Decompressor } from '../../protocol/codecs/decompression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { END_USER_IDS_START } from '../../protocol/records/producer-id-ranges.ts';
+import { ATTRIBUTE, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
+import { readMarker, type TransactionMarker } from '../../protocol/records/transaction-marker.ts';
 import { EndUserProducers, type ProducerKind, type ProducerTable, trimProducers } from './producer-limits.ts';
 import { type AbortedTransaction, UnstableTransactions } from './transactions.ts';
 

@@ -1,11 +1,11 @@
 /** Validates the individual records of a batch. An error lists the invalid records (KIP-467). */
 
-import type { Decompressor } from '../../protocol/decompression.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
-import { InvalidRecords } from '../../protocol/invalid-records.ts';
-import { RecordBatchError, type RecordBatchHeader } from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
-import { unitAdvice } from '../../protocol/timestamp-units.ts';
+import type { Decompressor } from '../../protocol/codecs/decompression.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
+import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
+import { RecordBatchError, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
+import { unitAdvice } from '../../protocol/records/timestamp-units.ts';
 import type { LogConfig } from './log-config.ts';
 
 const NO_TIMESTAMP = -1;

@@ -5,8 +5,13 @@
  */
 
 import { firstIndex } from '../../platform/binary-search.ts';
-import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
-import { ATTRIBUTE, lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
+import {
+  ATTRIBUTE,
+  lastOffsetOf,
+  readBatchHeader,
+  splitBatches,
+} from '../../protocol/records/record-batch.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
 import type { PartitionLog } from './partition-log.ts';
 
 interface Batches {

@@ -3,7 +3,7 @@
  * a segment from outgrowing `retention.bytes`. Does no I/O.
  */
 
-import type { Gap } from '../../protocol/corrupt-records.ts';
+import type { Gap } from '../../protocol/errors/corrupt-records.ts';
 import type { LogConfig } from './log-config.ts';
 import type { Segment } from './segment.ts';
 

@@ -5,7 +5,7 @@
 
 import type { Clock, Counter, Logger, Random, Timers } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { LogEvents } from './log-events.ts';
 import { LOG_METRICS } from './metrics.ts';
 import type { PartitionLog } from './partition-log.ts';

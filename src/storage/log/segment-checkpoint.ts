@@ -3,7 +3,7 @@
  * position inside a segment. Recovery continues from that position. See docs/internals/storage.md.
  */
 
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { decodeEpochs, decodeProducers, type ProducerSnapshot } from './checkpoint-format.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import { type EncodedIndex, readIndexTrailer, SegmentIndex } from './segment-index.ts';

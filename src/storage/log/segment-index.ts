@@ -4,11 +4,11 @@
  * the batch at the position, and a scan can rebuild the index.
  */
 
-import { hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
-import { decompressIfCheap } from '../../protocol/decompression.ts';
-import { compressionOf, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { decompressIfCheap } from '../../protocol/codecs/decompression.ts';
+import { compressionOf, lastOffsetOf, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 
 export interface IndexedBatch {
   readonly baseOffset: number;

@@ -1,7 +1,7 @@
 /** Reads a segment file in large chunks and validates each batch. */
 
 import { hasUnwrittenSector, isPadding, PADDING_MARK } from '../../platform/disk/blocks.ts';
-import type { RecordBatchHeader } from '../../protocol/record-batch.ts';
+import type { RecordBatchHeader } from '../../protocol/records/record-batch.ts';
 import { type Corruption, findValidBatch, isIncomplete, scanBatches } from './batch-scan.ts';
 import { isUnreadable } from './file-helpers.ts';
 import type { LogFiles } from './log-files.ts';

@@ -11,7 +11,7 @@
 import { assert } from '../../platform/assert.ts';
 import { DiskError } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { lastOffsetOf, RecordBatchError, readBatchHeader } from '../../protocol/record-batch.ts';
+import { lastOffsetOf, RecordBatchError, readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
 import { batchFrom } from './compaction/rest-of-batch.ts';
 import { isDiskFull, unlessFull } from './file-helpers.ts';

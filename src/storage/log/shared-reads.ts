@@ -7,8 +7,8 @@
  */
 
 import type { Slabs } from '../../platform/slabs.ts';
-import { readInt64 } from '../../protocol/bytes.ts';
-import { FIELD } from '../../protocol/record-batch.ts';
+import { readInt64 } from '../../protocol/bytes/bytes.ts';
+import { FIELD } from '../../protocol/records/record-batch.ts';
 import type { FetchedRecords } from './log-state.ts';
 import type { Segment } from './segment.ts';
 

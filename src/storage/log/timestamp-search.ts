@@ -2,10 +2,10 @@
  * Searches a log for the first record at or after a given time, or for the record with the largest timestamp.
  */
 
-import { hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { decompressIfCheap } from '../../protocol/decompression.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../protocol/record-batch.ts';
-import { RecordCursor } from '../../protocol/record-cursor.ts';
+import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
+import { decompressIfCheap } from '../../protocol/codecs/decompression.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 import type { LogReader } from './log-reader.ts';
 import type { LogState } from './log-state.ts';
 import type { TimestampedOffset } from './remote-tier.ts';

@@ -6,7 +6,7 @@
 
 import type { Clock, Sample, Timer, Timers } from '../../platform/ports.ts';
 import { SharedTimers } from '../../platform/time/shared-timers.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import { FollowerSession, knownHighWatermark, NEW_SESSION, sessionIdAfter } from './follower-session.ts';
 import { REPLICATION_METRICS } from './metrics.ts';

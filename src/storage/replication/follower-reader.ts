@@ -3,7 +3,7 @@
  * position the follower cannot validate is sent back to the leader. Each instance lasts for one leader epoch.
  */
 
-import type { ErrorName } from '../../protocol/errors.ts';
+import type { ErrorName } from '../../protocol/errors/errors.ts';
 import { findDivergence } from './divergence.ts';
 import type { PartitionHost } from './host.ts';
 import type { FollowerReaders } from './partition-follower.ts';

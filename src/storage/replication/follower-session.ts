@@ -8,7 +8,7 @@
  */
 
 import type { Clock, Timers } from '../../platform/ports.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { FetchLinger } from './fetch-linger.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';

@@ -1,7 +1,7 @@
 /** The services that the replica manager provides to a partition. */
 
 import type { Timers } from '../../platform/ports.ts';
-import type { KafkaError } from '../../protocol/errors.ts';
+import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ChangingPartition } from './isr-updater.ts';
 import type { FollowerHost, PartitionFollower } from './partition-follower.ts';
 import type { DegradationOf, PartitionId, ReplicaLogs } from './types.ts';

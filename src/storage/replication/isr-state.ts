@@ -6,7 +6,7 @@
 
 import { assert } from '../../platform/assert.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 
 /** One attempt to change the ISR, to be sent to the controller. `id` comes back with its outcome. */
 export interface IsrProposal {

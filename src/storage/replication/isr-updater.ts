@@ -6,7 +6,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import type { Clock, Logger, Timers } from '../../platform/ports.ts';
-import { ERROR_CODE, errorDefinition } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorDefinition } from '../../protocol/errors/errors.ts';
 import type {
   AlterPartitionRequest,
   AlterPartitionResponse,

@@ -2,7 +2,7 @@
 
 import { isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { Pause } from '../../platform/time/pause.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { LookupPage, LookupPosition } from '../../protocol/messages/lookup-keys.ts';
 import type { KeyQuery, LookupBudget } from '../log/keys/key-query.ts';
 import { type LookupResult, lookUp } from '../log/keys/lookup.ts';

@@ -6,7 +6,7 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type {
   LookupKeysRequest,
   LookupKeysResponse,

@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { FetchResponse } from '../../protocol/messages/fetch.ts';
 import type { EpochStart } from '../log/leader-epochs.ts';
 import { truncationOffset } from './divergence.ts';

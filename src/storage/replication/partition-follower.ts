@@ -5,7 +5,7 @@
 
 import type { Clock, Logger } from '../../platform/ports.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
-import { errorDefinition, KafkaError } from '../../protocol/errors.ts';
+import { errorDefinition, KafkaError } from '../../protocol/errors/errors.ts';
 import type { CopyThrottle } from './copy-throttle.ts';
 import {
   type FetchedPartition,

@@ -5,8 +5,8 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
-import { InvalidRecords } from '../../protocol/invalid-records.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
+import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
 import type { DeleteRecordsResponse } from '../../protocol/messages/delete-records.ts';
 import type { ProduceResponse } from '../../protocol/messages/produce.ts';
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';

@@ -5,14 +5,14 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
-import { readInt64 } from '../../protocol/bytes.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
-import { fillerMarker, isEmptyBatch, isFiller } from '../../protocol/filler.ts';
+import { readInt64 } from '../../protocol/bytes/bytes.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { FetchRequest } from '../../protocol/messages/fetch.ts';
 import type { ListOffsetsResponse } from '../../protocol/messages/list-offsets.ts';
 import type { OffsetForLeaderEpochResponse } from '../../protocol/messages/offset-for-leader-epoch.ts';
-import { WITH_ERASED } from '../../protocol/read-requests.ts';
-import { FIELD, readBatchHeader } from '../../protocol/record-batch.ts';
+import { WITH_ERASED } from '../../protocol/reading/read-requests.ts';
+import { fillerMarker, isEmptyBatch, isFiller } from '../../protocol/records/filler.ts';
+import { FIELD, readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { isErased } from '../log/compaction/batch-packer.ts';
 import { restOfBatch } from '../log/compaction/rest-of-batch.ts';
 import type { AbortedTransaction } from '../log/transactions.ts';

@@ -7,7 +7,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { dueRewind } from './divergence.ts';
 import { FollowerReader } from './follower-reader.ts';
 import type { PartitionHost } from './host.ts';

@@ -1,6 +1,6 @@
 /** Error responses for partitions that this broker does not serve. */
 
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { PartitionOwner, ProducedPartition } from './partition-leader.ts';
 import type { FetchEntry } from './partition-reader.ts';

@@ -5,9 +5,9 @@
  */
 
 import type { Clock, Sample, Timers } from '../../platform/ports.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
-import { WITH_ERASED } from '../../protocol/read-requests.ts';
-import { readBatchHeader } from '../../protocol/record-batch.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
+import { WITH_ERASED } from '../../protocol/reading/read-requests.ts';
+import { readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { REPLICATION_METRICS } from './metrics.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';

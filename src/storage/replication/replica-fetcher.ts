@@ -8,7 +8,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Clock, Logger, Timer, Timers } from '../../platform/ports.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
-import { errorDefinition } from '../../protocol/errors.ts';
+import { errorDefinition } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import { FollowedPartitions } from './followed-partitions.ts';
 import { endsWatch, NEW_SESSION } from './follower-session.ts';

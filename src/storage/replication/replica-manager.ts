@@ -17,9 +17,9 @@
 import { andThen, type MaybePromise } from '../../platform/maybe-promise.ts';
 import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
 import { countRecords, type RecordCount } from '../log/record-count.ts';
 import { CopyThrottle } from './copy-throttle.ts';

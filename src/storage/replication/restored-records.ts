@@ -1,10 +1,10 @@
 /** Appends the batches of a backup or a mirror to a leader's log. They keep their offsets and timestamps. */
 
-import { COMPRESSION } from '../../protocol/compression.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { fillerMarker } from '../../protocol/filler.ts';
+import { COMPRESSION } from '../../protocol/codecs/compression.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { RESTORE_OFFSETS_MAX } from '../../protocol/messages/restore.ts';
-import { isMirroredProducerId, mirroredProducerId } from '../../protocol/producer-id-ranges.ts';
+import { fillerMarker } from '../../protocol/records/filler.ts';
+import { isMirroredProducerId, mirroredProducerId } from '../../protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -14,8 +14,8 @@ import {
   stampBatch,
   stampProducer,
   verifyBatch,
-} from '../../protocol/record-batch.ts';
-import { readMarker } from '../../protocol/transaction-marker.ts';
+} from '../../protocol/records/record-batch.ts';
+import { readMarker } from '../../protocol/records/transaction-marker.ts';
 import { emptyBatch } from '../log/gaps.ts';
 import type { ReplicaLog } from './types.ts';
 

@@ -8,7 +8,7 @@ import type {
   AlterPartitionResponse,
 } from '../../protocol/messages/alter-partition.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
-import type { OffsetGap } from '../../protocol/offset-gaps.ts';
+import type { OffsetGap } from '../../protocol/recovery/offset-gaps.ts';
 import type { LogGaps } from '../log/gaps.ts';
 import type { KeyIndex } from '../log/keys/key-index.ts';
 import type { EpochStart } from '../log/leader-epochs.ts';

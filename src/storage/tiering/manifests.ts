@@ -6,7 +6,7 @@ import type { RemoteEntry } from '../../cluster/metadata/sections/remote-logs.ts
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import { LruMap } from '../../platform/lru-map.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { remoteEntry } from '../../protocol/messages/alter-remote-log.ts';
 import { array, string, struct } from '../../protocol/schema.ts';

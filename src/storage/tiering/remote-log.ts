@@ -8,8 +8,8 @@ import {
 } from '../../cluster/metadata/sections/remote-logs.ts';
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
-import { CorruptRecords, type Gap } from '../../protocol/corrupt-records.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { CorruptRecords, type Gap } from '../../protocol/errors/corrupt-records.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import type { AlterRemoteLogRequest } from '../../protocol/messages/alter-remote-log.ts';
 import { GENERATION_ENTRIES } from '../../protocol/messages/metadata.ts';
 import type { FetchedRecords } from '../log/log-state.ts';

@@ -8,8 +8,8 @@ import {
 import { assert } from '../../platform/assert.ts';
 import { pooledBytes } from '../../platform/node-bytes.ts';
 import type { Slabs } from '../../platform/slabs.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { splitBatches } from '../../protocol/record-batch.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { splitBatches } from '../../protocol/records/record-batch.ts';
 import { decodeProducers } from '../log/checkpoint-format.ts';
 import { batchFrom } from '../log/compaction/rest-of-batch.ts';
 import type { PartitionLog } from '../log/partition-log.ts';

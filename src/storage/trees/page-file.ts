@@ -6,7 +6,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import type { Clock, DiskFile } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { PAGE_BYTES, type Page } from './page.ts';
 import type { PageCache } from './page-cache.ts';
 import { isUsedIn, PageNumbers } from './page-numbers.ts';

@@ -4,7 +4,7 @@
  * and the key is the lower bound of that child. The first key of a branch is ignored.
  */
 
-import { crc32c } from '../../protocol/crc32c.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
 
 export const PAGE_BYTES = 8192;
 /** Three cells fit a page, so both halves of a split do. */

@@ -7,8 +7,8 @@
 
 import { assert } from '../../platform/assert.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import { readUtf8 } from '../../protocol/bytes/utf8.ts';
 import { readChecked, writeAtomically } from '../log/file-helpers.ts';
 import { type Link, PAGE_BYTES } from './page.ts';
 import { clearFreePages, PageFile, type PageFileHost } from './page-file.ts';

@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { readUtf8, writeUtf8 } from '../../protocol/utf8.ts';
+import { readUtf8, writeUtf8 } from '../../protocol/bytes/utf8.ts';
 import { END, type Key, readKey, writeKey } from './keys.ts';
 import {
   CELL_BYTES_MAX,

@@ -5,8 +5,8 @@ import { type JsonContext, type JsonOptions, jsonOptions } from '../../client/js
 import { checkedLater, editionRule, integer, ofType, rule } from '../../client/option-rules.ts';
 import { type Deserializer, forClient, json, type Serializer, string } from '../../client/serde.ts';
 import { type EditionOption, withEdition } from '../../platform/editions.ts';
-import { murmur2 } from '../../protocol/murmur2.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { murmur2 } from '../../protocol/keys/murmur2.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { KEY_NULL_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
 import { SINK_HEADERS } from '../operators/key-headers.ts';

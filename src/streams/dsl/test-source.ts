@@ -1,7 +1,7 @@
 /** The PostgreSQL source that a `TestDriver` plays: its progress, and the records that wait for it. */
 
-import { stampHeader, type TopicProgress } from '../../protocol/progress.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { stampHeader, type TopicProgress } from '../../protocol/reading/progress.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { TopologyError } from '../errors.ts';
 import { isWatermark, UNKNOWN } from '../topology/clocks.ts';
 import { ProgressTable } from '../topology/progress-table.ts';

@@ -2,7 +2,7 @@
 
 import type { JsonContext } from '../../client/json-options.ts';
 import { type Deserializer, forClient, json, text } from '../../client/serde.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { converterOf } from '../../values/captured-values.ts';
 import {
   COLUMNS_HEADER,

@@ -9,7 +9,7 @@ import {
   type Serializer,
   string,
 } from '../../client/serde.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
 import {

@@ -4,8 +4,8 @@
  */
 
 import { parseExact } from '../../client/exact-json.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { KEY_FIELDS_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
 import { digestOf } from '../state/digest.ts';

@@ -3,7 +3,7 @@
 import { addTo } from '../../client/grouping.ts';
 import { bounded, type CallOptions, throwIfAborted } from '../../client/waiting.ts';
 import { retry } from '../../platform/time/retry.ts';
-import { partitionOfKey } from '../../protocol/murmur2.ts';
+import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import type { Context } from '../runtime/context.ts';
 import { reasonOf, StreamsError } from '../runtime/failures.ts';
 import type { Instance } from '../runtime/instance.ts';

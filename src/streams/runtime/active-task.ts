@@ -3,7 +3,7 @@
 import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
-import { extendEnds } from '../../protocol/progress.ts';
+import { extendEnds } from '../../protocol/reading/progress.ts';
 import type { ProcessingError } from '../errors.ts';
 import { isWatermark, lowestTime, NEVER, type Progress } from '../topology/clocks.ts';
 import type { ProgressTable } from '../topology/progress-table.ts';

@@ -2,9 +2,9 @@
 
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
 import { keyOf } from '../../client/topic-partition.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';

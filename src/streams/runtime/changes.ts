@@ -3,7 +3,7 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { ChangeSignal } from '../../client/waiting.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { viewNameOf } from '../topology/graph.ts';
 import type { Lineage, StoreSpec, Topology } from '../topology/types.ts';
 import { type CommitMetadata, hashOf, withoutStores } from './commit-metadata.ts';

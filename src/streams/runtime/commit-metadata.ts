@@ -5,8 +5,8 @@
 
 import { SEMANTICS_1_WORD, type Semantics } from '../../client/admin/streams-semantics.ts';
 import { string } from '../../client/serde.ts';
-import { murmur2 } from '../../protocol/murmur2.ts';
-import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
+import { murmur2 } from '../../protocol/keys/murmur2.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
 import type { StoreSpec, Subtopology } from '../topology/types.ts';
 import { resetAdvice, StreamsError } from './failures.ts';
 import type { Settings } from './options.ts';

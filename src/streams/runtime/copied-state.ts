@@ -6,9 +6,9 @@
 import { lineageOf } from '../../client/cluster/lineage.ts';
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
 import { keyOf, partitionName } from '../../client/topic-partition.ts';
-import { continuedEnd } from '../../protocol/lineage.ts';
 import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
-import { gapsOf, isResumeOffset, pastGaps } from '../../protocol/offset-gaps.ts';
+import { continuedEnd } from '../../protocol/recovery/lineage.ts';
+import { gapsOf, isResumeOffset, pastGaps } from '../../protocol/recovery/offset-gaps.ts';
 import { isWatermark } from '../topology/clocks.ts';
 import type { StoreSpec, Subtopology } from '../topology/types.ts';
 import { type CommitMetadata, decodeMetadata, entriesOf, hashOf, tagOf } from './commit-metadata.ts';

@@ -2,7 +2,7 @@
 
 import { ClientError, isRetriable, mustRejoin } from '../../client/errors.ts';
 import { asError, asText } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /** An application cannot run, or a query has failed. The message gives the cause and the remedy. */
 export class StreamsError extends Error {

@@ -4,13 +4,13 @@ import { Consumer } from '../../client/consumer/consumer.ts';
 import type { PolledRecord } from '../../client/task-loop.ts';
 import { abortable, ChangeSignal } from '../../client/waiting.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   parseProgress,
   progressTopicOf,
   type SourceTime,
   type TopicProgress,
-} from '../../protocol/progress.ts';
+} from '../../protocol/reading/progress.ts';
 import { textOf } from '../state/packing.ts';
 import { ProgressTable } from '../topology/progress-table.ts';
 import { type Context, READER_OPTIONS } from './context.ts';

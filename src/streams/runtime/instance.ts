@@ -5,7 +5,7 @@ import { ClientError, closedError } from '../../client/errors.ts';
 import { isRejectedCredential } from '../../client/rejected-credentials.ts';
 import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   ADDED_PARTITIONS_TAG,
   STREAMS_STATUS,

@@ -7,7 +7,8 @@ import { isRetriable, mustRejoin } from '../../client/errors.ts';
 import { addTo } from '../../client/grouping.ts';
 import { Alarm } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   type StreamsGroupHeartbeatRequest as Request,
   type StreamsGroupHeartbeatResponse as Response,
@@ -15,7 +16,6 @@ import {
   StreamsGroupHeartbeat,
   type Tasks,
 } from '../../protocol/messages/streams-group-heartbeat.ts';
-import { uuidFrom } from '../../protocol/uuid.ts';
 
 const MEMBER_EPOCH = { join: 0, leave: -1 } as const;
 const HEARTBEAT_TIMEOUT_MS = 3_000;

@@ -2,7 +2,7 @@
 
 import type { PolledRecord } from '../../client/task-loop.ts';
 import { partitionName } from '../../client/topic-partition.ts';
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import { NO_HEADERS, utf8 } from '../topology/context.ts';
 import type { TableInput } from '../topology/types.ts';
 import type { TableScans } from './absent-keys.ts';

@@ -16,7 +16,7 @@ import {
   withMethods,
 } from '../../client/option-rules.ts';
 import { withEdition } from '../../platform/editions.ts';
-import { COMPRESSION, type CompressionName } from '../../protocol/compression.ts';
+import { COMPRESSION, type CompressionName } from '../../protocol/codecs/compression.ts';
 import { SEMANTICS_RULE, VIEW_RULES, type ViewOptions } from '../dsl/options.ts';
 import type { QueryTransport } from '../queries/transport.ts';
 import type { StateStorage } from './storage.ts';

@@ -1,15 +1,15 @@
 /** Publishes the watermarks of one task's output topics, in the transactions that hold their records. */
 
 import type { Delivery } from '../../client/producer/accumulator.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   extendEnds,
   PROGRESS_CONFIGS,
   progressTopicOf,
   stampHeader,
   topicProgressRecord,
-} from '../../protocol/progress.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+} from '../../protocol/reading/progress.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
 import { utf8 } from '../topology/context.ts';
 import type { Subtopology } from '../topology/types.ts';

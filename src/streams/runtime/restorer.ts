@@ -7,7 +7,7 @@ import { string } from '../../client/serde.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { abortable } from '../../client/waiting.ts';
-import { shifted } from '../../protocol/offset-gaps.ts';
+import { shifted } from '../../protocol/recovery/offset-gaps.ts';
 import { ProcessingError } from '../errors.ts';
 import { unpackState } from '../state/packing.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';

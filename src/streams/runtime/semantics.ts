@@ -9,7 +9,7 @@ import {
 } from '../../client/admin/streams-semantics.ts';
 import { isRetriable } from '../../client/errors.ts';
 import { EDITION } from '../../platform/editions.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Committed } from './changes.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';

@@ -6,7 +6,7 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { TableScans } from './absent-keys.ts';
 import { ActiveTask, type TopicTimes } from './active-task.ts';

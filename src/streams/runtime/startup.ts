@@ -3,9 +3,9 @@
 import { topicName } from '../../client/admin/topics.ts';
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
 import { EDITION } from '../../platform/editions.ts';
-import { DEAD_LETTER_BYTES_MAX } from '../../protocol/dead-letter-headers.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Topology as WireTopology } from '../../protocol/messages/streams-group-heartbeat.ts';
+import { DEAD_LETTER_BYTES_MAX } from '../../protocol/queues/dead-letter-headers.ts';
 import type { InternalTopic, Subtopology } from '../topology/types.ts';
 import {
   type Committed,

@@ -3,8 +3,8 @@
 import { fetchCommitted, fetchEpochEnd } from '../../client/consumer/offset-resolver.ts';
 import type { OffsetAndEpoch } from '../../client/consumer/partition-state.ts';
 import { keyOf, partitionName, type TopicPartition } from '../../client/topic-partition.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { countOffsets } from '../../protocol/offset-gaps.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import type { Subtopology, TableInput } from '../topology/types.ts';
 import type { TableScans } from './absent-keys.ts';
 import { type FirstCounts, firstPartitionCountOf } from './added-partitions.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { TopicPartition } from '../../client/topic-partition.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { NEVER } from '../topology/clocks.ts';
 import { type Context, lookupDeadline } from './context.ts';

@@ -3,7 +3,7 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import { abortable } from '../../client/waiting.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ProgressTable } from '../topology/progress-table.ts';
 import type { OutputRead, Task, ViewHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';

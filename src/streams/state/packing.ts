@@ -4,7 +4,7 @@
  */
 
 import { string } from '../../client/serde.ts';
-import { readUint32, writeInt32 } from '../../protocol/bytes.ts';
+import { readUint32, writeInt32 } from '../../protocol/bytes/bytes.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { HEX_BYTES_MAX } from './codec.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { string } from '../../client/serde.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { StoredQueue } from '../state/queue.ts';
 import type { Store } from '../state/store.ts';
 import { NEVER, UNKNOWN, watermarkHeaders } from './clocks.ts';

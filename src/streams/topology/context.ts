@@ -2,7 +2,7 @@
 
 import { string } from '../../client/serde.ts';
 import { InvariantError } from '../../platform/assert.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
 import { textOfId } from '../state/keys.ts';

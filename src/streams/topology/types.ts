@@ -2,7 +2,7 @@
 
 import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import type { Isolate } from '../../platform/ports.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
 import type { Anomaly } from './anomalies.ts';

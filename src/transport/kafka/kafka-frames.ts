@@ -1,6 +1,6 @@
 /** Splits a byte stream into Kafka frames, each prefixed with a 4-byte big-endian size. It performs no I/O. */
 
-import { readInt32 } from '../../protocol/bytes.ts';
+import { readInt32 } from '../../protocol/bytes/bytes.ts';
 import { isProduce, ProduceOutline } from './kafka-produce-outline.ts';
 
 const SIZE_BYTES = 4;

@@ -3,8 +3,8 @@
  * the request without its records. That is enough to return an error for each partition.
  */
 
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
 
 /** The maximum size of a Produce request without its records, enough for tens of thousands of partitions. */
 const OUTLINE_BYTES_MAX = 256 * 1024;

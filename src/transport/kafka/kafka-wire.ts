@@ -1,12 +1,12 @@
 import type { AnyApi, Rejection } from '../../protocol/api.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
 import {
   decodeKafkaRequestBody,
   decodeKafkaRequestHeader,
   encodeKafkaResponse,
   type KafkaRequestFrame,
-} from '../../protocol/kafka-codec.ts';
-import { EntryBudget, MESSAGE_LIMITS } from '../../protocol/message-limits.ts';
+} from '../../protocol/encoding/kafka-codec.ts';
+import { EntryBudget, MESSAGE_LIMITS } from '../../protocol/encoding/message-limits.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { ApiVersions } from '../../protocol/messages/api-versions.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import type { Wire, WireRequest } from '../rpc/wire.ts';

@@ -1,5 +1,5 @@
 import type { Connection, Restriction, Timer } from '../../platform/ports.ts';
-import { EntryBudget } from '../../protocol/message-limits.ts';
+import { EntryBudget } from '../../protocol/encoding/message-limits.ts';
 import { type Cost, type EndUserLimits, isViolation } from '../../security/end-user-limiter.ts';
 import { ANONYMOUS, type Principal, principalText } from '../../security/principal.ts';
 import type { Slot } from './connection-gate.ts';

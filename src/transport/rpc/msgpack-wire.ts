@@ -4,9 +4,9 @@ import {
   decodeRequestHeader,
   encodeResponse,
   type RequestFrame,
-} from '../../protocol/codec.ts';
-import type { EntryBudget } from '../../protocol/message-limits.ts';
-import { FramingError } from '../../protocol/protocol-error.ts';
+} from '../../protocol/encoding/codec.ts';
+import type { EntryBudget } from '../../protocol/encoding/message-limits.ts';
+import { FramingError } from '../../protocol/errors/protocol-error.ts';
 import { RpcFailure } from './rpc-error.ts';
 import type { Wire, WireRequest } from './wire.ts';
 

@@ -2,18 +2,18 @@
 
 import type { Connection, ConnectionHandlers } from '../../platform/ports.ts';
 import { isLoopback } from '../../platform/text/address.ts';
+import { textOf } from '../../protocol/access/scram.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
   decodeResponseBody,
   decodeResponseHeader,
-} from '../../protocol/codec.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
-import { EntryBudget, MessageLimitError } from '../../protocol/message-limits.ts';
+} from '../../protocol/encoding/codec.ts';
+import { EntryBudget, MessageLimitError } from '../../protocol/encoding/message-limits.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import type { OriginalCaller } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
-import { textOf } from '../../protocol/scram.ts';
 import type { Principal } from '../../security/principal.ts';
 import type { EndUserGuard } from '../limits/end-user-guard.ts';
 import type { RequestSizes } from '../limits/request-sizes.ts';

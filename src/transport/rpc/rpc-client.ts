@@ -1,8 +1,8 @@
 import type { CloseReason, ConnectionStep } from '../../platform/ports.ts';
 import { type Deadline, Deadlines } from '../../platform/time/deadlines.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
-import { decodeResponseBody, type ResponseFrame } from '../../protocol/codec.ts';
-import { errorFor, KafkaError } from '../../protocol/errors.ts';
+import { decodeResponseBody, type ResponseFrame } from '../../protocol/encoding/codec.ts';
+import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { ANNOUNCEMENT_CORRELATION_ID } from '../../protocol/messages/metadata.ts';
 import { RpcError, RpcFailure } from './rpc-error.ts';
 import { RpcSession, type RpcSessionOptions, SESSION_DEFAULTS } from './rpc-session.ts';

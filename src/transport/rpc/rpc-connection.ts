@@ -7,15 +7,19 @@ import type {
   SharedMessage,
 } from '../../platform/ports.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import type { Encoding } from '../../protocol/encoding.ts';
-import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
-import { EntryBudget, MessageLimitError, type MessageLimits } from '../../protocol/message-limits.ts';
+import type { Encoding } from '../../protocol/encoding/encoding.ts';
+import {
+  EntryBudget,
+  MessageLimitError,
+  type MessageLimits,
+} from '../../protocol/encoding/message-limits.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import { ApiVersions } from '../../protocol/messages/api-versions.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import type { OriginalCaller } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
 import { negotiatedVersion } from '../../protocol/protocol-version.ts';
 import { BlamelessError } from '../../security/end-user-limiter.ts';
 import { ANONYMOUS, NODE, type Principal } from '../../security/principal.ts';

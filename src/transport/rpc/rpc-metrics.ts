@@ -1,7 +1,7 @@
 import type { Counter, Histogram, Meter } from '../../platform/ports.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { ERROR_CODE, errorDefinition } from '../../protocol/errors.ts';
-import type { MessageLimitName } from '../../protocol/message-limits.ts';
+import type { MessageLimitName } from '../../protocol/encoding/message-limits.ts';
+import { ERROR_CODE, errorDefinition } from '../../protocol/errors/errors.ts';
 import type { ConnectionLimit } from '../limits/connection-limiter.ts';
 import type { EndUserConnectionLimit } from '../limits/end-user-pool.ts';
 import { TRANSPORT_METRICS as M } from '../metrics.ts';

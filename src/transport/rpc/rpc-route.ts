@@ -1,6 +1,6 @@
 import type { PushChannel } from '../../platform/ports.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
-import type { Encoding } from '../../protocol/encoding.ts';
+import type { Encoding } from '../../protocol/encoding/encoding.ts';
 import type { OriginalCaller } from '../../protocol/messages/proxy-connection.ts';
 import type { Principal } from '../../security/principal.ts';
 

@@ -16,8 +16,8 @@ import type {
   Timers,
 } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
-import { MESSAGE_LIMITS } from '../../protocol/message-limits.ts';
+import { MESSAGE_LIMITS } from '../../protocol/encoding/message-limits.ts';
+import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import {
   ApiVersions,
   type ApiVersionsResponse,

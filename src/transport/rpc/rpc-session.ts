@@ -15,8 +15,8 @@ import {
   decodeResponseHeader,
   encodeRequest,
   type ResponseFrame,
-} from '../../protocol/codec.ts';
-import { errorFor } from '../../protocol/errors.ts';
+} from '../../protocol/encoding/codec.ts';
+import { errorFor } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../../protocol/messages/api-versions.ts';
 import {

@@ -1,5 +1,5 @@
 import type { Api } from '../../protocol/api.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
 

@@ -1,6 +1,6 @@
 import type { AnyApi, Rejection, Versions } from '../../protocol/api.ts';
-import type { Encoding } from '../../protocol/encoding.ts';
-import type { EntryBudget, MessageLimits } from '../../protocol/message-limits.ts';
+import type { Encoding } from '../../protocol/encoding/encoding.ts';
+import type { EntryBudget, MessageLimits } from '../../protocol/encoding/message-limits.ts';
 
 /**
  * The server's interface to a wire encoding, which decodes requests and encodes responses. Handlers are the

@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net';
 import { canonicalAddress } from '../../platform/text/address.ts';
-import { ProtocolError } from '../../protocol/protocol-error.ts';
+import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 
 export interface ProxyHeader {
   /** The size of the header. The client's own bytes follow it. */

@@ -8,7 +8,7 @@ import { WebSocket } from 'ws';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { bytes } from '../../../src/client/serde.ts';
-import { encodeRequest } from '../../../src/protocol/codec.ts';
+import { encodeRequest } from '../../../src/protocol/encoding/codec.ts';
 import { FROM, GrantCredit, Subscribe } from '../../../src/protocol/messages/subscribe.ts';
 import { Nats } from '../../counterparts/nats.ts';
 import { Servers } from '../../counterparts/servers.ts';

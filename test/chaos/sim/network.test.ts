@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import type { CloseReason, Connection, ConnectionHandlers } from '../../../src/platform/ports.ts';
-import { encodeRequest } from '../../../src/protocol/codec.ts';
+import { encodeRequest } from '../../../src/protocol/encoding/codec.ts';
 import { GrantCredit } from '../../../src/protocol/messages/subscribe.ts';
 
 const LIMITS = { messageBytesMax: 1 << 20, connectTimeoutMs: 1000 };

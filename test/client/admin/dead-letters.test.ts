@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import '../../../src/client/admin/queues/queues.ts';
 import { string } from '../../../src/client/index.ts';
-import { DEAD_LETTER_HEADER } from '../../../src/protocol/dead-letter-headers.ts';
-import { JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
-import { RemovedOffsets } from '../../../src/protocol/removed-offsets.ts';
+import { DEAD_LETTER_HEADER } from '../../../src/protocol/queues/dead-letter-headers.ts';
+import { JOB_ID_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
+import { RemovedOffsets } from '../../../src/protocol/queues/removed-offsets.ts';
 import { simulated } from '../support/simulated.ts';
 
 const DEAD_CONFIGS = { 'errors.deadletterqueue.group.enable': true };

@@ -3,7 +3,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { OdradekClient, type SaslTokenOptions } from '../../../src/client/index.ts';
-import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
+import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
 import { TokenUncheckedError } from '../../../src/security/tokens.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';
 

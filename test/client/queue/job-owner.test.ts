@@ -5,7 +5,7 @@ import { UnrecoverableError } from '../../../src/client/index.ts';
 import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
 import { TrackedRun } from '../../../src/client/queue/tracked-run.ts';
 import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { PartitionLeader } from '../../../src/storage/replication/partition-leader.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { WorkerOptions } from '../../../src/client/index.ts';
 import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
-import type { ClaimRequest } from '../../../src/protocol/job-calls.ts';
+import type { ClaimRequest } from '../../../src/protocol/queues/job-calls.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
 const HOUR_MS = 3_600_000;

@@ -5,7 +5,7 @@ import { NodeLinks } from '../../../src/client/cluster/node-links.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
 import { memberNumbersOf } from '../../../src/client/share/crowd.ts';
 import { ShareMember } from '../../../src/client/share/member.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
 import { ShareSession } from '../../../src/queues/share/sessions.ts';

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { bytes, UnrecoverableError } from '../../../src/client/index.ts';
 import { json } from '../../../src/client/serde.ts';
+import { loadCompressor, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { loadCompressor, setCodecLoader } from '../../../src/protocol/compression.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { range, simulatedQueue } from './simulated-queue.ts';
 

@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ShareGroups } from '../../../src/cluster/coordinator/share/share-groups.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { QueueOwner } from '../../../src/queues/jobs/queue-owner.ts';
 import { DelayLog } from '../../../src/queues/scheduler/delay-log.ts';

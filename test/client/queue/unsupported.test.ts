@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { explainUnknownConfig } from '../../../src/client/queue/unsupported.ts';
 import { groupConfigProblem } from '../../../src/cluster/metadata/group-config.ts';
 import { topicConfigProblem } from '../../../src/cluster/metadata/topic-config.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 
 const explained = (error: unknown) => explainUnknownConfig(15, 'pausing a queue requires', error);
 

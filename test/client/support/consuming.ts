@@ -3,7 +3,7 @@
 import { Consumer } from '../../../src/client/consumer/consumer.ts';
 import type { ConsumerOptions } from '../../../src/client/consumer/options.ts';
 import { string } from '../../../src/client/serde.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import type { FakeLog } from './fake-log.ts';
 

@@ -7,7 +7,8 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { CLUSTER_DEFAULTS, Cluster, type ClusterLimits } from '../../../src/client/cluster/cluster.ts';
 import { NodeDirectory } from '../../../src/client/cluster/node-directory.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
+import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
 import type { CreatePartitionsRequest } from '../../../src/protocol/messages/create-partitions.ts';
 import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
@@ -17,7 +18,6 @@ import type { OffsetCommitRequest } from '../../../src/protocol/messages/offset-
 import type { OffsetFetchRequest } from '../../../src/protocol/messages/offset-fetch.ts';
 import type { OffsetForLeaderEpochRequest } from '../../../src/protocol/messages/offset-for-leader-epoch.ts';
 import type { ProduceRequest, ProduceResponse } from '../../../src/protocol/messages/produce.ts';
-import { uuidFrom } from '../../../src/protocol/uuid.ts';
 import { FakeCoordinator } from './fake-coordinator.ts';
 import { FakeLink, type Fault } from './fake-link.ts';
 import { FakeLog } from './fake-log.ts';

@@ -3,7 +3,7 @@
  * owner, and advances a member's epoch once the member has released its revoked partitions.
  */
 
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,

@@ -2,7 +2,7 @@
 
 import type { NodeLink, SendOptions } from '../../../src/client/cluster/rpc.ts';
 import type { Api } from '../../../src/protocol/api.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type { ProduceRequest } from '../../../src/protocol/messages/produce.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { ElectLeaders } from '../../../src/protocol/messages/elect-leaders.ts';
 import { Harness, type TestBroker } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { withoutIgnoredCompression } from '../../../src/cluster/metadata/ignored-compression.ts';
-import { COMPRESSION } from '../../../src/protocol/compression.ts';
+import { COMPRESSION } from '../../../src/protocol/codecs/compression.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { AlterPartition } from '../../../src/protocol/messages/alter-partition.ts';
 import { ElectLeaders } from '../../../src/protocol/messages/elect-leaders.ts';
 import { Harness, type TestBroker } from './support/harness.ts';

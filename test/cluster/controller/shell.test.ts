@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { UnknownOutcomeError } from '../../../src/cluster/controller/pending-replies.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { AlterPartition } from '../../../src/protocol/messages/alter-partition.ts';
 import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { GroupCoordinator } from '../../../src/cluster/coordinator/coordinator.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../../src/cluster/coordinator/limits.ts';
 import { encodeRecords, type MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, settled, topicRecords } from './support/fakes.ts';
 

@@ -10,13 +10,13 @@ import { GROUP_LIMITS, type GroupLimits } from '../../../src/cluster/coordinator
 import { parseKey, toKeys, toTopics } from '../../../src/cluster/coordinator/partitions.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
 } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
 import type { OffsetCommitRequest } from '../../../src/protocol/messages/offset-commit.ts';
-import { uuidFromBytes } from '../../../src/protocol/uuid.ts';
 
 const GROUP = 'g';
 const REBALANCE_TIMEOUT_MS = 6_500;

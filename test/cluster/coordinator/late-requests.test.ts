@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest';
 import { GroupCoordinator } from '../../../src/cluster/coordinator/coordinator.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 

@@ -11,7 +11,7 @@ import {
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
 import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
-import { errorDefinition } from '../../../src/protocol/errors.ts';
+import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { CLIENT, EMPTY, TOPIC } from './support/core-world.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';

@@ -3,10 +3,10 @@ import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { writeAssignment, writeSubscription } from '../../../src/protocol/consumer-protocol.ts';
-import type { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import type { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import type { JoinGroupResponse } from '../../../src/protocol/messages/join-group.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { writeAssignment, writeSubscription } from '../../../src/protocol/reading/consumer-protocol.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

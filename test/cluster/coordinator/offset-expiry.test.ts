@@ -5,7 +5,7 @@ import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { expiredOffsets } from '../../../src/cluster/coordinator/offsets.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { RecordOf } from '../../../src/cluster/metadata/records.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { STORED_GROUPS } from './support/fakes.ts';
 
 const TOPICS = { read: 'AQEBAQEBAQEBAQEBAQEBAQ', dropped: 'AgICAgICAgICAgICAgICAg' };

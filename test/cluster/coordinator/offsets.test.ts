@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { fetchOffsets } from '../../../src/cluster/coordinator/offsets.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { CLIENT, code, coreWorld, TOPIC } from './support/core-world.ts';
 
 const world = coreWorld();

@@ -5,7 +5,8 @@ import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { resolveTopology } from '../../../src/cluster/coordinator/streams/topology.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import type { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
+import type { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import {
   STREAMS_STATUS,
   type StreamsGroupHeartbeatRequest,
@@ -13,7 +14,6 @@ import {
   type Topology,
 } from '../../../src/protocol/messages/streams-group-heartbeat.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
-import { uuidFromBytes } from '../../../src/protocol/uuid.ts';
 import { topicRecords } from './support/fakes.ts';
 
 type Subtopology = Topology['subtopologies'][number];

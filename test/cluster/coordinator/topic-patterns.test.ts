@@ -9,9 +9,9 @@ import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
-import { uuidFromBytes } from '../../../src/protocol/uuid.ts';
 import { STORED_GROUPS, topicRecords } from './support/fakes.ts';
 
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };

@@ -15,9 +15,9 @@ import {
   topicConfigOf,
   topicConfigProblem,
 } from '../../../src/cluster/metadata/topic-config.ts';
+import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
-import { topicNameProblem } from '../../../src/protocol/topic-name.ts';
-import { uuidFrom } from '../../../src/protocol/uuid.ts';
+import { topicNameProblem } from '../../../src/protocol/topics/topic-name.ts';
 
 const id = (n: number) => uuidFrom(new Uint8Array(16).fill(n));
 const partition = (topicId: string, n: number): MetadataRecord => ({

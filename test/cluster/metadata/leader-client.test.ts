@@ -6,7 +6,7 @@ import {
   type RetryOptions,
   type SendToNode,
 } from '../../../src/cluster/metadata/leader-client.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type { LookupKeysRequest } from '../../../src/protocol/messages/lookup-keys.ts';
 import type { ProduceRequest } from '../../../src/protocol/messages/produce.ts';
 import { batchOf } from '../../protocol/support/records.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Leadership } from '../../../src/cluster/metadata/leadership.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { Heartbeat } from '../../../src/protocol/messages/heartbeat.ts';
 import { FakeTime } from '../coordinator/support/fakes.ts';
 

@@ -4,7 +4,7 @@ import { offsetsTopicIn } from '../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { offsetsPartitionOf } from '../../../src/cluster/metadata/sections/groups.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
-import { uuidFrom } from '../../../src/protocol/uuid.ts';
+import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
 
 const TOPIC = uuidFrom(new Uint8Array(16).fill(1));
 

@@ -8,10 +8,10 @@ import {
   RECORDS,
 } from '../../../src/cluster/metadata/records.ts';
 import type { RecordIn } from '../../../src/cluster/metadata/section.ts';
-import { ProtocolError } from '../../../src/protocol/protocol-error.ts';
+import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
+import { ProtocolError } from '../../../src/protocol/errors/protocol-error.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, string, struct } from '../../../src/protocol/schema.ts';
-import { uuidFrom } from '../../../src/protocol/uuid.ts';
 
 const id = (n: number) => uuidFrom(new Uint8Array(16).fill(n));
 

@@ -10,7 +10,7 @@ import type { Entry, HardState, PersistEffect } from '../../../src/cluster/raft/
 import { decodeFrame, encodeFrame } from '../../../src/cluster/raft/wal-format.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
 import { DiskError } from '../../../src/platform/ports.ts';
-import { crc32c } from '../../../src/protocol/crc32c.ts';
+import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
 import { MemoryDisk } from './support/memory-disk.ts';
 
 const DIR = 'data/raft';

@@ -3,8 +3,9 @@
  * tool never converges if it reads anything that it did not declare. Brokers apply changes asynchronously, so reads poll.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { OPERATION, PATTERN, PERMISSION } from '../../../src/protocol/access.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { OPERATION, PATTERN, PERMISSION } from '../../../src/protocol/access/access.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { AlterClientQuotas } from '../../../src/protocol/messages/alter-client-quotas.ts';
 import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
 import { AlterReplicaLogDirs } from '../../../src/protocol/messages/alter-replica-log-dirs.ts';
@@ -29,7 +30,6 @@ import { FindCoordinator } from '../../../src/protocol/messages/find-coordinator
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
 import { ListGroups } from '../../../src/protocol/messages/list-groups.ts';
 import { OffsetCommit } from '../../../src/protocol/messages/offset-commit.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { KafkaPeer } from '../../server/support/kafka-peer.ts';
 import { type Brokers, START_TIMEOUT_MS, startBrokers } from './brokers.ts';
 

@@ -2,7 +2,7 @@
 
 import { AssignerProtocol, type Cluster, Kafka, logLevel, type Broker as TypedBroker } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { ShareGroupHeartbeat } from '../../../src/protocol/messages/share-group-heartbeat.ts';
 import { StreamsGroupHeartbeat } from '../../../src/protocol/messages/streams-group-heartbeat.ts';
 import { KafkaPeer } from '../../server/support/kafka-peer.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { CompressionTypes, Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { offsetsPartitionOf } from '../../../src/cluster/metadata/sections/groups.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { DescribeGroups } from '../../../src/protocol/messages/describe-groups.ts';
 import { JoinGroup } from '../../../src/protocol/messages/join-group.ts';
 import { OffsetDelete } from '../../../src/protocol/messages/offset-delete.ts';

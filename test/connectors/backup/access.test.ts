@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { listBackupIds } from '../../../src/connectors/backup/catalog.ts';
 import { createBackup } from '../../../src/connectors/backup/create.ts';
 import { cancelRestore, planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
 import { ReadBackupRecords } from '../../../src/protocol/messages/backups.ts';
 import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
 import { startCluster } from '../../../src/testing/index.ts';

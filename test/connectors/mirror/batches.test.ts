@@ -9,17 +9,17 @@ import {
   withMarker,
 } from '../../../src/connectors/mirror/batches.ts';
 import { RESTORE_OFFSETS_MAX } from '../../../src/protocol/messages/restore.ts';
-import { mirroredProducerId } from '../../../src/protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../../src/protocol/records/producer-id-ranges.ts';
 import {
   FIELD,
   lastOffsetOf,
   RecordBatchError,
   stampBatch,
   stampProducer,
-} from '../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { RecordCursor } from '../../../src/protocol/record-cursor.ts';
-import { readMarker } from '../../../src/protocol/transaction-marker.ts';
+} from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../../src/protocol/records/record-cursor.ts';
+import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
 
 function batchAt(offset: number, count: number, transactional = false, epoch = 0): Uint8Array {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1024, transactional });

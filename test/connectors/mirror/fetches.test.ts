@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
 import { verify } from '../../../src/connectors/mirror/verify.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
 import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts';
 import { between } from './support.ts';

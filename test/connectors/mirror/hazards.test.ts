@@ -5,11 +5,11 @@ import { string } from '../../../src/client/index.ts';
 import { gapChunk } from '../../../src/connectors/mirror/batches.ts';
 import { sendToCopy } from '../../../src/connectors/mirror/partition-copy.ts';
 import { verify } from '../../../src/connectors/mirror/verify.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { MirrorPositions, PromoteMirror } from '../../../src/protocol/messages/mirror.ts';
 import { WriteTxnMarkers } from '../../../src/protocol/messages/write-txn-markers.ts';
-import { isMirroredProducerId } from '../../../src/protocol/producer-id-ranges.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
+import { isMirroredProducerId } from '../../../src/protocol/records/producer-id-ranges.ts';
 import { between } from './support.ts';
 
 const T0 = { topic: 't', partition: 0 };

@@ -6,7 +6,7 @@ import { dropOffsets } from '../../../src/connectors/mirror/groups.ts';
 import { describeMirrors } from '../../../src/connectors/mirror/mirror.ts';
 import { RecordSchemas } from '../../../src/connectors/mirror/record-schemas.ts';
 import { verify, verifyMigration } from '../../../src/connectors/mirror/verify.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
 import { NO_LEASE } from '../../../src/protocol/messages/mirror.ts';
 import { between } from './support.ts';

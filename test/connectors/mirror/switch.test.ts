@@ -6,7 +6,7 @@ import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluste
 import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
 import { cancelSwitch } from '../../../src/connectors/mirror/switch.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { CONNECTOR_SOFTWARE_NAME } from '../../../src/protocol/messages/api-versions.ts';
 import { AlterFreeze } from '../../../src/protocol/messages/freeze.ts';
 import { administrativeRuleOf, changesIn } from '../../../src/server/apis/logging/administrative-changes.ts';

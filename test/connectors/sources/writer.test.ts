@@ -7,7 +7,7 @@ import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import { Writer } from '../../../src/connectors/sources/writer.ts';
 import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
-import { stampOf } from '../../../src/protocol/progress.ts';
+import { stampOf } from '../../../src/protocol/reading/progress.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('a long reason is shortened, so that a dead letter keeps its content and a reference fits', async () => {

@@ -3,10 +3,10 @@
  * are long at several depths. Everything else is plausible, so that a request gets past the first checks of its handler.
  */
 import type { AnyApi } from '../../../src/protocol/api.ts';
-import { encodeRequest } from '../../../src/protocol/codec.ts';
-import { encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { encodeRequest } from '../../../src/protocol/encoding/codec.ts';
+import { encodeKafkaRequest } from '../../../src/protocol/encoding/kafka-codec.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { type Draw, LONG_STRINGS } from '../harness/draw.ts';
 import { EXISTING } from '../harness/target.ts';
 

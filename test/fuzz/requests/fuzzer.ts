@@ -3,7 +3,7 @@
 import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import * as apis from '../../../src/server/apis/handlers/index.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import type { Fuzzer, Kind } from '../harness/fuzzer.ts';

@@ -3,8 +3,13 @@
  * close. Each step may cost what its requests and the records that its subscriptions may read allow.
  */
 import type { Api } from '../../../src/protocol/api.ts';
-import { decodeResponseBody, decodeResponseHeader, encodeRequest } from '../../../src/protocol/codec.ts';
-import { COMPRESSION, loadCompressor } from '../../../src/protocol/compression.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { COMPRESSION, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
+import {
+  decodeResponseBody,
+  decodeResponseHeader,
+  encodeRequest,
+} from '../../../src/protocol/encoding/codec.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
 import {
   FROM,
@@ -15,8 +20,7 @@ import {
   type SubscribeRequest,
   Unsubscribe,
 } from '../../../src/protocol/messages/subscribe.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import { type Draw, times } from '../harness/draw.ts';
 import type { Fuzzer, Kind, Step } from '../harness/fuzzer.ts';

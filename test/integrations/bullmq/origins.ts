@@ -10,7 +10,7 @@ import { UnrecoverableError } from '../../../src/client/node.ts';
 import { parseMessage } from '../../../src/connectors/outbox/message.ts';
 import { OutboxQueue } from '../../../src/connectors/sources/outbox-queue.ts';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
-import { DELAY_HEADER } from '../../../src/protocol/delay-headers.ts';
+import { DELAY_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import { gate, HOUR_MS, OPTIONS } from './support.ts';
 

@@ -7,7 +7,7 @@ import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluste
 import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
 import { describeHeldCut } from '../../../src/connectors/mirror/standby/held-cut.ts';
 import type { RequestOf } from '../../../src/protocol/api.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { MirrorRecords } from '../../../src/protocol/messages/mirror.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import type { Event } from '../feature.ts';

@@ -2,7 +2,7 @@
 
 import { onTestFinished } from 'vitest';
 import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
-import type { NewJob } from '../../../src/protocol/job-calls.ts';
+import type { NewJob } from '../../../src/protocol/queues/job-calls.ts';
 import type { simulatedQueue } from '../../client/queue/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };

@@ -3,7 +3,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
-import { textBytes } from '../../../src/protocol/job-tracking.ts';
+import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
 import { JOB_STATES } from '../../../src/protocol/messages/list-jobs.ts';
 import {
   HELD_JOBS,
@@ -11,7 +11,7 @@ import {
   JOB_VERDICT,
   type JobCommandInput,
 } from '../../../src/protocol/messages/update-jobs.ts';
-import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import { textBytes } from '../../../src/protocol/queues/job-tracking.ts';
 import { jobIn, parseOptions, statusRecord } from '../../../src/queues/jobs/job-format.ts';
 import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import { CONTENT, type Copy, QUEUE, TableWorld } from './table-world.ts';

@@ -3,10 +3,10 @@
 import { describe, expect, test } from 'vitest';
 import { json, type ScheduleOptions } from '../../../src/client/index.ts';
 import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from '../../../src/client/queue/names.ts';
-import { DELAY_HEADER as H, JOB_DUE_HEADER } from '../../../src/protocol/delay-headers.ts';
-import { commandRecord, TRACKING_HEADER } from '../../../src/protocol/job-tracking.ts';
+import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
-import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import { DELAY_HEADER as H, JOB_DUE_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
+import { commandRecord, TRACKING_HEADER } from '../../../src/protocol/queues/job-tracking.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';

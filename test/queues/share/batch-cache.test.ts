@@ -1,9 +1,9 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import type { Timers } from '../../../src/platform/ports.ts';
+import { COMPRESSION, hasCodec, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../../../src/protocol/codecs/javascript.ts';
-import { COMPRESSION, hasCodec, setCodecLoader } from '../../../src/protocol/compression.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/record-batch.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
 import { BatchCache, readBatches } from '../../../src/queues/share/batch-cache.ts';
 import { withRecords } from '../../../src/server/apis/compression/batch-rewrite.ts';
 import type { ReplicaLog } from '../../../src/storage/replication/types.ts';

@@ -3,7 +3,7 @@
 import '../../../src/client/admin/operations.ts';
 import { expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
 import {

@@ -1,7 +1,7 @@
 /** Input that is malformed, too large or too expensive gets a 4xx response in Confluent's form. */
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { COMPRESSION } from '../../../src/protocol/compression.ts';
+import { COMPRESSION } from '../../../src/protocol/codecs/compression.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
 import { Cache } from '../../../src/schemas/serdes/cache.ts';
 import { jsonSchema, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';

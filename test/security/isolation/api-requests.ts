@@ -4,7 +4,7 @@ import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { FROM } from '../../../src/protocol/messages/subscribe.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
 import * as handlers from '../../../src/server/apis/handlers/index.ts';
 import type { Draw } from '../../fuzz/harness/draw.ts';

@@ -4,15 +4,15 @@ import { finished } from 'node:stream/promises';
 import { createBrotliDecompress, createUnzip } from 'node:zlib';
 import { expect } from 'vitest';
 import type { AnyApi } from '../../../src/protocol/api.ts';
-import { decodeResponseHeader } from '../../../src/protocol/codec.ts';
-import type { CompressionName } from '../../../src/protocol/compression.ts';
+import type { CompressionName } from '../../../src/protocol/codecs/compression.ts';
+import { decodeResponseHeader } from '../../../src/protocol/encoding/codec.ts';
+import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
 import {
   GrantCredit,
   PUSH_CORRELATION_ID,
   Subscribe,
   Unsubscribe,
 } from '../../../src/protocol/messages/subscribe.ts';
-import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
 import { EVENTS_TYPE } from '../../../src/server/http/events.ts';
 import { PARAMETERS } from '../../../src/server/http/openapi-components.ts';
 import type { Operation } from '../../../src/server/http/operations.ts';

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { expect, vi } from 'vitest';
 import { bytes, Odradek } from '../../../src/client/node.ts';
-import { COMPRESSION, type CompressionName } from '../../../src/protocol/compression.ts';
-import { DELAY_HEADER } from '../../../src/protocol/delay-headers.ts';
+import { COMPRESSION, type CompressionName } from '../../../src/protocol/codecs/compression.ts';
+import { DELAY_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
 import { listenerConfigs } from '../../../src/server/listener-config.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { type HttpRoute, HttpRouter } from '../../../src/transport/http/http-router.ts';

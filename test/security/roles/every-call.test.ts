@@ -6,13 +6,13 @@
 import { beforeAll, expect, test } from 'vitest';
 import { entriesOf, type Grant, type RoleName, storedGrantOf } from '../../../src/client/admin/roles.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
-import { apiActionOf } from '../../../src/protocol/actions.ts';
-import { ERROR_CODE, type KafkaError } from '../../../src/protocol/errors.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
+import { apiActionOf } from '../../../src/protocol/access/actions.ts';
+import { ERROR_CODE, type KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { JOB_CHANGES, JOB_QUERIES } from '../../../src/protocol/job-calls.ts';
 import { QueryJobs, RunJobCalls } from '../../../src/protocol/messages/job-calls.ts';
 import { JOB_COMMAND, UpdateJobs } from '../../../src/protocol/messages/update-jobs.ts';
+import { JOB_CHANGES, JOB_QUERIES } from '../../../src/protocol/queues/job-calls.ts';
 import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
 import * as handlers from '../../../src/server/apis/handlers/index.ts';
 import { OPERATIONS } from '../../../src/server/http/operations.ts';

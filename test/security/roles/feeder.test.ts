@@ -6,8 +6,15 @@ import { encodeRecords, type MetadataRecord } from '../../../src/cluster/metadat
 import { aclKey } from '../../../src/cluster/metadata/sections/acls.ts';
 import { credentialKey } from '../../../src/cluster/metadata/sections/scram-credentials.ts';
 import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
-import { CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import {
+  CLUSTER_NAME,
+  OPERATION,
+  PATTERN,
+  PERMISSION,
+  RESOURCE,
+} from '../../../src/protocol/access/access.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { DescribeUserScramCredentials } from '../../../src/protocol/messages/describe-user-scram-credentials.ts';
 import { MirrorHeartbeat, MirrorTopics, PromoteMirror } from '../../../src/protocol/messages/mirror.ts';
@@ -17,7 +24,6 @@ import {
   SealStandby,
   StoreStandbyCut,
 } from '../../../src/protocol/messages/standby.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { PATIENCE } from '../../patience.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { PASSWORD, withRoles } from './support.ts';

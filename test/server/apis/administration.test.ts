@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { DescribeDelegationToken } from '../../../src/protocol/messages/delegation-tokens.ts';
 import { DescribeClientQuotas } from '../../../src/protocol/messages/describe-client-quotas.ts';
 import { DescribeQuorum } from '../../../src/protocol/messages/describe-quorum.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { type AuditMode, type LogLevel, LogLevels } from '../../../src/platform/logging/log-levels.ts';
-import { apiActionOf } from '../../../src/protocol/actions.ts';
+import { apiActionOf } from '../../../src/protocol/access/actions.ts';
 import {
   AUDIT_EVENTS,
   AUDIT_WINDOW_MS,

@@ -4,12 +4,12 @@ import { topicConfigOf } from '../../../src/cluster/metadata/topic-config.ts';
 import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
 import type { BackgroundThread } from '../../../src/platform/ports.ts';
 import { nodeClock as clock } from '../../../src/platform/time/clock.ts';
+import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
+import { decompress } from '../../../src/protocol/codecs/decompression.ts';
 import { javascriptCodecs } from '../../../src/protocol/codecs/javascript.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../src/protocol/compression.ts';
-import { decompress } from '../../../src/protocol/decompression.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { compressionOf, stampProducer, verifyBatch } from '../../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { compressionOf, stampProducer, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import {
   BatchCompressor,
   type BatchCompressorOptions,

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { LogLevels } from '../../../src/platform/logging/log-levels.ts';
-import { errorDefinition } from '../../../src/protocol/errors.ts';
+import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';

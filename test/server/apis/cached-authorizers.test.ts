@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
 import { FakeLogger } from '../../cluster/coordinator/support/fakes.ts';

@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { UnknownOutcomeError } from '../../../src/cluster/controller/pending-replies.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { AllocateProducerIds } from '../../../src/protocol/messages/allocate-producer-ids.ts';
 import { BrokerHeartbeat } from '../../../src/protocol/messages/broker-heartbeat.ts';
 import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
 import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { BROKER_DEFAULTS } from '../../../src/server/apis/context.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';
 import { ask, CLIENT, failure, PEER, resetWorld, TOPIC, world } from './support/fake-broker.ts';

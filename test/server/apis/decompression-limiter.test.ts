@@ -1,16 +1,16 @@
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,
   codecOf,
   loadCodec,
   loadCompressor,
   setCodecLoader,
-} from '../../../src/protocol/compression.ts';
-import type { Decompressor } from '../../../src/protocol/decompression.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+} from '../../../src/protocol/codecs/compression.ts';
+import type { Decompressor } from '../../../src/protocol/codecs/decompression.ts';
+import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { DecompressionLimiter } from '../../../src/server/apis/validation/decompression-limiter.ts';
 
 const MIB = 2 ** 20;

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
-import { writeInt16, writeInt32 } from '../../../src/protocol/bytes.ts';
-import { fillerMarker } from '../../../src/protocol/filler.ts';
-import { WITH_ERASED } from '../../../src/protocol/read-requests.ts';
+import { writeInt16, writeInt32 } from '../../../src/protocol/bytes/bytes.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { WITH_ERASED } from '../../../src/protocol/reading/read-requests.ts';
+import { fillerMarker } from '../../../src/protocol/records/filler.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -10,10 +11,9 @@ import {
   stampBatch,
   stampProducer,
   verifyBatch,
-} from '../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { encodeMarker } from '../../../src/protocol/transaction-marker.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
+} from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { encodeMarker } from '../../../src/protocol/records/transaction-marker.ts';
 import { forKafkaConsumer, pastRemovedTail } from '../../../src/server/apis/kafka-batches.ts';
 import { emptyBatch } from '../../../src/storage/log/gaps.ts';
 import { fetchRejection } from '../../../src/storage/replication/rejections.ts';

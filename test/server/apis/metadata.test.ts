@@ -1,7 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { BROKER_CONFIGS } from '../../../src/cluster/metadata/broker-configs.ts';
 import { TOPIC_CONFIGS } from '../../../src/cluster/metadata/topic-config.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { DescribeCluster } from '../../../src/protocol/messages/describe-cluster.ts';
 import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
 import { DescribeLogDirs } from '../../../src/protocol/messages/describe-log-dirs.ts';
@@ -9,7 +10,6 @@ import { DescribeQuorum } from '../../../src/protocol/messages/describe-quorum.t
 import { FindCoordinator } from '../../../src/protocol/messages/find-coordinator.ts';
 import { ListGroups } from '../../../src/protocol/messages/list-groups.ts';
 import { Metadata } from '../../../src/protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { topicRecords } from '../../cluster/coordinator/support/fakes.ts';
 import {
   ask,

@@ -9,8 +9,8 @@ import {
   PERMISSION,
   RESOURCE,
   type Rule,
-} from '../../../src/protocol/access.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+} from '../../../src/protocol/access/access.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { type OriginalCaller, ProxyConnection } from '../../../src/protocol/messages/proxy-connection.ts';
 import { NODE } from '../../../src/security/principal.ts';
 import { AccessControl, deferredPermission } from '../../../src/server/apis/auth/access-control.ts';

@@ -2,8 +2,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
+import { scramCredential } from '../../../src/protocol/access/scram.ts';
 import { ListGroups } from '../../../src/protocol/messages/list-groups.ts';
-import { scramCredential } from '../../../src/protocol/scram.ts';
 import { ScramClient } from '../../../src/security/scram-client.ts';
 import { Authenticator } from '../../../src/server/apis/auth/authenticator.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';

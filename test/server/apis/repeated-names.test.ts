@@ -1,10 +1,10 @@
 /** Every API responds to a name once, however often the request repeats it. */
 import { expect, test } from 'vitest';
 import type { AnyApi } from '../../../src/protocol/api.ts';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
 import { OffsetFetch } from '../../../src/protocol/messages/offset-fetch.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import * as apis from '../../../src/server/apis/handlers/index.ts';
 import { deduplicated } from '../../../src/server/apis/repeated-names.ts';
 import { CLIENT, world } from './support/fake-broker.ts';

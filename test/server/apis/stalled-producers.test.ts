@@ -1,6 +1,6 @@
 /** A producer that announces offsets and never sends them loses its connection, which wakes librdkafka up. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { AddOffsetsToTxn } from '../../../src/protocol/messages/add-offsets-to-txn.ts';
 import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
 import { TxnOffsetCommit } from '../../../src/protocol/messages/txn-offset-commit.ts';

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import {
   failedStreamsGroup,
   StreamsGroupDescribe,

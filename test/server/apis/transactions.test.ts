@@ -1,7 +1,7 @@
 /** Tests how a partition leader verifies transactions with the coordinator and responds to the producer. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import {
   AddPartitionsToTxn,

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { LeaderClient, type SendToNode } from '../../../src/cluster/metadata/leader-client.ts';
 import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import { Checkpoints, CURSORS_TOPIC } from '../../../src/server/http/checkpoints.ts';
 import { cursorText } from '../../../src/server/http/cursor.ts';
 import type { HttpApiHost } from '../../../src/server/http/host.ts';

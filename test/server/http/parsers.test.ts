@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { uuidFrom } from '../../../src/protocol/uuid.ts';
+import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
 import { cursorText, parseCursor } from '../../../src/server/http/cursor.ts';
 import { JsonSplitter } from '../../../src/values/json-splitter.ts';
 

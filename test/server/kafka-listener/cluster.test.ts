@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
 import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
 import { DescribeCluster } from '../../../src/protocol/messages/describe-cluster.ts';
@@ -6,7 +7,6 @@ import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs
 import { FindCoordinator } from '../../../src/protocol/messages/find-coordinator.ts';
 import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
 import { Metadata } from '../../../src/protocol/messages/metadata.ts';
-import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { errorName, kafkaListener, metadataOf } from '../support/kafka-listener.ts';
 
 const { node, peer, overWebSocket, describeTopic, newTopic } = kafkaListener();

@@ -1,7 +1,7 @@
 /** The batches that the broker rewrites before it appends them: for `compression.type`, and for wide timestamps. */
 import { expect, test } from 'vitest';
-import { COMPRESSION, codecOf, loadCompressor } from '../../../src/protocol/compression.ts';
-import { decodeKafkaResponse } from '../../../src/protocol/kafka-codec.ts';
+import { COMPRESSION, codecOf, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
+import { decodeKafkaResponse } from '../../../src/protocol/encoding/kafka-codec.ts';
 import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
 import {
@@ -10,8 +10,8 @@ import {
   splitBatches,
   stampProducer,
   verifyBatch,
-} from '../../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+} from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import { withRecords } from '../../../src/server/apis/compression/batch-rewrite.ts';
 import { batch, errorName, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { stampProducer } from '../../../src/protocol/record-batch.ts';
+import { stampProducer } from '../../../src/protocol/records/record-batch.ts';
 import { batch, errorName, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 
 const { peer, newTopic } = kafkaListener();

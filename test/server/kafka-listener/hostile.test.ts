@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeKafkaResponse } from '../../../src/protocol/kafka-codec.ts';
+import { decodeKafkaResponse } from '../../../src/protocol/encoding/kafka-codec.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
 import { batch as transactionalBatch } from '../../storage/log/support.ts';

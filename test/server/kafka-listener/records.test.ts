@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { COMPRESSION, loadCompressor } from '../../../src/protocol/compression.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { COMPRESSION, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
 import { ListOffsets } from '../../../src/protocol/messages/list-offsets.ts';
 import { Metadata } from '../../../src/protocol/messages/metadata.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
-import { decodeKafkaResponse } from '../../../src/protocol/kafka-codec.ts';
+import { decodeKafkaResponse } from '../../../src/protocol/encoding/kafka-codec.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { Metadata } from '../../../src/protocol/messages/metadata.ts';
 import { header, hello, kafkaListener } from '../support/kafka-listener.ts';

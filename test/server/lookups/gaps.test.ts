@@ -5,7 +5,7 @@ import '../../../src/client/queue/engine.ts';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
+import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { start } from '../../connectors/backup/backed-up-cluster.ts';
 import {

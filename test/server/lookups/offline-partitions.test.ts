@@ -2,9 +2,9 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { setCodecLoader } from '../../../src/protocol/compression.ts';
-import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
+import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
 import { EndUserLimiter } from '../../../src/security/end-user-limiter.ts';
 import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
 import { KeyLookups } from '../../../src/server/apis/key-lookups.ts';

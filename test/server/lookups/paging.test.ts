@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { findNewest } from '../../../src/protocol/key-lookup.ts';
+import { findNewest } from '../../../src/protocol/keys/key-lookup.ts';
+import { newestFirst, newestOf } from '../../../src/protocol/keys/newest-record.ts';
 import type { LookupPage } from '../../../src/protocol/messages/lookup-keys.ts';
-import { newestFirst, newestOf } from '../../../src/protocol/newest-record.ts';
 import { failedPage } from '../../../src/storage/replication/key-reader.ts';
 import { batch } from '../../storage/log/support.ts';
 

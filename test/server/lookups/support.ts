@@ -2,15 +2,20 @@ import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { KafkaError } from '../../../src/protocol/errors.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../../src/protocol/key-lookup.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import {
+  type FoundRecord,
+  findLast,
+  findNewest,
+  type KeyLookup,
+} from '../../../src/protocol/keys/key-lookup.ts';
 import {
   LookupKeys,
   type LookupKeysRequest,
   type LookupPage,
 } from '../../../src/protocol/messages/lookup-keys.ts';
-import { splitBatches, verifyBatch } from '../../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { splitBatches, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
 

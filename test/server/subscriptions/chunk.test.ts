@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { stampBatch, verifyBatch } from '../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { stampBatch, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import { FeedChunk } from '../../../src/server/subscriptions/chunk.ts';
 import { FilterIndex } from '../../../src/server/subscriptions/filter-index.ts';
 import type { FetchedPartition } from '../../../src/storage/replication/partition-follower-core.ts';

@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { errorDefinition } from '../../../src/protocol/errors.ts';
+import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import {
   FROM,
   GrantCredit,
@@ -13,8 +13,8 @@ import {
   Subscribe,
   type SubscribeRequest,
 } from '../../../src/protocol/messages/subscribe.ts';
-import { splitBatches, verifyBatch } from '../../../src/protocol/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { splitBatches, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 import { RpcClient, type RpcClientOptions } from '../../../src/transport/rpc/rpc-client.ts';
 

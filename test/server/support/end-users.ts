@@ -4,8 +4,12 @@ import { SignJWT } from 'jose';
 import { onTestFinished } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
 import type { Api } from '../../../src/protocol/api.ts';
-import { decodeResponseBody, decodeResponseHeader, encodeRequest } from '../../../src/protocol/codec.ts';
-import { errorFor } from '../../../src/protocol/errors.ts';
+import {
+  decodeResponseBody,
+  decodeResponseHeader,
+  encodeRequest,
+} from '../../../src/protocol/encoding/codec.ts';
+import { errorFor } from '../../../src/protocol/errors/errors.ts';
 import { SaslAuthenticate } from '../../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../../src/protocol/messages/sasl-handshake.ts';
 import { bearerMessage } from '../../../src/security/token-client.ts';

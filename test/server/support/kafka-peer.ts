@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import type { Api } from '../../../src/protocol/api.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/protocol/encoding/kafka-codec.ts';
 import { FrameReader } from '../../../src/transport/kafka/kafka-frames.ts';
 
 /** A minimal Kafka client that sends arbitrary frames and returns the responses in order. */

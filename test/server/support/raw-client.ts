@@ -2,8 +2,12 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { AnyApi, Api } from '../../../src/protocol/api.ts';
-import { decodeResponseBody, decodeResponseHeader, encodeRequest } from '../../../src/protocol/codec.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
+import {
+  decodeResponseBody,
+  decodeResponseHeader,
+  encodeRequest,
+} from '../../../src/protocol/encoding/codec.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/protocol/encoding/kafka-codec.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { SaslAuthenticate } from '../../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../../src/protocol/messages/sasl-handshake.ts';

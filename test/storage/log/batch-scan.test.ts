@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { stampBatch } from '../../../src/protocol/record-batch.ts';
+import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import {
   type Corruption,
   classifyCorruption,

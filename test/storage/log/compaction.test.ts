@@ -2,10 +2,10 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AbortedBatches } from '../../../src/protocol/aborted-batches.ts';
-import { ATTRIBUTE, verifyBatch } from '../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { AbortedBatches } from '../../../src/protocol/reading/aborted-batches.ts';
+import { ATTRIBUTE, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';

@@ -1,7 +1,7 @@
 /** Logs of state with default segments: how large they get, and how much compaction rewrites for that. */
 
 import { expect, test, vi } from 'vitest';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import type { LogConfig } from '../../../src/storage/log/log-config.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { BLOCK_BYTES, pad } from '../../../src/platform/disk/blocks.ts';
-import { stampBatch } from '../../../src/protocol/record-batch.ts';
+import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { runs } from '../../runs.ts';
 import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';

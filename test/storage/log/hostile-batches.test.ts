@@ -4,10 +4,10 @@
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { writeInt64 } from '../../../src/protocol/bytes.ts';
+import { writeInt64 } from '../../../src/protocol/bytes/bytes.ts';
+import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/protocol/compression.ts';
-import { FIELD, stampBatch } from '../../../src/protocol/record-batch.ts';
+import { FIELD, stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import {
   rawBatch,
   rawRecord,

@@ -1,4 +1,4 @@
-import { lastOffsetOf, readBatchHeader } from '../../../src/protocol/record-batch.ts';
+import { lastOffsetOf, readBatchHeader } from '../../../src/protocol/records/record-batch.ts';
 import type { FetchedRecords } from '../../../src/storage/log/log-state.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import type { RemoteTier } from '../../../src/storage/log/remote-tier.ts';

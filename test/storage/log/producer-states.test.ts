@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { readBatchHeader, stampBatch } from '../../../src/protocol/record-batch.ts';
+import { readBatchHeader, stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import { decodeProducers, encodeProducers } from '../../../src/storage/log/checkpoint-format.ts';
 import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';

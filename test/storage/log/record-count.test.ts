@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ATTRIBUTE, FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/record-batch.ts';
+import { ATTRIBUTE, FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
 import { type CountedLog, countRecords } from '../../../src/storage/log/record-count.ts';
 import type { AbortedTransaction } from '../../../src/storage/log/transactions.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type Disk, DiskError } from '../../../src/platform/ports.ts';
-import { splitBatches } from '../../../src/protocol/record-batch.ts';
+import { splitBatches } from '../../../src/protocol/records/record-batch.ts';
 import { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';

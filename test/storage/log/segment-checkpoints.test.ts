@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc32c } from '../../../src/protocol/crc32c.ts';
+import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
 import type { LogConfig, LogLimits } from '../../../src/storage/log/log-config.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { decodeSegmentCheckpoint } from '../../../src/storage/log/segment-checkpoint.ts';

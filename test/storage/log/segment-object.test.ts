@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc32c } from '../../../src/protocol/crc32c.ts';
-import { stampBatch, stampMaxTimestamp } from '../../../src/protocol/record-batch.ts';
+import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
+import { stampBatch, stampMaxTimestamp } from '../../../src/protocol/records/record-batch.ts';
 import {
   readFooter,
   readSegmentObject,

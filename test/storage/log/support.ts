@@ -2,9 +2,9 @@
 
 import type { SimNode } from '../../../chaos/sim/node.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { COMPRESSION, type CompressionId } from '../../../src/protocol/compression.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { COMPRESSION, type CompressionId } from '../../../src/protocol/codecs/compression.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
 import { DEFAULT_LOG_CONFIG, type LogConfig, type LogLimits } from '../../../src/storage/log/log-config.ts';
 import { LogDirectory, type LogPolicy } from '../../../src/storage/log/log-directory.ts';
 import type { FetchedRecords } from '../../../src/storage/log/log-state.ts';

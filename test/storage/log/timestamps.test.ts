@@ -1,16 +1,16 @@
 /** Retention and timestamp lookups must work even if producers send wrong timestamps. */
 
 import { beforeAll, describe, expect, test } from 'vitest';
-import { writeInt64 } from '../../../src/protocol/bytes.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { writeInt64 } from '../../../src/protocol/bytes/bytes.ts';
 import {
   COMPRESSION,
   type CompressionId,
   loadCodec,
   setCodecLoader,
-} from '../../../src/protocol/compression.ts';
-import { FIELD, stampProducer } from '../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+} from '../../../src/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { FIELD, stampProducer } from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import type { LogConfig } from '../../../src/storage/log/log-config.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { SegmentIndex } from '../../../src/storage/log/segment-index.ts';

@@ -1,4 +1,4 @@
-import { stampBatch } from '../../../src/protocol/record-batch.ts';
+import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import type { SegmentState } from '../../../src/storage/log/segment-object/footer.ts';
 import { type WrittenSegment, writeSegmentObject } from '../../../src/storage/log/segment-object/writer.ts';
 import type { ObjectStore } from '../../../src/storage/object-store/object-store.ts';

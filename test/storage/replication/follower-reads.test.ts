@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { errorDefinition } from '../../../src/protocol/errors.ts';
+import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import type { FetchRequest } from '../../../src/protocol/messages/fetch.ts';
 import { SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { PartitionLeaderCore } from '../../../src/storage/replication/partition-leader-core.ts';
 import { ModelLog } from './support/model-log.ts';
 import { LIMITS } from './support/replication-sim.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { KafkaError } from '../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type { FetchRequest } from '../../../src/protocol/messages/fetch.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { MemoryTier, TIERING } from '../log/memory-tier.ts';

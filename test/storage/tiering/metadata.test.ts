@@ -10,7 +10,7 @@ import {
 } from '../../../src/cluster/controller/remote-logs.ts';
 import { configRecord } from '../../../src/cluster/controller/topic-configs.ts';
 import { MetadataImage, type TopicImage } from '../../../src/cluster/metadata/image.ts';
-import { errorDefinition } from '../../../src/protocol/errors.ts';
+import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import type { AlterRemoteLogRequest } from '../../../src/protocol/messages/alter-remote-log.ts';
 import { limits } from '../../../src/server/limits-config.ts';
 import { TieringContext, type TieringHost } from '../../../src/storage/tiering/context.ts';

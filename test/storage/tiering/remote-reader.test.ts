@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { stampBatch } from '../../../src/protocol/record-batch.ts';
+import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import { ObjectStoreError } from '../../../src/storage/object-store/object-store.ts';
 import { ReadCache } from '../../../src/storage/tiering/read/read-cache.ts';
 import { RemoteReader } from '../../../src/storage/tiering/read/remote-reader.ts';

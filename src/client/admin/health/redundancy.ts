@@ -1,9 +1,9 @@
 /** Reads the state from which `failure-impact.ts` derives what the failure of one node would affect. */
 
-import { ERROR_CODE } from '../../../protocol/errors.ts';
-import { type FailureImpact, failureImpacts } from '../../../protocol/failure-impact.ts';
-import { INTERNAL_SUFFIX } from '../../../protocol/internal-topics.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
+import { type FailureImpact, failureImpacts } from '../../../protocol/recovery/failure-impact.ts';
+import { INTERNAL_SUFFIX } from '../../../protocol/topics/internal-topics.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { partitionName } from '../../topic-partition.ts';
 import type { Admin } from '../admin.ts';

@@ -1,7 +1,7 @@
 /** With `allJobs`, extends the lists and the dead letters of `Admin` to the jobs that only the status topic has. */
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { statusTopicOf } from '../../../protocol/job-tracking.ts';
+import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
 import { check } from '../../option-rules.ts';
 import { lastStackOf } from '../../queue/job-details.ts';
 import { isClaimable, type StoredStatus } from '../../queue/status-topic.ts';

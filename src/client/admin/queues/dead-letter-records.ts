@@ -5,15 +5,15 @@ import {
   DEAD_LETTER_HEADER,
   DEAD_LETTER_HEADER_PREFIX,
   splitStack,
-} from '../../../protocol/dead-letter-headers.ts';
-import { deadLetterId, deadLetterIdHash, headerInteger } from '../../../protocol/dead-letter-id.ts';
+} from '../../../protocol/queues/dead-letter-headers.ts';
+import { deadLetterId, deadLetterIdHash, headerInteger } from '../../../protocol/queues/dead-letter-id.ts';
 import {
   ATTEMPTS_HEADER,
   JOB_DUE_HEADER,
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
-} from '../../../protocol/delay-headers.ts';
-import type { RecordData } from '../../../protocol/record-decoder.ts';
+} from '../../../protocol/queues/delay-headers.ts';
+import type { RecordData } from '../../../protocol/records/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { shown } from '../../option-rules.ts';
 import type { ProducerRecord } from '../../producer/record.ts';

@@ -1,14 +1,14 @@
 /** Lists, counts, redrives and purges the dead letters of a queue. */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { trackingOf } from '../../../protocol/job-tracking.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import {
   DEAD_LETTER_IDS_PER_REQUEST_MAX,
   FindDeadLetters,
 } from '../../../protocol/messages/find-dead-letters.ts';
-import type { RecordData } from '../../../protocol/record-decoder.ts';
+import { trackingOf } from '../../../protocol/queues/job-tracking.ts';
+import type { RecordData } from '../../../protocol/records/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { shown } from '../../option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';

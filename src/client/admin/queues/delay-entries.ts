@@ -1,14 +1,14 @@
 /** Reads the entries of a queue's delay topic, page by page. */
 
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { DELAY_HEADER, isLongBackoff, JOB_ID_HEADER } from '../../../protocol/delay-headers.ts';
-import { textBytes, trackingOf } from '../../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
 import {
   DELAYED_IDS_PER_REQUEST_MAX,
   DELAYED_PAGE_ENTRIES_MAX,
   ListDelayedRecords,
 } from '../../../protocol/messages/list-delayed-records.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
+import { DELAY_HEADER, isLongBackoff, JOB_ID_HEADER } from '../../../protocol/queues/delay-headers.ts';
+import { textBytes, trackingOf } from '../../../protocol/queues/job-tracking.ts';
 import { queueTopicNames } from '../../queue/names.ts';
 import { checkOwner } from '../../queue/ownership.ts';
 import type { AdminCalls } from '../calls.ts';

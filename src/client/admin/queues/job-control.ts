@@ -1,19 +1,19 @@
 /** Finds and cancels single jobs wherever they are, and pauses and drains whole queues. */
 
 import { jsonSafe } from '../../../platform/text/json-safe.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
 import {
   DELAY_HEADER_PREFIX,
   JOB_ID_HEADER,
   REPLY_ERROR_HEADER,
   REPLY_ID_HEADER,
-} from '../../../protocol/delay-headers.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { type JobContent, trackingOf, trackingText } from '../../../protocol/job-tracking.ts';
-import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
-import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
-import { uuidFrom } from '../../../protocol/uuid.ts';
+} from '../../../protocol/queues/delay-headers.ts';
+import { type JobContent, trackingOf, trackingText } from '../../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { check, object, ofType } from '../../option-rules.ts';
 import { Producer } from '../../producer/producer.ts';
 import { lookupId, withoutTracking } from '../../queue/job-options.ts';

@@ -1,6 +1,6 @@
 /** The option and result types of `listJobs`. */
 
-import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
 import type { CallOptions } from '../../waiting.ts';
 

@@ -1,8 +1,7 @@
 /** Lists and discards the jobs that have entered a queue. Their states come from the partition leaders. */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
-import { ATTEMPTS_HEADER, JOB_ID_HEADER, positionalJobId } from '../../../protocol/delay-headers.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DiscardShareRecords,
   type ListedShareRange,
@@ -10,7 +9,8 @@ import {
   SHARE_RANGES_PER_REQUEST_MAX,
   SHARE_RECORD_STATES,
 } from '../../../protocol/messages/share-records.ts';
-import type { RecordData } from '../../../protocol/record-decoder.ts';
+import { ATTEMPTS_HEADER, JOB_ID_HEADER, positionalJobId } from '../../../protocol/queues/delay-headers.ts';
+import type { RecordData } from '../../../protocol/records/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { check, checkedLater, integer, object, oneOf, shown } from '../../option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';

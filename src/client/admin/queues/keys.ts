@@ -1,6 +1,6 @@
 /** Merges the largest keys of a fair queue's partitions. `Admin` loads this module on demand. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   backlogOf,

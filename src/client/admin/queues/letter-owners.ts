@@ -1,9 +1,14 @@
 /** Tells the owners of tracked jobs that their dead letters were redriven or purged. */
 
 import { asError } from '../../../platform/as-error.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { commandRecord, type Tracking, trackingOf, trackingText } from '../../../protocol/job-tracking.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
+import {
+  commandRecord,
+  type Tracking,
+  trackingOf,
+  trackingText,
+} from '../../../protocol/queues/job-tracking.ts';
 import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';
 import { withoutTracking } from '../../queue/job-options.ts';
 import { hasStatusTopic, StatusTopic } from '../../queue/status-topic.ts';

@@ -1,7 +1,7 @@
 /** Combines the requests that count the parts of queues into one `DescribeQueueParts` request per leader. */
 
 import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { errorFor, KafkaError } from '../../../protocol/errors.ts';
+import { errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DescribeQueueParts,
   QUEUE_PART_APIS,

@@ -3,20 +3,20 @@
  * wasteful for one page of dead letters.
  */
 
-import { AbortedBatches } from '../../../protocol/aborted-batches.ts';
-import { loadCodec } from '../../../protocol/compression.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { loadCodec } from '../../../protocol/codecs/compression.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { Fetch } from '../../../protocol/messages/fetch.ts';
-import { fetchRequest } from '../../../protocol/read-requests.ts';
+import { AbortedBatches } from '../../../protocol/reading/aborted-batches.ts';
+import { fetchRequest } from '../../../protocol/reading/read-requests.ts';
+import { verifyFetched } from '../../../protocol/reading/verify-fetched.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   lastOffsetOf,
   readBatchHeader,
   splitBatches,
-} from '../../../protocol/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../../protocol/record-decoder.ts';
-import { verifyFetched } from '../../../protocol/verify-fetched.ts';
+} from '../../../protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../../protocol/records/record-decoder.ts';
 import { continues } from '../../cluster/lineage.ts';
 import type { PartitionMetadata } from '../../cluster/metadata-cache.ts';
 import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../consumer/offset-resolver.ts';

@@ -3,11 +3,11 @@
  * its partitions, delay topic and dead-letter topic with the tickets of tracked jobs.
  */
 
-import { ATTEMPTS_HEADER, DELAY_HEADER_PREFIX } from '../../../protocol/delay-headers.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { type JobContent, trackingOf } from '../../../protocol/job-tracking.ts';
 import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
+import { ATTEMPTS_HEADER, DELAY_HEADER_PREFIX } from '../../../protocol/queues/delay-headers.ts';
+import { type JobContent, trackingOf } from '../../../protocol/queues/job-tracking.ts';
 import type { JobStateCounts } from '../../queue/job-record-types.ts';
 import type { JobState, JobStatus } from '../../queue/job-status.ts';
 import { PRIORITIES, type QueueTopicNames, queueTopicNames } from '../../queue/names.ts';

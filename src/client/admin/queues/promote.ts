@@ -1,6 +1,6 @@
 /** Ends the delay or the long backoff of an untracked job. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { PromoteDelayedRecords } from '../../../protocol/messages/promote-delayed-records.ts';
 import { lookupId } from '../../queue/job-options.ts';

@@ -1,7 +1,7 @@
 /** Lists, describes and deletes queues. `Admin` loads this module on demand. */
 
 import { asError } from '../../../platform/as-error.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
 import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
 import {

@@ -6,10 +6,10 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import { backoffMs, retry } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { continuedEnd } from '../../../protocol/lineage.ts';
-import type { RecordData } from '../../../protocol/record-decoder.ts';
-import { parseRemovals, RemovedOffsets } from '../../../protocol/removed-offsets.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { parseRemovals, RemovedOffsets } from '../../../protocol/queues/removed-offsets.ts';
+import type { RecordData } from '../../../protocol/records/record-decoder.ts';
+import { continuedEnd } from '../../../protocol/recovery/lineage.ts';
 import { lineageOf } from '../../cluster/lineage.ts';
 import { ClientError } from '../../errors.ts';
 import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';

@@ -3,13 +3,13 @@
  * topic, and can move from the first to the second at any time. No search reads waiting jobs or other delayed ones.
  */
 
-import { retryKeyOf } from '../../../protocol/delay-headers.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { trackingOf } from '../../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { Metadata } from '../../../protocol/messages/metadata.ts';
 import { type ListedShareRange, SHARE_RECORD_STATES } from '../../../protocol/messages/share-records.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { retryKeyOf } from '../../../protocol/queues/delay-headers.ts';
+import { trackingOf } from '../../../protocol/queues/job-tracking.ts';
 import { PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { isForeign } from '../../queue/ownership.ts';
 import type { AdminCalls } from '../calls.ts';

@@ -1,7 +1,7 @@
 /** Reads the jobs of a status topic with their contents, by how they are delivered. */
 
-import type { JobContent } from '../../../protocol/job-tracking.ts';
 import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
+import type { JobContent } from '../../../protocol/queues/job-tracking.ts';
 import type { JobState } from '../../queue/job-status.ts';
 import {
   hasStatusTopic,

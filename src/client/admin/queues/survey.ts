@@ -1,7 +1,7 @@
 /** Looks up what the descriptions of a set of queues need, with requests that all of them share. */
 
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
 import type { QUEUE_PART_APIS, QueuePartKind } from '../../../protocol/messages/describe-queue-parts.ts';
 import type { MetadataResponse } from '../../../protocol/messages/metadata.ts';

@@ -1,8 +1,8 @@
 /** Removes tracked jobs with their dead letters. A job stays whole if it was retried meanwhile, or if its parent needs it. */
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { trackingOf } from '../../../protocol/job-tracking.ts';
 import { FLOW_LIMITS } from '../../../protocol/messages/update-jobs.ts';
+import { trackingOf } from '../../../protocol/queues/job-tracking.ts';
 import type { JobState } from '../../queue/job-status.ts';
 import { isFinal, type StoredStatus } from '../../queue/status-topic.ts';
 import { unsupported } from '../../queue/unsupported.ts';

@@ -3,7 +3,7 @@
  * changed, spread replicas over racks and machines, and copy as little data as possible.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { balance, evenLeaders } from './balance.ts';
 import { compare, type Host, Layout, type PlacedPartition, type Planned } from './layout.ts';
 

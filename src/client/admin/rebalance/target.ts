@@ -3,7 +3,7 @@
  * state, so a command that was interrupted resumes by planning again.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type Host, machineCount, type PlacedPartition } from './layout.ts';
 import { afterMoves, changeFactor, drain, type Move, movesBetween, rebalance } from './plan.ts';
 import { resizeVoters, targetVoters } from './voters.ts';

@@ -1,14 +1,14 @@
 /** The ordered calls of one session. It has one batch in flight, and repeats that under the same number. */
 
 import { asError } from '../../../platform/as-error.ts';
-import { errorFor } from '../../../protocol/errors.ts';
-import type { CallFailure, Conflict } from '../../../protocol/job-calls.ts';
+import { errorFor } from '../../../protocol/errors/errors.ts';
 import {
   type CallBatch,
   type EncodedCall,
   FAILURE_MARK,
   JOB_CALL_LIMITS,
 } from '../../../protocol/messages/job-calls.ts';
+import type { CallFailure, Conflict } from '../../../protocol/queues/job-calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import { ClientError } from '../../errors.ts';
 import type { JobOwner, Outcome } from './job-owner.ts';

@@ -5,6 +5,7 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import { atMost } from '../../../platform/time/retry.ts';
+import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
 import type {
   AddResult,
   ChangeArgs,
@@ -15,9 +16,8 @@ import type {
   NewJob,
   Page,
   QueryArgs,
-} from '../../../protocol/job-calls.ts';
-import { jobKeyOf } from '../../../protocol/job-tracking.ts';
-import { uuidFrom } from '../../../protocol/uuid.ts';
+} from '../../../protocol/queues/job-calls.ts';
+import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import type { QueueOptions } from '../types.ts';

@@ -1,8 +1,8 @@
 /** Reports an attempt at a claimable job to the job's owner. */
 
 import { backoffMs } from '../../../platform/time/retry.ts';
-import type { ChangeArgs, ClaimableJobView } from '../../../protocol/job-calls.ts';
-import { STACKS_HEADER, textBytes } from '../../../protocol/job-tracking.ts';
+import type { ChangeArgs, ClaimableJobView } from '../../../protocol/queues/job-calls.ts';
+import { STACKS_HEADER, textBytes } from '../../../protocol/queues/job-tracking.ts';
 import { ClientError, isRetriable, UnrecoverableError } from '../../errors.ts';
 import { errorText } from '../../share/delivery.ts';
 import {

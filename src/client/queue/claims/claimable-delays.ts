@@ -1,7 +1,7 @@
 /** Shows the delayed jobs and the job schedulers of BullMQ like those of the delay topic. Without `allJobs`, there are none. */
 
-import type { Schedule } from '../../../protocol/job-calls.ts';
-import { type JobContent, textBytes } from '../../../protocol/job-tracking.ts';
+import type { Schedule } from '../../../protocol/queues/job-calls.ts';
+import { type JobContent, textBytes } from '../../../protocol/queues/job-tracking.ts';
 import { AdminCalls } from '../../admin/calls.ts';
 import { mapped, NO_JOBS, type Pages } from '../../admin/queues/pages.ts';
 import { StoredJobs } from '../../admin/queues/stored-jobs.ts';

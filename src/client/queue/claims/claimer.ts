@@ -2,9 +2,9 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import { atMost } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import type { ClaimableJobView } from '../../../protocol/job-calls.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { IDLE_WAIT_MS_MAX, JOB_CALL_LIMITS } from '../../../protocol/messages/job-calls.ts';
+import type { ClaimableJobView } from '../../../protocol/queues/job-calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import { closedError, isRetriable } from '../../errors.ts';
 import { idleBackoffFactor } from '../../share/crowd.ts';

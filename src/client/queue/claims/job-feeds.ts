@@ -1,10 +1,10 @@
 /** Reads what the owner keeps beside the statuses of jobs: their logs, their links to children, and the queue's events. */
 
 import { asError } from '../../../platform/as-error.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import type { ChildState } from '../../../protocol/job-calls.ts';
-import { parseJobKey } from '../../../protocol/job-tracking.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { JOB_CALL_LIMITS } from '../../../protocol/messages/job-calls.ts';
+import type { ChildState } from '../../../protocol/queues/job-calls.ts';
+import { parseJobKey } from '../../../protocol/queues/job-tracking.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import { ClientError, isRetriable } from '../../errors.ts';
 import { check, checkedLater, integer, object, shown } from '../../option-rules.ts';

@@ -1,14 +1,14 @@
 /** The requests to the leader of one status topic, which owns the queue's claimable jobs. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { statusTopicOf } from '../../../protocol/job-tracking.ts';
 import {
   type CallBatch,
   JOB_CALL_LIMITS,
   QueryJobs,
   RunJobCalls,
 } from '../../../protocol/messages/job-calls.ts';
+import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { retryUntil } from '../../cluster/retry.ts';

@@ -3,9 +3,9 @@
  * the super users, and the principals to which the standby's own ACLs give ALTER on the cluster.
  */
 
-import { OPERATION, PERMISSION, RESOURCE } from '../../../protocol/access.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { isEqual } from '../../../protocol/scram.ts';
+import { OPERATION, PERMISSION, RESOURCE } from '../../../protocol/access/access.ts';
+import { isEqual } from '../../../protocol/access/scram.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type AclImage, aclProblem, isWildcard } from '../../metadata/acls.ts';
 import { ACL_PREFIX } from '../../metadata/followed-items.ts';
 import type { MetadataImage } from '../../metadata/image.ts';

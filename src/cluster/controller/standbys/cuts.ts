@@ -1,7 +1,7 @@
 /** Handles the cut that a standby holds: its beginning, each step to a later cut, its promotion and its retirement. */
 
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { isLeased, MIRROR_STATE, type MirrorsDescription } from '../../../protocol/messages/mirror.ts';
 import type {

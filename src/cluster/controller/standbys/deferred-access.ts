@@ -3,8 +3,8 @@
  * its users, ACLs and quotas are stored under keys of their own, and take effect when an administrator seals the standby.
  */
 
-import { PERMISSION } from '../../../protocol/access.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { PERMISSION } from '../../../protocol/access/access.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { ACL_PREFIX, USER_PREFIX } from '../../metadata/followed-items.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import { aclKey } from '../../metadata/sections/acls.ts';

@@ -1,6 +1,6 @@
 /** Makes a standby follow the groups of its source, and their progress in the copied topics. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { hasValidBits } from '../../metadata/packed-ranges.ts';

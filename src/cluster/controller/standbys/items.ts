@@ -1,9 +1,9 @@
 /** Applies the items of a source's metadata (`followed-items.ts`) to a standby. No record is written unchecked. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { isEqual } from '../../../protocol/access/scram.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import type { CutItem } from '../../../protocol/messages/standby.ts';
-import { isEqual } from '../../../protocol/scram.ts';
 import { progressPrefix } from '../../metadata/followed-items.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';

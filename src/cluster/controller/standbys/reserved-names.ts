@@ -1,8 +1,8 @@
 /** Keeps the clients of a standby from creating a topic that would block a copy. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
-import { SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
+import { SCHEMAS_TOPIC } from '../../../protocol/topics/internal-topics.ts';
 import { groupKey } from '../../metadata/followed-items.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { isQueue } from '../../metadata/queue-topics.ts';

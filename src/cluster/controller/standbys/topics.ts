@@ -4,10 +4,10 @@
  */
 
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import { type RecoverTopic, recoveryMirrorOf } from '../../../protocol/messages/standby.ts';
-import { topicNameProblem } from '../../../protocol/topic-name.ts';
+import { topicNameProblem } from '../../../protocol/topics/topic-name.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { formerNameOf } from '../../metadata/sections/topics.ts';

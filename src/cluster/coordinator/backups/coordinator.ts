@@ -5,7 +5,7 @@
 
 import type { Logger, Meter, Metric, Timers } from '../../../platform/ports.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
   BeginBackup,

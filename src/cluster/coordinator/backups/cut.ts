@@ -9,9 +9,9 @@
 import { asError } from '../../../platform/as-error.ts';
 import type { Clock } from '../../../platform/ports.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type Cut, isExcluded, type ListBackupOffsets } from '../../../protocol/messages/backups.ts';
+import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../../protocol/topics/internal-topics.ts';
 import { type MetadataImage, NO_LEADER, type TopicImage } from '../../metadata/image.ts';
 import type { MetadataLog } from '../group-log.ts';
 import { type PartitionKey, partitionKey, toKeys } from '../partitions.ts';

@@ -10,7 +10,7 @@
  */
 
 import { assert } from '../../../platform/assert.ts';
-import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import type { JoinGroupRequest } from '../../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest } from '../../../protocol/messages/sync-group.ts';
 import { checkProtocols, type JoinContext, JoinRejection, joined } from './joining.ts';

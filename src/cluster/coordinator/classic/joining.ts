@@ -1,6 +1,6 @@
 /** Validates JoinGroup requests and builds classic members from them. */
 
-import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import type { JoinGroupRequest } from '../../../protocol/messages/join-group.ts';
 import type { ClientInfo } from '../decision.ts';
 import { type ClassicMember, type MemberProtocol, supportsProtocol } from './member.ts';

@@ -1,4 +1,4 @@
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { ClassicMember } from './member.ts';
 
 /** The fields that identify a member in a request. */

@@ -1,6 +1,6 @@
-import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../../protocol/consumer-protocol.ts';
 import type { JoinGroupRequest } from '../../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest } from '../../../protocol/messages/sync-group.ts';
+import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../../protocol/reading/consumer-protocol.ts';
 
 /** A protocol that a member supports, such as an assignor, with the member's metadata for it. */
 export interface MemberProtocol {

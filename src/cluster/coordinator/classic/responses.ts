@@ -1,4 +1,5 @@
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
+import { rejectionFor } from '../../../protocol/errors/rejection.ts';
 import {
   JoinGroup,
   type JoinGroupRequest,
@@ -9,7 +10,6 @@ import {
   type SyncGroupRequest,
   type SyncGroupResponse,
 } from '../../../protocol/messages/sync-group.ts';
-import { rejectionFor } from '../../../protocol/rejection.ts';
 import { JoinRejection } from './joining.ts';
 import { type ClassicMember, type ClassicState, metadataOf } from './member.ts';
 

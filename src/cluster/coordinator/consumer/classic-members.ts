@@ -4,18 +4,18 @@
  * JoinGroup and SyncGroup as usual, and a heartbeat error makes them rejoin when their assignment changes.
  */
 
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
+import { ProtocolError } from '../../../protocol/errors/protocol-error.ts';
+import type { HeartbeatRequest, HeartbeatResponse } from '../../../protocol/messages/heartbeat.ts';
+import type { JoinGroupRequest, JoinGroupResponse } from '../../../protocol/messages/join-group.ts';
+import type { SyncGroupRequest, SyncGroupResponse } from '../../../protocol/messages/sync-group.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   type ConsumerSubscription,
   readSubscription,
   writeAssignment,
-} from '../../../protocol/consumer-protocol.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
-import type { HeartbeatRequest, HeartbeatResponse } from '../../../protocol/messages/heartbeat.ts';
-import type { JoinGroupRequest, JoinGroupResponse } from '../../../protocol/messages/join-group.ts';
-import type { SyncGroupRequest, SyncGroupResponse } from '../../../protocol/messages/sync-group.ts';
-import { ProtocolError } from '../../../protocol/protocol-error.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+} from '../../../protocol/reading/consumer-protocol.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { checkProtocols, type JoinContext, JoinRejection } from '../classic/joining.ts';

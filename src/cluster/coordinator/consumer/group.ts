@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../../platform/assert.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
 import type { GroupImage, GroupMemberImage, MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';

@@ -3,7 +3,7 @@
  * restarts them.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { Connection } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, type PartitionKey } from '../partitions.ts';

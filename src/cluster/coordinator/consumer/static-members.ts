@@ -3,7 +3,7 @@
  * restarts. Only one process at a time can use an instance id.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../protocol/messages/consumer-group-heartbeat.ts';
 import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../validate.ts';
 import type { Group } from './group.ts';

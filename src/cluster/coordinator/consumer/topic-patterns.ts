@@ -4,7 +4,7 @@
  */
 
 import { compilePattern, PatternError, REGEX_SIZE_MAX } from '../../../platform/text/patterns.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
 
 /** An immutable set of all topic names. Creating or deleting a topic produces a new object. */

@@ -6,7 +6,7 @@
 import type { Clock, Logger } from '../../../platform/ports.ts';
 import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share-group-offsets.ts';

@@ -1,12 +1,12 @@
 /** Describes share groups and their offsets for admin clients, as pure functions of the image. */
 
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
 } from '../../../protocol/messages/describe-share-group-offsets.ts';
 import type { ShareGroupDescribeResponse } from '../../../protocol/messages/share-group-describe.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
 import { sharePartitionOf } from '../../metadata/sections/share-state.ts';

@@ -3,7 +3,7 @@
  * claimable jobs. Grants are stored, so that a new coordinator does not repeat them.
  */
 
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type { OwnerResult, OwnerWrite, PermitGrant } from '../../../protocol/messages/write-share-state.ts';
 import { configuredShareOf, withOwnerLimits } from '../../metadata/group-settings.ts';

@@ -3,7 +3,8 @@
  * state for a prefix of a topic's partitions, so the partitions beyond it are known to have been added later.
  */
 
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import type {
   AlterShareGroupOffsetsRequest,
   AlterShareGroupOffsetsResponse,
@@ -12,7 +13,6 @@ import type {
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse,
 } from '../../../protocol/messages/delete-share-group-offsets.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { GroupImage, MetadataImage, TopicImage } from '../../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import type { Decision } from '../decision.ts';

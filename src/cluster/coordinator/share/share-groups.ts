@@ -4,7 +4,7 @@
  * response, and a dead or stuck member never leaves a partition without consumers.
  */
 
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { LEASE_GRACE_MS } from '../../../protocol/messages/share-acknowledge.ts';
 import type {

@@ -1,6 +1,6 @@
 /** Validates WriteShareState and turns it into metadata records, as pure functions of the image. */
 
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import type {
   WriteShareStateRequest,
   WriteShareStateResponse,

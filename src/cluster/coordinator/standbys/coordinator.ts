@@ -5,7 +5,7 @@
 
 import type { Logger, Meter, Metric, Timers } from '../../../platform/ports.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { lagSecondsOf } from '../../../protocol/messages/mirror.ts';
 import {
@@ -16,7 +16,7 @@ import {
   ReportStandbyCut,
   TakeStandbyCut,
 } from '../../../protocol/messages/standby.ts';
-import { HOLD_SECONDS } from '../../../protocol/standby-limits.ts';
+import { HOLD_SECONDS } from '../../../protocol/recovery/standby-limits.ts';
 import { changedItems } from '../../metadata/followed-items.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';

@@ -1,6 +1,6 @@
 /** What a source last told a standby, and how a later state differs from it. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { TakenCut } from '../../../protocol/messages/standby.ts';
 import { withoutIgnoredCompression } from '../../metadata/ignored-compression.ts';
 import { MetadataImage, type TopicImage } from '../../metadata/image.ts';

@@ -1,6 +1,6 @@
 /** Describes a streams group for admin clients. */
 
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import {
   type DescribedStreamsGroup,
   failedStreamsGroup,

@@ -1,6 +1,6 @@
 /** The stored state of a streams group's members, and the rules for joining with a topology (KIP-1071). */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   ADDED_PARTITIONS_TAG,

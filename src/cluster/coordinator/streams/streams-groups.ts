@@ -4,7 +4,7 @@
  * tasks, together called copies, write nothing and need no fencing.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../protocol/messages/consumer-group-heartbeat.ts';
 import {
   STREAMS_STATUS,

@@ -4,7 +4,7 @@
  */
 
 import { STREAMS_STATUS } from '../../../protocol/messages/streams-group-heartbeat.ts';
-import { topicNameProblem } from '../../../protocol/topic-name.ts';
+import { topicNameProblem } from '../../../protocol/topics/topic-name.ts';
 import type { StreamsTopology } from '../../metadata/sections/groups.ts';
 import type { PartitionCounts } from '../consumer/assignors.ts';
 

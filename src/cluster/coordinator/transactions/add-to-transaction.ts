@@ -1,6 +1,6 @@
 /** Adds partitions, groups and their offsets to transactions. */
 
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import type {
   AddPartitionsToTxnRequest,
   AddPartitionsToTxnResponse,

@@ -9,7 +9,7 @@ import type { Isolation } from '../../../platform/isolation.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { codeOf, ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { AddOffsetsToTxn } from '../../../protocol/messages/add-offsets-to-txn.ts';
 import { AddPartitionsToTxn } from '../../../protocol/messages/add-partitions-to-txn.ts';

@@ -1,7 +1,7 @@
 /** Handles ListTransactions and DescribeTransactions (KIP-664) as pure functions of the image. */
 
 import { compilePattern, PatternError } from '../../../platform/text/patterns.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import type { DescribeTransactionsResponse } from '../../../protocol/messages/describe-transactions.ts';
 import type {
   ListTransactionsRequest,

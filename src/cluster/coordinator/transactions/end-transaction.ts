@@ -1,7 +1,7 @@
 /** Commits and aborts transactions, and completes them once their markers are written. */
 
 import { assert } from '../../../platform/assert.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { EndTxnRequest } from '../../../protocol/messages/end-txn.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';

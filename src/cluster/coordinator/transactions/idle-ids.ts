@@ -7,7 +7,7 @@
  * that it found are still the least recently used.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import { isOpen, type TransactionImage, weightOf } from '../../metadata/sections/transactions.ts';

@@ -6,7 +6,7 @@
 
 import { assert } from '../../../platform/assert.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import type { WriteTxnMarkers } from '../../../protocol/messages/write-txn-markers.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';

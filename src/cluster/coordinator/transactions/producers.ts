@@ -4,7 +4,7 @@
  */
 
 import type { RequestOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type { InitProducerId } from '../../../protocol/messages/init-producer-id.ts';
 import type { MetadataImage } from '../../metadata/image.ts';

@@ -1,7 +1,7 @@
 /** Types and helpers shared by the transaction handlers. */
 
 import { assert } from '../../../platform/assert.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import { nextProducerIdAt } from '../../metadata/sections/producer-ids.ts';

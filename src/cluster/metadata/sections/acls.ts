@@ -4,7 +4,7 @@ import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';
 
-/** The fields of an ACL, with Kafka's numeric codes (`protocol/access.ts`). Together they form its key. */
+/** The fields of an ACL, with Kafka's numeric codes (`protocol/access/access.ts`). Together they form its key. */
 const fields = struct({
   resourceType: int8(),
   resourceName: string(),

@@ -1,6 +1,6 @@
 /** The topics that a planned switch hands over to a standby, or has handed over. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { FREEZE_STATE, freezeFields } from '../../../protocol/messages/freeze.ts';
 import { int64, struct } from '../../../protocol/schema.ts';

@@ -5,10 +5,10 @@
  * tracks a log end offset for each partition of that topic and assigns every commit a log offset.
  */
 
+import { defaultOf } from '../../../protocol/encoding/schema-value.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { endpoint, tasks, topology } from '../../../protocol/messages/streams-group-heartbeat.ts';
 import { array, bool, bytes, int32, int64, string, struct, uuid } from '../../../protocol/schema.ts';
-import { defaultOf } from '../../../protocol/schema-value.ts';
 import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type Entry, type FieldsOf, section } from '../section.ts';

@@ -1,6 +1,6 @@
-import { OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../../../protocol/access.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../../../protocol/access/access.ts';
+import { markerNameOf } from '../../../protocol/access/roles.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { markerNameOf } from '../../../protocol/roles.ts';
 import { string, struct } from '../../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
@@ -17,7 +17,7 @@ const records = {
 
 export type RoleImage = FieldsOf<typeof records, 'Role'>;
 
-/** Returns the entry that stands for a role where its record is unknown (`protocol/roles.ts`). */
+/** Returns the entry that stands for a role where its record is unknown (`protocol/access/roles.ts`). */
 export const markerOf = (role: RoleImage): AclImage => ({
   resourceType: RESOURCE.transactionalId,
   resourceName: markerNameOf(role),

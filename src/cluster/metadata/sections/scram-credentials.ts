@@ -1,6 +1,6 @@
+import { SCRAM_MECHANISMS } from '../../../protocol/access/scram.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { bytes, int8, int32, int64, string, struct } from '../../../protocol/schema.ts';
-import { SCRAM_MECHANISMS } from '../../../protocol/scram.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';

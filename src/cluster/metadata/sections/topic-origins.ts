@@ -6,7 +6,7 @@
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import { topicOrigins as originList } from '../../../protocol/messages/topic-origins.ts';
-import { gapsOf, type OffsetGap } from '../../../protocol/offset-gaps.ts';
+import { gapsOf, type OffsetGap } from '../../../protocol/recovery/offset-gaps.ts';
 import { int64, struct, uuid } from '../../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { persistentMap } from '../persistent-map.ts';

@@ -9,8 +9,8 @@
 import { addTo } from '../../../client/grouping.ts';
 import { assert } from '../../../platform/assert.ts';
 import { firstIndex } from '../../../platform/binary-search.ts';
-import { writeInt16 } from '../../../protocol/bytes.ts';
-import { fillerMarker, NO_PRODUCER } from '../../../protocol/filler.ts';
+import { writeInt16 } from '../../../protocol/bytes/bytes.ts';
+import { fillerMarker, NO_PRODUCER } from '../../../protocol/records/filler.ts';
 import {
   ATTRIBUTE,
   compressionOf,
@@ -21,8 +21,8 @@ import {
   readBatchHeader,
   splitBatches,
   stampProducer,
-} from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+} from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { BatchPacker, isErased } from '../../../storage/log/compaction/batch-packer.ts';
 import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
 

@@ -6,11 +6,11 @@
 import { addTo } from '../../../client/grouping.ts';
 import { shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import { advance, finishedRange, isFinished, lagOf } from '../../../cluster/metadata/share-ranges.ts';
-import { DEAD_LETTER_HEADER } from '../../../protocol/dead-letter-headers.ts';
-import { ATTEMPTS_HEADER } from '../../../protocol/delay-headers.ts';
-import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../protocol/record-batch.ts';
-import { iterateRecords, type RecordData } from '../../../protocol/record-decoder.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import { DEAD_LETTER_HEADER } from '../../../protocol/queues/dead-letter-headers.ts';
+import { ATTEMPTS_HEADER } from '../../../protocol/queues/delay-headers.ts';
+import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../protocol/records/record-batch.ts';
+import { iterateRecords, type RecordData } from '../../../protocol/records/record-decoder.ts';
 import { TransactionRanges } from './batch-rewriter.ts';
 import type { GroupPlan, Position } from './group-plan.ts';
 import type { History } from './history.ts';

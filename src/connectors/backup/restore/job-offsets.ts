@@ -1,7 +1,7 @@
 /** Plans the offsets that a restore skips, so that no new job of a queue gets the id of a lost one. */
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { resumeOffsetAfter } from '../../../protocol/offset-gaps.ts';
+import { resumeOffsetAfter } from '../../../protocol/recovery/offset-gaps.ts';
 import type { Manifest } from '../manifest.ts';
 import { RestoreError, type Target } from './target.ts';
 import type { TargetFacts } from './target-facts.ts';

@@ -3,7 +3,7 @@
 import { metadataOfMovedOffset } from '../../../client/admin/streams-semantics.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { findApps } from '../../../cluster/metadata/streams-apps.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { DescribeTopicOrigins } from '../../../protocol/messages/topic-origins.ts';
 import type { Contents } from './contents.ts';

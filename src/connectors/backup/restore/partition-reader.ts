@@ -1,7 +1,7 @@
 /** Reads the batches of one partition from one or two backups, and skips corrupt ones if it may. */
 
-import { readInt64 } from '../../../protocol/bytes.ts';
-import { hasCompressor, loadCompressor } from '../../../protocol/compression.ts';
+import { readInt64 } from '../../../protocol/bytes/bytes.ts';
+import { hasCompressor, loadCompressor } from '../../../protocol/codecs/compression.ts';
 import {
   ATTRIBUTE,
   compressionsIn,
@@ -11,8 +11,8 @@ import {
   RECORD_BATCH_MAGIC,
   readBatchHeader,
   splitBatches,
-} from '../../../protocol/record-batch.ts';
-import { readMarker } from '../../../protocol/transaction-marker.ts';
+} from '../../../protocol/records/record-batch.ts';
+import { readMarker } from '../../../protocol/records/transaction-marker.ts';
 import { scanBatches } from '../../../storage/log/batch-scan.ts';
 import { decodeFooter, type SegmentFooter } from '../../../storage/log/segment-object/footer.ts';
 import { readFooter, readSegmentObject } from '../../../storage/log/segment-object/reader.ts';

@@ -3,7 +3,7 @@
  * retry, a leader change and a resumed restore all continue in the same way.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { RESTORE_OFFSETS_MAX, RestoreRecords, type StagedTopic } from '../../../protocol/messages/restore.ts';
 import type { ReadableObjectStore } from '../../../storage/object-store/object-store.ts';
 import { bytesOf, type OffsetRange } from '../manifest.ts';

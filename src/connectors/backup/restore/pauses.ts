@@ -3,7 +3,7 @@
 import { shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { GroupPlan } from './group-plan.ts';
 import type { History } from './history.ts';
 import type { Target } from './target.ts';

@@ -5,7 +5,7 @@ import type { Cluster } from '../../../client/cluster/cluster.ts';
 import { ALL_BROKERS, DEFAULT_FACTOR } from '../../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { BeginRestore, type StagedTopic } from '../../../protocol/messages/restore.ts';
 import { ArchivedObjectError, type ReadableObjectStore } from '../../../storage/object-store/object-store.ts';

@@ -12,8 +12,8 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   splitBatches,
-} from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+} from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { isErased } from '../../../storage/log/compaction/batch-packer.ts';
 import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
 import type { PartitionBackup } from '../manifest.ts';

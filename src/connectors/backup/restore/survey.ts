@@ -1,8 +1,8 @@
 /** Finds out what each partition will contain, before anything is written. */
 
-import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { readFooter } from '../../../storage/log/segment-object/reader.ts';
 import {
   isStoreError,

@@ -2,7 +2,7 @@
 
 import { TOPIC_DEFAULTS } from '../../../cluster/metadata/topic-config.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { Target } from './target.ts';
 
 const GROUPS_AT_ONCE = 16;

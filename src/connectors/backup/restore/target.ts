@@ -7,7 +7,7 @@ import { isRetriable } from '../../../client/errors.ts';
 import { abortedError } from '../../../client/waiting.ts';
 import { asError } from '../../../platform/as-error.ts';
 import type { Api } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../../protocol/feature-levels.ts';
 import { DescribeRestores, type StagedTopic } from '../../../protocol/messages/restore.ts';
 import { isStoreError } from '../../../storage/object-store/object-store.ts';

@@ -1,6 +1,6 @@
 /** Keeps a copy for each selected topic of the source, and decides whether the copies hold a cut. */
 
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import {
   MIRROR_STATE,
   MIRROR_TOPICS_MAX,

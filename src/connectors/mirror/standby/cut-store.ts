@@ -9,7 +9,7 @@ import {
   type StoreCutRequest,
   StoreStandbyCut,
 } from '../../../protocol/messages/standby.ts';
-import { mirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../../protocol/records/producer-id-ranges.ts';
 import { type Link, sendToCopy } from '../partition-copy.ts';
 import { configsOf } from '../topics.ts';
 import type { Pair } from './copies.ts';

@@ -1,6 +1,6 @@
 /** Reads the cut that a standby holds, and prepares its promotion. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   type CutPosition,
   DescribeHeldCut,

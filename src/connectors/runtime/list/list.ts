@@ -8,7 +8,7 @@ import type { Admin, OdradekClient } from '../../../client/index.ts';
 import { string } from '../../../client/serde.ts';
 import { isSinkCommit } from '../../../client/sink-commits.ts';
 import { asError } from '../../../platform/as-error.ts';
-import { countOffsets } from '../../../protocol/offset-gaps.ts';
+import { countOffsets } from '../../../protocol/recovery/offset-gaps.ts';
 import { parseStatus, STATUS_KEY } from '../status.ts';
 import { type Connector, problemOf } from './connector.ts';
 import { mirrorOf, SILENCE_MS_MAX, sinkOf, sourceOf, unknownSource } from './describe.ts';

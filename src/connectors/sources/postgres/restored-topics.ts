@@ -4,7 +4,7 @@
  */
 
 import { lineageOf } from '../../../client/cluster/lineage.ts';
-import { progressTopicOf } from '../../../protocol/progress.ts';
+import { progressTopicOf } from '../../../protocol/reading/progress.ts';
 import { SourceError } from '../errors.ts';
 import type { Retention } from '../state.ts';
 import type { StateStore } from '../state-store.ts';

@@ -6,7 +6,9 @@
 import * as z from 'zod';
 import type { ShareGroupConfig } from '../../../cluster/metadata/group-config.ts';
 import { assert } from '../../../platform/assert.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
 import {
   type ChildState,
   CLAIMABLE_STATES,
@@ -20,11 +22,9 @@ import {
   newJob,
   type Schedule,
   schedule,
-} from '../../../protocol/job-calls.ts';
-import { CONTENT_KEY_PREFIX, jobKeyOf, textBytes } from '../../../protocol/job-tracking.ts';
-import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
-import type { RecordData } from '../../../protocol/record-decoder.ts';
-import { utf8Bytes } from '../../../protocol/utf8.ts';
+} from '../../../protocol/queues/job-calls.ts';
+import { CONTENT_KEY_PREFIX, jobKeyOf, textBytes } from '../../../protocol/queues/job-tracking.ts';
+import type { RecordData } from '../../../protocol/records/record-decoder.ts';
 import { END } from '../../../storage/trees/keys.ts';
 import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
 import { Scan } from '../../../storage/trees/scan.ts';

@@ -4,7 +4,8 @@
  */
 
 import * as z from 'zod';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../../protocol/messages/job-calls.ts';
 import {
   type CallFailure,
   type Claimed,
@@ -13,8 +14,7 @@ import {
   type JobChange,
   type JobQuery,
   type QueryArgs,
-} from '../../../protocol/job-calls.ts';
-import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../../protocol/messages/job-calls.ts';
+} from '../../../protocol/queues/job-calls.ts';
 import { END } from '../../../storage/trees/keys.ts';
 import { StoreClosedError } from '../../../storage/trees/page-file.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';

@@ -4,7 +4,7 @@
  */
 
 import * as z from 'zod';
-import type { QueueEvent } from '../../../protocol/job-calls.ts';
+import type { QueueEvent } from '../../../protocol/queues/job-calls.ts';
 import { END } from '../../../storage/trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 

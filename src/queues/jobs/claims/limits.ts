@@ -4,7 +4,7 @@
  */
 
 import { NO_LIMITS, type OwnerLimits } from '../../../cluster/metadata/sections/queue-limiters.ts';
-import type { JobRateLimit } from '../../../protocol/job-calls.ts';
+import type { JobRateLimit } from '../../../protocol/queues/job-calls.ts';
 import type { ClaimStore } from './claim-store.ts';
 
 /** The `starts` of an interval in which no job may start. */

@@ -4,7 +4,7 @@
  */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
-import { type FlowMessage, flowMessage, type JobChangeResults } from '../../../protocol/job-calls.ts';
+import { type FlowMessage, flowMessage, type JobChangeResults } from '../../../protocol/queues/job-calls.ts';
 import { END } from '../../../storage/trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 

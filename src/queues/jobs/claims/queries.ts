@@ -9,7 +9,7 @@ import {
   type JobQueryResults,
   type Page,
   type QueryArgs,
-} from '../../../protocol/job-calls.ts';
+} from '../../../protocol/queues/job-calls.ts';
 import type { Key } from '../../../storage/trees/keys.ts';
 import { deduplicationOf } from './adding.ts';
 import { tokenOf } from './changes.ts';

@@ -2,14 +2,14 @@
 
 import { configuredShareOf, shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import { ERROR_CODE, type KafkaError } from '../../../protocol/errors.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import { ERROR_CODE, type KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { COMMAND_KEY_PREFIX, statusTopicOf } from '../../../protocol/job-tracking.ts';
 import type { JobCommand, JobResult } from '../../../protocol/messages/update-jobs.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../../protocol/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../../protocol/record-decoder.ts';
-import { readMarker } from '../../../protocol/transaction-marker.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
+import { COMMAND_KEY_PREFIX, statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../../protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../../protocol/records/record-decoder.ts';
+import { readMarker } from '../../../protocol/records/transaction-marker.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';
 import type { ClaimRules } from '../claims/claim-store.ts';
 import { ClaimTable } from '../claims/claim-table.ts';

@@ -9,7 +9,7 @@ import { asError } from '../../../platform/as-error.ts';
 import { discardAfter, isIsolated } from '../../../platform/isolation.ts';
 import { DiskError } from '../../../platform/ports.ts';
 import { atMost } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { Partition } from '../../../storage/replication/partition.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import { StoreClosedError } from '../../../storage/trees/page-file.ts';

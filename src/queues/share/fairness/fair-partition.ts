@@ -11,7 +11,7 @@ import { overlapping } from '../../../cluster/metadata/share-ranges.ts';
 import { type Isolation, isolateQuietly } from '../../../platform/isolation.ts';
 import type { Clock, Meter, Timers } from '../../../platform/ports.ts';
 import type { SteadyJobClock } from '../../../platform/time/steady-job-clock.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type BatchCache, ResponseBatches, readableEndOf } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
 import { byOffset, NO_KEY, type Range, sizeOf, UNSCANNED } from '../range-list.ts';

@@ -2,7 +2,7 @@
 
 import { isolate } from '../../../platform/isolation.ts';
 import { sleep } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   backlogOf,
   LISTED_KEY_BYTES_MAX,

@@ -1,7 +1,7 @@
 /** Reads the keys of a partition's unfinished records ahead of the fetches, so that a new key is found at once. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
-import { RecordBatchError } from '../../../protocol/record-batch.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { RecordBatchError } from '../../../protocol/records/record-batch.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import { readableEndOf, readBatches } from '../batch-cache.ts';
 import type { CachedBatch, ReadRules } from '../cached-batch.ts';

@@ -13,12 +13,12 @@ import {
   type Operation,
   type Resource,
   type Rule,
-} from '../../../protocol/access.ts';
+} from '../../../protocol/access/access.ts';
+import type { Denial } from '../../../protocol/access/denials.ts';
 import type { AnyApi, Api } from '../../../protocol/api.ts';
-import type { Denial } from '../../../protocol/denials.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { rejectionFor } from '../../../protocol/errors/rejection.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { rejectionFor } from '../../../protocol/rejection.ts';
 import type { Complete } from '../../../protocol/schema.ts';
 import {
   type Admission,

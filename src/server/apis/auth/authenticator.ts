@@ -9,15 +9,15 @@ import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../../platform/ports.ts';
 import { sleep } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   isEqual,
   SCRAM_MECHANISMS,
   type ScramCredential,
   type ScramMechanism,
   scramCredential,
-} from '../../../protocol/scram.ts';
+} from '../../../protocol/access/scram.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { endOf } from '../../../security/credentials.ts';
 import { FakeCredentials } from '../../../security/fake-credentials.ts';
 import {

@@ -1,5 +1,5 @@
-import { CLUSTER_NAME, OPERATION, type Operation, type Resource } from '../../../protocol/access.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { CLUSTER_NAME, OPERATION, type Operation, type Resource } from '../../../protocol/access/access.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import type { BrokerContext } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';
 

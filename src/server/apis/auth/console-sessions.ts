@@ -4,12 +4,18 @@ import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { ScramCredentialImage } from '../../../cluster/metadata/sections/scram-credentials.ts';
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import type { Clock, Random } from '../../../platform/ports.ts';
+import {
+  bytesOf,
+  isEqual,
+  type ScramCredential,
+  scramCredential,
+  textOf,
+} from '../../../protocol/access/scram.ts';
 import type { RequestOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { type AlterConsoleSessions, sessionPassword } from '../../../protocol/messages/console-sessions.ts';
-import { bytesOf, isEqual, type ScramCredential, scramCredential, textOf } from '../../../protocol/scram.ts';
-import { uuidFrom } from '../../../protocol/uuid.ts';
 import { consolePrincipal, lastEndMs } from '../../../security/credentials.ts';
 import { type Authenticated, AuthenticationError } from '../../../security/mechanisms.ts';
 import { type Principal, principalText, typeAt, USER } from '../../../security/principal.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../platform/ports.ts';
 import { TokenBucket } from '../../../platform/time/token-bucket.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 
 /**
  * An authentication attempt was rejected without being checked, because too many from its address have

@@ -4,14 +4,14 @@
  */
 
 import type { AnyApi } from '../../../protocol/api.ts';
+import { ProtocolError } from '../../../protocol/errors/protocol-error.ts';
+import type { ConsumerGroupDescribeResponse } from '../../../protocol/messages/consumer-group-describe.ts';
+import type { DescribeGroupsResponse } from '../../../protocol/messages/describe-groups.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   readAssignment,
   readSubscription,
-} from '../../../protocol/consumer-protocol.ts';
-import type { ConsumerGroupDescribeResponse } from '../../../protocol/messages/consumer-group-describe.ts';
-import type { DescribeGroupsResponse } from '../../../protocol/messages/describe-groups.ts';
-import { ProtocolError } from '../../../protocol/protocol-error.ts';
+} from '../../../protocol/reading/consumer-protocol.ts';
 import type { BrokerContext } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';
 import { deferredPermission } from './access-control.ts';

@@ -1,6 +1,6 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { Clock, HttpRequest, HttpResponse } from '../../../platform/ports.ts';
-import type { Operation, Resource } from '../../../protocol/access.ts';
+import type { Operation, Resource } from '../../../protocol/access/access.ts';
 import { hasSameCredentials } from '../../../security/credentials.ts';
 import { ANONYMOUS, type Principal } from '../../../security/principal.ts';
 import { BEARER, bearerMessage } from '../../../security/token-client.ts';

@@ -1,14 +1,14 @@
 /** The checks that depend on the content of a write to a queue: what an `adder` sends, and which queues a flow names. */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import type { Decompressor } from '../../../protocol/decompression.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { JOB_COMMAND, type JobCommand } from '../../../protocol/messages/update-jobs.ts';
-import { parseQueueTopic } from '../../../protocol/queue-names.ts';
-import { RecordBatchError, verifyBatch } from '../../../protocol/record-batch.ts';
-import { DEFAULT_DECODE_LIMITS, RecordDecoder } from '../../../protocol/record-decoder.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
+import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/queues/job-tracking.ts';
+import { parseQueueTopic } from '../../../protocol/queues/queue-names.ts';
+import { RecordBatchError, verifyBatch } from '../../../protocol/records/record-batch.ts';
+import { DEFAULT_DECODE_LIMITS, RecordDecoder } from '../../../protocol/records/record-decoder.ts';
 import { isAdding, mayReopen } from '../../../queues/jobs/command-checks.ts';
 import type { JobStore } from '../../../queues/jobs/store/job-store.ts';
 import { excessOfCommand, excessOfRecord, type WrittenRecord } from '../../../security/additions.ts';

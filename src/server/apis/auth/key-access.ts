@@ -5,12 +5,13 @@
  */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import { writeInt16, writeInt32, writeInt64 } from '../../../protocol/bytes.ts';
-import { DEAD_LETTER_HEADER_PREFIX } from '../../../protocol/dead-letter-headers.ts';
-import type { Decompressor } from '../../../protocol/decompression.ts';
-import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
-import { InvalidRecords } from '../../../protocol/invalid-records.ts';
-import { partitionOfKey } from '../../../protocol/murmur2.ts';
+import { writeInt16, writeInt32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
+import { varintBytes, writeVarint } from '../../../protocol/bytes/varint.ts';
+import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
+import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
+import { InvalidRecords } from '../../../protocol/errors/invalid-records.ts';
+import { partitionOfKey } from '../../../protocol/keys/murmur2.ts';
+import { DEAD_LETTER_HEADER_PREFIX } from '../../../protocol/queues/dead-letter-headers.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -19,10 +20,9 @@ import {
   type RecordBatchHeader,
   stampProducer,
   verifyBatch,
-} from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
-import { checkTimestampWidth } from '../../../protocol/timestamp-units.ts';
-import { varintBytes, writeVarint } from '../../../protocol/varint.ts';
+} from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
+import { checkTimestampWidth } from '../../../protocol/records/timestamp-units.ts';
 import { type KeyScope, keyMatcher, scopeAdvice } from '../../../security/key-scope.ts';
 
 /** Queues, delay topics and dead-letter topics act on these headers, for example by replying to another key. */

@@ -1,8 +1,8 @@
 /** Checks that a caller uses only the producer ids that it received. */
 
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { OWNED_IDS_START } from '../../../protocol/producer-id-ranges.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { OWNED_IDS_START } from '../../../protocol/records/producer-id-ranges.ts';
 import { ANONYMOUS, NODE, type Principal, principalText } from '../../../security/principal.ts';
 import { ownsProducerId, storedProducerId } from '../../../security/producer-ids.ts';
 import type { BrokerContext } from '../context.ts';

@@ -7,7 +7,7 @@ import { type ClientQuotaKey, quotaScopes } from '../../../cluster/metadata/clie
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import { TokenBucket } from '../../../platform/time/token-bucket.ts';
-import { bytesOf, toBase64 } from '../../../protocol/scram.ts';
+import { bytesOf, toBase64 } from '../../../protocol/access/scram.ts';
 import { formerQuotaUserOf } from '../../../security/principal.ts';
 
 type Quotas = MetadataImage['clientQuotas'];

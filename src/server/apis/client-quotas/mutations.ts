@@ -1,13 +1,13 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import type { AnyApi } from '../../../protocol/api.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
 import {
   CreatePartitions,
   type CreatePartitionsRequest,
 } from '../../../protocol/messages/create-partitions.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../../protocol/messages/create-topics.ts';
 import { DeleteTopics, type DeleteTopicsRequest } from '../../../protocol/messages/delete-topics.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 
 interface Mutating {
   /** The first Kafka version of the API that supports THROTTLING_QUOTA_EXCEEDED. */

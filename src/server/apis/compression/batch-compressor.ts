@@ -10,12 +10,12 @@ import type { TopicCompression } from '../../../cluster/metadata/topic-config.ts
 import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { BackgroundThread, Clock, Logger, Meter } from '../../../platform/ports.ts';
-import { COMPRESSION, DECOMPRESSED_BYTES_MAX, loadCodec } from '../../../protocol/compression.ts';
-import type { Decompressor } from '../../../protocol/decompression.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { COMPRESSION, DECOMPRESSED_BYTES_MAX, loadCodec } from '../../../protocol/codecs/compression.ts';
+import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { HTTP_STATE_TOPICS } from '../../../protocol/internal-topics.ts';
-import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/record-batch.ts';
+import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/records/record-batch.ts';
+import { HTTP_STATE_TOPICS } from '../../../protocol/topics/internal-topics.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { sharedOnce } from '../validation/decompression-limiter.ts';
 import { plainRecordsOf, withRecords } from './batch-rewrite.ts';

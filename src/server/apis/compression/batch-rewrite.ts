@@ -1,10 +1,10 @@
 /** Takes the records out of a produced batch, and puts them back in another encoding. */
 
-import { readInt16, writeInt16, writeInt32 } from '../../../protocol/bytes.ts';
-import { COMPRESSION } from '../../../protocol/compression.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
-import type { Decompressor } from '../../../protocol/decompression.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { readInt16, writeInt16, writeInt32 } from '../../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
+import { COMPRESSION } from '../../../protocol/codecs/compression.ts';
+import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   ATTRIBUTE,
   compressionOf,
@@ -12,7 +12,7 @@ import {
   RECORD_BATCH_HEADER_BYTES,
   RecordBatchError,
   verifyBatch,
-} from '../../../protocol/record-batch.ts';
+} from '../../../protocol/records/record-batch.ts';
 
 /**
  * Returns the uncompressed records of a batch, or undefined if the log will reject it. The checksum is verified,

@@ -2,8 +2,8 @@
 
 import { consoleLogger } from '../../../platform/logging/console-logger.ts';
 import { serveThreadRequests } from '../../../platform/process/background-thread.ts';
+import { setCodecLoader } from '../../../protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../protocol/codecs/native.ts';
-import { setCodecLoader } from '../../../protocol/compression.ts';
 import { type CompressionJob, compressAll, withOwnBuffer } from './work.ts';
 
 setCodecLoader(nodeCodecs(consoleLogger));

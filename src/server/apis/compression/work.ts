@@ -1,7 +1,7 @@
 /** The expensive part of `compression.type`. It exchanges only plain data, so it can run on a worker thread. */
 
 import type { TopicCompression } from '../../../cluster/metadata/topic-config.ts';
-import { codecOf, hasCompressor, loadCompressor } from '../../../protocol/compression.ts';
+import { codecOf, hasCompressor, loadCompressor } from '../../../protocol/codecs/compression.ts';
 
 export interface CompressionJob extends TopicCompression {
   /** The uncompressed records of one batch. */

@@ -6,7 +6,7 @@
 
 import { assert } from '../../../platform/assert.ts';
 import type { Random, Sample } from '../../../platform/ports.ts';
-import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../../protocol/messages/fetch.ts';
 import type { Complete } from '../../../protocol/schema.ts';
 import { ANONYMOUS, principalText } from '../../../security/principal.ts';

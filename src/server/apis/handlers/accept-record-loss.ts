@@ -1,6 +1,6 @@
 /** Lists the corrupt ranges of a partition that this broker leads, and accepts their loss. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { AcceptRecordLoss } from '../../../protocol/messages/accept-record-loss.ts';
 import { serves } from '../serves.ts';

@@ -1,4 +1,4 @@
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { AddOffsetsToTxn } from '../../../protocol/messages/add-offsets-to-txn.ts';
 import { holderOf } from '../auth/producer-access.ts';
 import { compatibleFencingError } from '../request-context.ts';

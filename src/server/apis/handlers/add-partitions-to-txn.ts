@@ -1,5 +1,5 @@
 import { OFFSETS_TOPIC_NAME } from '../../../cluster/metadata/offsets-topic.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import {
   AddPartitionsToTxn,
   type AddPartitionsToTxnRequest,

@@ -1,4 +1,4 @@
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { AlterReplicaLogDirs } from '../../../protocol/messages/alter-replica-log-dirs.ts';
 import { serves } from '../serves.ts';
 

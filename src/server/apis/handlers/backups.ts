@@ -1,8 +1,8 @@
 /** Serves backups: the controller grants holds and takes cuts, and partition leaders return offsets and batches. */
 
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { CorruptRecords } from '../../../protocol/corrupt-records.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { CorruptRecords } from '../../../protocol/errors/corrupt-records.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   BeginBackup,
   DescribeBackups,

@@ -1,7 +1,7 @@
 /** Exchanges a password or token for a console session, and ends one. */
 
 import { credentialKey, passwordsOf } from '../../../cluster/metadata/sections/scram-credentials.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   AlterConsoleSessions,
   CreateConsoleSession,

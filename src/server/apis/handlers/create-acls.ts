@@ -1,4 +1,4 @@
-import { OPERATION, PERMISSION, RESOURCE } from '../../../protocol/access.ts';
+import { OPERATION, PERMISSION, RESOURCE } from '../../../protocol/access/access.ts';
 import { AlterRole } from '../../../protocol/messages/alter-role.ts';
 import { CreateAcls, type CreateAclsResponse } from '../../../protocol/messages/create-acls.ts';
 import { unmatchedReason } from '../../../security/unmatched-acls.ts';

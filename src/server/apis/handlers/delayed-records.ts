@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DELAYED_PAGE_ENTRIES_MAX,
   ListDelayedRecords,

@@ -3,7 +3,7 @@
  * lists the APIs, and franz-go takes one that does not for Kafka 1.0.
  */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   CreateDelegationToken,
   DescribeDelegationToken,

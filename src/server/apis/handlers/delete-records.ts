@@ -1,8 +1,8 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { isHeldForBackup } from '../../../cluster/metadata/sections/backups.ts';
-import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName } from '../../../protocol/errors/errors.ts';
 import { DeleteRecords, type DeleteRecordsRequest } from '../../../protocol/messages/delete-records.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { DeletedRecords } from '../../../storage/replication/partition-leader.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';

@@ -1,7 +1,7 @@
-import { KafkaError } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { DeleteTopics } from '../../../protocol/messages/delete-topics.ts';
 import { ARRAY_LENGTH_MAX } from '../../../protocol/schema.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { forwardedToController } from '../forward.ts';
 
 /** Deletes topics. Older Kafka versions send only names, which are forwarded with a zero topic id. */

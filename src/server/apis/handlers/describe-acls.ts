@@ -1,6 +1,6 @@
 import { type AclImage, filterProblem, matchesFilter } from '../../../cluster/metadata/acls.ts';
 import { entriesIn } from '../../../cluster/metadata/roles.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../../protocol/messages/describe-acls.ts';
 import { requiringAcls, serves } from '../serves.ts';

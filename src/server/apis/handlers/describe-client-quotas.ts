@@ -4,7 +4,7 @@ import {
   sortedEntity,
 } from '../../../cluster/metadata/client-quotas.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DescribeClientQuotas,
   type DescribeClientQuotasRequest,

@@ -1,4 +1,4 @@
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeCluster } from '../../../protocol/messages/describe-cluster.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { listenerOf } from '../context.ts';

@@ -9,7 +9,8 @@ import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { describedConfigsOf } from '../../../cluster/metadata/sections/topics.ts';
 import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../../cluster/metadata/topic-config.ts';
 import { addressText } from '../../../platform/text/address.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   DescribeConfigs,
@@ -17,7 +18,6 @@ import {
   type DescribeConfigsResponse,
   OVERDUE_ERASURES,
 } from '../../../protocol/messages/describe-configs.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { loggerEntries, wrongNodeMessage } from '../broker-loggers.ts';
 import type { BrokerContext, ShownConfig } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';

@@ -1,4 +1,4 @@
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { DescribeGroups } from '../../../protocol/messages/describe-groups.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic, topicsOfClassicGroup } from '../auth/hidden-topics.ts';

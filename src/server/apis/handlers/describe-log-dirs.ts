@@ -1,6 +1,6 @@
 import { isCordoned } from '../../../cluster/metadata/broker-configs.ts';
 import { partitionsByTopic } from '../../../cluster/metadata/resolve-topic.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import {
   DescribeLogDirs,
   type DescribeLogDirsResponse,

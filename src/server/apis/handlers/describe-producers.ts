@@ -1,7 +1,7 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
-import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName } from '../../../protocol/errors/errors.ts';
 import { DescribeProducers } from '../../../protocol/messages/describe-producers.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 

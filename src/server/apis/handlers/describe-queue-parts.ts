@@ -2,7 +2,7 @@
 
 import { isFatal } from '../../../platform/isolation.ts';
 import { atMost } from '../../../platform/time/retry.ts';
-import { codeOf, ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeQueueParts, type QueuePartKind } from '../../../protocol/messages/describe-queue-parts.ts';
 import { guarded } from '../auth/access-control.ts';
 import { type ServedApi, serves } from '../serves.ts';

@@ -1,4 +1,4 @@
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DescribeQuorum,
   type DescribeQuorumRequest,

@@ -1,13 +1,13 @@
 import { OFFSETS_TOPIC_ID } from '../../../cluster/metadata/offsets-topic.ts';
 import { allTopics, resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DescribeTopicPartitions,
   type DescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsResponse,
 } from '../../../protocol/messages/describe-topic-partitions.ts';
-import { topicNameProblem } from '../../../protocol/topic-name.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { topicNameProblem } from '../../../protocol/topics/topic-name.ts';
 import { deferredPermission } from '../auth/access-control.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { type ClusterView, describePartition, viewOf } from '../cluster-view.ts';

@@ -1,7 +1,7 @@
 /** The APIs of a planned switch. The controller stores the freeze, and partition leaders confirm it. */
 
 import { isFrozen } from '../../../cluster/metadata/sections/freezes.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   AlterFreeze,
   ConfirmFrozen,

@@ -1,5 +1,5 @@
 import { silencesAudit } from '../../../platform/logging/log-levels.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   IncrementalAlterConfigs,
   type IncrementalAlterConfigsRequest,

@@ -1,5 +1,5 @@
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
-import { codeOf, ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
+import { codeOf, ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
 import { AllocateProducerIds, ID_POOL } from '../../../protocol/messages/allocate-producer-ids.ts';
 import { InitProducerId, type InitProducerIdResponse } from '../../../protocol/messages/init-producer-id.ts';
 import { NODE } from '../../../security/principal.ts';

@@ -1,8 +1,8 @@
 /** The calls on claimable jobs, which the leader of their status topic serves. */
 
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
-import { statusTopicOf as statusTopicName } from '../../../protocol/job-tracking.ts';
 import { type CallBatch, callBytesOf, QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
+import { statusTopicOf as statusTopicName } from '../../../protocol/queues/job-tracking.ts';
 import type { CheckQueue } from '../../../queues/jobs/claims/changes.ts';
 import { type ClaimService, onlyRenews } from '../../../queues/jobs/claims/claim-service.ts';
 import { runAdderCalls } from '../adder-calls.ts';

@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { ListConfigResources } from '../../../protocol/messages/list-config-resources.ts';
 import { isAtLeast } from '../request-context.ts';
 import { serves } from '../serves.ts';

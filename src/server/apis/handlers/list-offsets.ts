@@ -1,8 +1,8 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { allOf, andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
-import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName } from '../../../protocol/errors/errors.ts';
 import { ListOffsets, type ListOffsetsRequest } from '../../../protocol/messages/list-offsets.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { ListedOffset } from '../../../storage/replication/partition-reader.ts';
 import type { BrokerContext } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';

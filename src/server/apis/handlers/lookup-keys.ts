@@ -1,5 +1,5 @@
 import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   LookupKeys,
   type LookupKeysRequest,

@@ -3,16 +3,16 @@ import { OFFSETS_TOPIC_ID } from '../../../cluster/metadata/offsets-topic.ts';
 import { queueOf } from '../../../cluster/metadata/queue-topics.ts';
 import { allTopics, resolveTopic, unknownTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { sleep } from '../../../platform/time/retry.ts';
-import type { Denial } from '../../../protocol/denials.ts';
-import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
-import { isInternalName } from '../../../protocol/internal-topics.ts';
+import type { Denial } from '../../../protocol/access/denials.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, type ErrorName } from '../../../protocol/errors/errors.ts';
 import {
   Metadata,
   type MetadataRequest,
   type MetadataResponse,
 } from '../../../protocol/messages/metadata.ts';
-import { topicNameProblem } from '../../../protocol/topic-name.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { isInternalName } from '../../../protocol/topics/internal-topics.ts';
+import { topicNameProblem } from '../../../protocol/topics/topic-name.ts';
 import { NAMED_DENIALS_MAX } from '../../../security/admission.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { autoCreateTopics, deniedForCreation, type NewTopic } from '../auto-creation.ts';

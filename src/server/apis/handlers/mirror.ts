@@ -2,7 +2,7 @@
 
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { RequestOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   DescribeMirrors,
   MIRROR_STATE,
@@ -13,7 +13,7 @@ import {
   NO_LEASE,
   PromoteMirror,
 } from '../../../protocol/messages/mirror.ts';
-import { mirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../../protocol/records/producer-id-ranges.ts';
 import { endTransaction, succeeded } from '../copied-logs.ts';
 import { forwardedToController } from '../forward.ts';
 import { serves } from '../serves.ts';

@@ -1,6 +1,6 @@
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { rejectionFor } from '../../../protocol/errors/rejection.ts';
 import { OffsetCommit } from '../../../protocol/messages/offset-commit.ts';
-import { rejectionFor } from '../../../protocol/rejection.ts';
 import { ownerOf } from '../group-clients.ts';
 import { afterPoolCheck, isPooled } from '../pooled-connections.ts';
 import { serves } from '../serves.ts';

@@ -1,10 +1,10 @@
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import {
   OffsetFetch,
   type OffsetFetchRequest,
   type OffsetFetchResponse,
 } from '../../../protocol/messages/offset-fetch.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { sendToController } from '../forward.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';

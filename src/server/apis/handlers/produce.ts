@@ -1,6 +1,6 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { allOf, andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../../protocol/messages/produce.ts';
 import type { Complete } from '../../../protocol/schema.ts';
 import type { ProducedPartition } from '../../../storage/replication/partition-leader.ts';

@@ -3,13 +3,13 @@
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { mirroredTopicMessage } from '../../../cluster/metadata/sections/topics.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
 import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
 import { FindDeadLetters } from '../../../protocol/messages/find-dead-letters.ts';
 import { ListShareKeys } from '../../../protocol/messages/list-share-keys.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 

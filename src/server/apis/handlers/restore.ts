@@ -1,7 +1,7 @@
 /** The restore APIs. Partition leaders receive the records, and the controller handles the rest. */
 
 import { stagedById } from '../../../cluster/controller/restores.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   BeginRestore,
   DescribeRestores,

@@ -1,7 +1,7 @@
 /** The APIs that rewind read-only topics. Partition leaders describe and close the logs, and the controller decides. */
 
 import { remoteLogIn, rewindOffsetIn } from '../../../cluster/metadata/sections/remote-logs.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import { RESTORE_OFFSETS_MAX } from '../../../protocol/messages/restore.ts';
 import {
@@ -11,8 +11,8 @@ import {
   RewindMirror,
   SkipOffsets,
 } from '../../../protocol/messages/rewind.ts';
-import { resumeOffsetAfter } from '../../../protocol/offset-gaps.ts';
-import { mirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../../protocol/records/producer-id-ranges.ts';
+import { resumeOffsetAfter } from '../../../protocol/recovery/offset-gaps.ts';
 import { skippingBatches } from '../../../storage/replication/restored-records.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import type { BrokerContext } from '../context.ts';

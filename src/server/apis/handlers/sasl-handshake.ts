@@ -1,4 +1,4 @@
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { SaslHandshake } from '../../../protocol/messages/sasl-handshake.ts';
 import { MechanismUnavailableError } from '../auth/authenticator.ts';
 import { serves } from '../serves.ts';

@@ -2,7 +2,7 @@ import { credentialKey, credentialsOf } from '../../../cluster/metadata/sections
 import { rightsOf } from '../../../cluster/metadata/user-rights.ts';
 import { truncated } from '../../../platform/logging/bounded-logger.ts';
 import type { ResponseOf } from '../../../protocol/api.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   CheckAcls,

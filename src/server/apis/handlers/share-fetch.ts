@@ -3,7 +3,7 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state.ts';
 import { sleep } from '../../../platform/time/retry.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
   ShareAcknowledge,

@@ -1,8 +1,8 @@
 /** The share group APIs that the group coordinator serves (KIP-932). */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { rejectionFor } from '../../../protocol/errors/rejection.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { statusTopicOf } from '../../../protocol/job-tracking.ts';
 import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share-group-offsets.ts';
 import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-share-group-offsets.ts';
@@ -11,7 +11,7 @@ import { ShareGroupDescribe } from '../../../protocol/messages/share-group-descr
 import { ShareGroupHeartbeat } from '../../../protocol/messages/share-group-heartbeat.ts';
 import { workerLimitIn } from '../../../protocol/messages/worker-limits.ts';
 import { WriteShareState } from '../../../protocol/messages/write-share-state.ts';
-import { rejectionFor } from '../../../protocol/rejection.ts';
+import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
 import { denialOf } from '../auth/access-control.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';

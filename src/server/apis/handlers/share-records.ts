@@ -1,6 +1,6 @@
 /** ListShareRecords and DiscardShareRecords, which the partition leader serves. */
 
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DiscardShareRecords, ListShareRecords } from '../../../protocol/messages/share-records.ts';
 import type { BrokerContext } from '../context.ts';

@@ -2,7 +2,7 @@
 
 import { feedersOf, isAdministrator } from '../../../cluster/controller/standbys/access.ts';
 import { shellWord } from '../../../platform/text/shell-word.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   DescribeHeldCut,

@@ -7,13 +7,13 @@ import {
   statusDetailOf,
   topicNamesOf,
 } from '../../../cluster/coordinator/streams/topology.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { isInternalName } from '../../../protocol/internal-topics.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   STREAMS_STATUS,
   StreamsGroupHeartbeat,
   type StreamsGroupHeartbeatResponse,
 } from '../../../protocol/messages/streams-group-heartbeat.ts';
+import { isInternalName } from '../../../protocol/topics/internal-topics.ts';
 import { deferredPermission } from '../auth/access-control.ts';
 import { hasHiddenTopic } from '../auth/hidden-topics.ts';
 import { autoCreateTopics, deniedForCreation } from '../auto-creation.ts';

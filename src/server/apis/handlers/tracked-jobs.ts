@@ -1,7 +1,7 @@
 /** The requests that the leader of a status topic serves. */
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
 import { JOB_VERDICT, type JobResult, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';

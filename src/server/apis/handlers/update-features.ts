@@ -1,4 +1,4 @@
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { UpdateFeatures } from '../../../protocol/messages/update-features.ts';
 import { KAFKA_FEATURE_LEVELS } from '../features.ts';
 import { serves } from '../serves.ts';

@@ -1,9 +1,9 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { WriteTxnMarkers } from '../../../protocol/messages/write-txn-markers.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 import { checkExact } from '../validation/exact-integers.ts';

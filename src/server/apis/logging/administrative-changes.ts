@@ -3,10 +3,10 @@
  * declaration of the API, so that no handler can forget to report one.
  */
 
-import { CLUSTER_NAME, type Operation, type Rule } from '../../../protocol/access.ts';
+import { CLUSTER_NAME, type Operation, type Rule } from '../../../protocol/access/access.ts';
 import type { AnyApi } from '../../../protocol/api.ts';
-import { ERROR_CODE } from '../../../protocol/errors.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { configResourceOf, type Fields } from '../../../security/admission.ts';
 import type { Change } from './audit.ts';
 

@@ -1,9 +1,9 @@
 /** Derives the audit events of a request from the action that its API declares, so that no handler can omit one. */
 
-import { CLUSTER_NAME } from '../../../protocol/access.ts';
-import { apiActionOf } from '../../../protocol/actions.ts';
+import { CLUSTER_NAME } from '../../../protocol/access/access.ts';
+import { apiActionOf } from '../../../protocol/access/actions.ts';
 import type { AnyApi } from '../../../protocol/api.ts';
-import { codeOf } from '../../../protocol/errors.ts';
+import { codeOf } from '../../../protocol/errors/errors.ts';
 import type { Fields } from '../../../security/admission.ts';
 import type { BrokerContext } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';

@@ -2,10 +2,10 @@
 
 import { ACL_PREFIX, USER_PREFIX } from '../../../cluster/metadata/followed-items.ts';
 import { decodeRecords } from '../../../cluster/metadata/records.ts';
-import { CLUSTER_NAME } from '../../../protocol/access.ts';
-import { codeOf } from '../../../protocol/errors.ts';
+import { CLUSTER_NAME } from '../../../protocol/access/access.ts';
+import { isEqual } from '../../../protocol/access/scram.ts';
+import { codeOf } from '../../../protocol/errors/errors.ts';
 import { type CutItem, type StoreCutRequest, StoreStandbyCut } from '../../../protocol/messages/standby.ts';
-import { isEqual } from '../../../protocol/scram.ts';
 import type { Fields } from '../../../security/admission.ts';
 import type { BrokerContext } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';

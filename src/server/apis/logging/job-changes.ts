@@ -1,13 +1,10 @@
 /** Finds the calls that manage jobs: in the requests of both job APIs, and in the records that clients produce. */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../../../protocol/actions.ts';
+import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../../../protocol/access/actions.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import type { Decompressor } from '../../../protocol/decompression.ts';
-import { DELAY_HEADER, SCHEDULE_PREFIX } from '../../../protocol/delay-headers.ts';
-import { SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
-import type { NewJob } from '../../../protocol/job-calls.ts';
-import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
 import {
   type CallBatch,
   type EncodedCall,
@@ -20,10 +17,13 @@ import {
   type JobCommand,
   UpdateJobs,
 } from '../../../protocol/messages/update-jobs.ts';
-import { readBatchHeader } from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import { DELAY_HEADER, SCHEDULE_PREFIX } from '../../../protocol/queues/delay-headers.ts';
+import type { NewJob } from '../../../protocol/queues/job-calls.ts';
+import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/queues/job-tracking.ts';
+import { readBatchHeader } from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { Complete } from '../../../protocol/schema.ts';
-import { readUtf8 } from '../../../protocol/utf8.ts';
+import { SCHEMAS_TOPIC } from '../../../protocol/topics/internal-topics.ts';
 import { parseJson } from '../../../queues/jobs/job-format.ts';
 import { outcomeOf } from './administrative-changes.ts';
 import type { DataChange } from './audit.ts';

@@ -1,9 +1,9 @@
 import { LogRateLimiter } from '../../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../../platform/ports.ts';
-import { codeOf, ERROR_CODE, errorDefinition } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { codeOf, ERROR_CODE, errorDefinition } from '../../../protocol/errors/errors.ts';
 import type { Schema } from '../../../protocol/schema.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { principalText } from '../../../security/principal.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { isPeer, type RequestContext } from '../request-context.ts';

@@ -3,10 +3,10 @@
 import { encodeMember } from '../../../cluster/coordinator/describe.ts';
 import type { GroupImage, MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { CommittedOffset } from '../../../cluster/metadata/sections/groups.ts';
-import { CONSUMER_PROTOCOL_TYPE } from '../../../protocol/consumer-protocol.ts';
-import { compileKafka } from '../../../protocol/kafka-compiler.ts';
-import { KafkaWriter } from '../../../protocol/kafka-writer.ts';
-import type { RecordInput } from '../../../protocol/record-batch-builder.ts';
+import { compileKafka } from '../../../protocol/encoding/kafka-compiler.ts';
+import { KafkaWriter } from '../../../protocol/encoding/kafka-writer.ts';
+import { CONSUMER_PROTOCOL_TYPE } from '../../../protocol/reading/consumer-protocol.ts';
+import type { RecordInput } from '../../../protocol/records/record-batch-builder.ts';
 import { array, bytes, int32, int64, type Schema, string, struct, uuid } from '../../../protocol/schema.ts';
 
 /** Encodes the key of an offset commit record. A key's version also identifies the record type. */

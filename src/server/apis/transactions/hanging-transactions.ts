@@ -7,13 +7,13 @@
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timer, Timers } from '../../../platform/ports.ts';
 import type { Api } from '../../../protocol/api.ts';
-import { ERROR_CODE, errorDefinition } from '../../../protocol/errors.ts';
+import { ERROR_CODE, errorDefinition } from '../../../protocol/errors/errors.ts';
 import {
   DescribeTransactions,
   type DescribeTransactionsResponse,
 } from '../../../protocol/messages/describe-transactions.ts';
 import { ListTransactions } from '../../../protocol/messages/list-transactions.ts';
-import { isMirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { isMirroredProducerId } from '../../../protocol/records/producer-id-ranges.ts';
 import type { Partition } from '../../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../../storage/replication/partition-leader.ts';
 import type { ReplicaManager } from '../../../storage/replication/replica-manager.ts';

@@ -4,13 +4,13 @@
  */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import { readInt16, readInt64 } from '../../../protocol/bytes.ts';
-import { codeOf, ERROR_CODE, type ErrorName, errorDefinition } from '../../../protocol/errors.ts';
+import { readInt16, readInt64 } from '../../../protocol/bytes/bytes.ts';
+import { codeOf, ERROR_CODE, type ErrorName, errorDefinition } from '../../../protocol/errors/errors.ts';
 import {
   AddPartitionsToTxn,
   type AddPartitionsToTxnRequest,
 } from '../../../protocol/messages/add-partitions-to-txn.ts';
-import { FIELD } from '../../../protocol/record-batch.ts';
+import { FIELD } from '../../../protocol/records/record-batch.ts';
 import type { Verification } from '../../../storage/replication/types.ts';
 import type { BrokerContext } from '../context.ts';
 import { sendToController } from '../forward.ts';

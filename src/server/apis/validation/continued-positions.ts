@@ -2,9 +2,9 @@
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { queueOfStatuses } from '../../../cluster/metadata/queue-topics.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { continuedEnd } from '../../../protocol/lineage.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { continuedEnd } from '../../../protocol/recovery/lineage.ts';
 import type { OpenRequest } from './subscribe-request.ts';
 
 /** A position lies beyond the records that the topic has in common with its origin. */

@@ -10,12 +10,16 @@
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Meter } from '../../../platform/ports.ts';
 import { TokenBucket } from '../../../platform/time/token-bucket.ts';
+import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../../protocol/codecs/compression.ts';
 import { DecompressionLimitError } from '../../../protocol/codecs/corrupt.ts';
-import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../../protocol/compression.ts';
-import { type Decompressor, decompressWithin, ORDINARY_RATIO_MAX } from '../../../protocol/decompression.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import {
+  type Decompressor,
+  decompressWithin,
+  ORDINARY_RATIO_MAX,
+} from '../../../protocol/codecs/decompression.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { ProduceRequest } from '../../../protocol/messages/produce.ts';
-import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/record-batch.ts';
+import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/records/record-batch.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 
 /**

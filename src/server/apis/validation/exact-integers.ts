@@ -3,7 +3,7 @@
  * that is only compared. One that is stored is read unclamped (`STORED_INT64_FIELDS`), and must be checked here.
  */
 
-import { type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 

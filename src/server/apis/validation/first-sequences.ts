@@ -9,8 +9,8 @@
  * first.
  */
 
-import { readInt32, readInt64 } from '../../../protocol/bytes.ts';
-import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/record-batch.ts';
+import { readInt32, readInt64 } from '../../../protocol/bytes/bytes.ts';
+import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/records/record-batch.ts';
 import type { RequestContext } from '../request-context.ts';
 
 /** The maximum number of rejected batches tracked per connection. The oldest is evicted first. */

@@ -1,11 +1,11 @@
 /** Enforces `key.partitioner=murmur2`, on which lookups rely to read only the partition of a key. */
 
-import type { Decompressor } from '../../../protocol/decompression.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
-import { InvalidRecords } from '../../../protocol/invalid-records.ts';
-import { partitionOfKey } from '../../../protocol/murmur2.ts';
-import { RecordBatchError, verifyBatch } from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { InvalidRecords } from '../../../protocol/errors/invalid-records.ts';
+import { partitionOfKey } from '../../../protocol/keys/murmur2.ts';
+import { RecordBatchError, verifyBatch } from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 
 const LISTED_RECORDS_MAX = 100;
 

@@ -2,7 +2,7 @@
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import type { AwaitedTopic } from '../../../cluster/metadata/queue-topics.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
   KEY_PREFIX_BYTES_MAX,

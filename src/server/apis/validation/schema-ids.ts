@@ -5,10 +5,10 @@
  */
 
 import type { SchemaValidation, SubjectStrategy } from '../../../cluster/metadata/topic-config.ts';
-import { readInt32 } from '../../../protocol/bytes.ts';
-import { InvalidRecords } from '../../../protocol/invalid-records.ts';
-import type { RecordCursor } from '../../../protocol/record-cursor.ts';
-import { guidFromBytes } from '../../../protocol/uuid.ts';
+import { readInt32 } from '../../../protocol/bytes/bytes.ts';
+import { guidFromBytes } from '../../../protocol/bytes/uuid.ts';
+import { InvalidRecords } from '../../../protocol/errors/invalid-records.ts';
+import type { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 
 /** The subject that the schemas of a topic's keys or values must be registered under. */
 interface SubjectRule {

@@ -3,10 +3,10 @@
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../../cluster/metadata/offsets-topic.ts';
 import { type AwaitedTopic, awaitedTopic, queueOfStatuses } from '../../../cluster/metadata/queue-topics.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { FROM, type SubscribeRequest } from '../../../protocol/messages/subscribe.ts';
-import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { hasKeys, type KeyScope } from '../../../security/key-scope.ts';
 import { type KeyFilter, keyText } from '../../subscriptions/filter-index.ts';
 import type { Size } from '../subscriber-accounts.ts';

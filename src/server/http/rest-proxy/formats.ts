@@ -1,6 +1,6 @@
 /** The embedded formats and the error codes that both versions of Confluent's REST Proxy API share. */
 
-import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { excerpt } from '../../../values/json.ts';
 import { numberOfText } from '../../../values/numbers.ts';
 import { type Type, withoutNull } from '../../../values/type.ts';

@@ -1,7 +1,7 @@
 /** The produce requests of version 2 of Confluent's REST Proxy API. */
 
 import type { HttpResponse } from '../../../platform/ports.ts';
-import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { itemsOf, JSON_TYPE, mediaTypeOf, readJson } from '../body.ts';
 import { at, HttpError } from '../errors.ts';
 import { Expansion } from '../expansion.ts';

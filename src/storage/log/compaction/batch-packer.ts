@@ -5,9 +5,10 @@
  * offsets, which no checksum covers.
  */
 
-import { writeInt16, writeInt32, writeInt64 } from '../../../protocol/bytes.ts';
-import { codecOf } from '../../../protocol/compression.ts';
-import { NO_PRODUCER } from '../../../protocol/filler.ts';
+import { writeInt16, writeInt32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
+import { varintBytes, varlongBytes, writeVarint, writeVarlong } from '../../../protocol/bytes/varint.ts';
+import { codecOf } from '../../../protocol/codecs/compression.ts';
+import { NO_PRODUCER } from '../../../protocol/records/filler.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -17,9 +18,8 @@ import {
   RECORD_BATCH_MAGIC,
   type RecordBatchHeader,
   stampProducer,
-} from '../../../protocol/record-batch.ts';
-import type { RecordCursor } from '../../../protocol/record-cursor.ts';
-import { varintBytes, varlongBytes, writeVarint, writeVarlong } from '../../../protocol/varint.ts';
+} from '../../../protocol/records/record-batch.ts';
+import type { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { addSequence } from '../producer-states.ts';
 import type { IndexedBatch } from '../segment-index.ts';
 

@@ -6,7 +6,7 @@
  * abort markers.
  */
 
-import type { RecordBatchHeader } from '../../../protocol/record-batch.ts';
+import type { RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
 
 /** The offsets of the first and the last of a producer's consecutive commit markers. */
 interface Run {

@@ -10,8 +10,8 @@
  * therefore need no marker and are rewritten as non-transactional.
  */
 
-import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { ProducerEntry } from '../producer-states.ts';
 import { indexedBatch } from '../segment-index.ts';
 import type { AbortedTransaction } from '../transactions.ts';

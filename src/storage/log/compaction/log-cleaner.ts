@@ -5,7 +5,7 @@
  */
 
 import { DiskError } from '../../../platform/ports.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { encodeProducers } from '../checkpoint-format.ts';
 import { closedOffset } from '../erasure-backlog.ts';
 import { isDiskFull } from '../file-helpers.ts';

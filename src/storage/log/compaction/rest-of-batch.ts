@@ -1,6 +1,6 @@
-import { loadCodec, loadCompressor } from '../../../protocol/compression.ts';
-import { ATTRIBUTE, compressionOf, readBatchHeader } from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import { loadCodec, loadCompressor } from '../../../protocol/codecs/compression.ts';
+import { ATTRIBUTE, compressionOf, readBatchHeader } from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { BatchPacker } from './batch-packer.ts';
 
 /**

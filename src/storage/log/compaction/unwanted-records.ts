@@ -3,7 +3,7 @@
  * replica erases by itself. Every batch keeps its offsets and its producer, so replicas and record counts still agree.
  */
 
-import type { RecordCursor } from '../../../protocol/record-cursor.ts';
+import type { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { LogState } from '../log-state.ts';
 import type { Segment } from '../segment.ts';
 

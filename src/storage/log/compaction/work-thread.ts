@@ -2,7 +2,7 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import type { BackgroundThread, Disk } from '../../../platform/ports.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
 /** A request to the worker thread: start a compaction, or run one of its steps. */

@@ -4,9 +4,9 @@
  */
 
 import type { Disk } from '../../../platform/ports.ts';
-import { loadCodec, loadCompressor } from '../../../protocol/compression.ts';
-import { compressionOf, lastOffsetOf } from '../../../protocol/record-batch.ts';
-import { readMarker } from '../../../protocol/transaction-marker.ts';
+import { loadCodec, loadCompressor } from '../../../protocol/codecs/compression.ts';
+import { compressionOf, lastOffsetOf } from '../../../protocol/records/record-batch.ts';
+import { readMarker } from '../../../protocol/records/transaction-marker.ts';
 import { FilePool } from '../file-pool.ts';
 import { LogFiles } from '../log-files.ts';
 import type { ProducerEntry } from '../producer-states.ts';

@@ -1,7 +1,7 @@
 /** Encodes and decodes the frames of a journal file, without I/O. docs/internals/journal.md has the layout. */
 
-import { readInt64, readUint32, writeInt32, writeInt64 } from '../../../protocol/bytes.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
+import { readInt64, readUint32, writeInt32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { scanBatches } from '../batch-scan.ts';
 
 /** A write to a segment. An entry without bytes is a *release*: it cancels all earlier entries of its log. */

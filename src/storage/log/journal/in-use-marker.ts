@@ -5,8 +5,8 @@
  */
 
 import type { Disk, Timer, Timers } from '../../../platform/ports.ts';
-import { readUint32, writeInt32 } from '../../../protocol/bytes.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
+import { readUint32, writeInt32 } from '../../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { ifExists, readChecked, unlessFull } from '../file-helpers.ts';
 
 export const IN_USE_FILE = '.journal-in-use';

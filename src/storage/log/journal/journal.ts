@@ -11,7 +11,7 @@
  */
 
 import type { Counter, Disk, DiskFile, Logger, Random, Timers } from '../../../platform/ports.ts';
-import { readUint32 } from '../../../protocol/bytes.ts';
+import { readUint32 } from '../../../protocol/bytes/bytes.ts';
 import {
   Coalesced,
   FailedSync,

@@ -1,7 +1,7 @@
 /** Collects the index entries of records in offset order, and sorts them by key. */
 
-import { ATTRIBUTE } from '../../../protocol/record-batch.ts';
-import type { RecordCursor } from '../../../protocol/record-cursor.ts';
+import { ATTRIBUTE } from '../../../protocol/records/record-batch.ts';
+import type { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import {
   COMPRESSED,
   checksumOf,

@@ -6,6 +6,7 @@
 import { assert } from '../../../platform/assert.ts';
 import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { DiskError } from '../../../platform/ports.ts';
+import { VarintReader } from '../../../protocol/bytes/varint.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -13,8 +14,7 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   verifyBatch,
-} from '../../../protocol/record-batch.ts';
-import { VarintReader } from '../../../protocol/varint.ts';
+} from '../../../protocol/records/record-batch.ts';
 import { isDiskFull } from '../file-helpers.ts';
 import { Interrupted } from '../segment-walk.ts';
 import { COMPRESSED, CorruptIndex, checksumOf, ENTRY, INDEX_KEY_BYTES_MAX, viewOf } from './block.ts';

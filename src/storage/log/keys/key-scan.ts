@@ -2,10 +2,10 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import { latin1Reader } from '../../../platform/node-bytes.ts';
-import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../../protocol/compression.ts';
-import { CorruptRecords } from '../../../protocol/corrupt-records.ts';
-import { decompressWithin } from '../../../protocol/decompression.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../../protocol/codecs/compression.ts';
+import { decompressWithin } from '../../../protocol/codecs/decompression.ts';
+import { CorruptRecords } from '../../../protocol/errors/corrupt-records.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -13,8 +13,8 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   splitBatches,
-} from '../../../protocol/record-batch.ts';
-import { RecordCursor } from '../../../protocol/record-cursor.ts';
+} from '../../../protocol/records/record-batch.ts';
+import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { KeyQuery, LookupBudget, Match } from './key-query.ts';
 import type { Page } from './page.ts';
 import { type TransactionalLog, Visibility } from './visibility.ts';

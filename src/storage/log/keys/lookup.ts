@@ -1,8 +1,8 @@
 /** Reads one page of the records of a log that match keys or prefixes. See docs/internals/key-index.md. */
 
 import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
-import { CorruptRecords, type Gap } from '../../../protocol/corrupt-records.ts';
-import { KafkaError } from '../../../protocol/errors.ts';
+import { CorruptRecords, type Gap } from '../../../protocol/errors/corrupt-records.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { LogGaps } from '../gaps.ts';
 import { IndexSearch } from './index-search.ts';
 import type { KeyIndex } from './key-index.ts';

@@ -1,15 +1,15 @@
 /** Collects the records of one page of a lookup, and encodes each as a batch of its own. */
 
 import { pooledBytes } from '../../../platform/node-bytes.ts';
-import { writeInt32, writeInt64 } from '../../../protocol/bytes.ts';
+import { writeInt32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
+import { varintBytes, writeVarint } from '../../../protocol/bytes/varint.ts';
 import {
   FIELD,
   RECORD_BATCH_HEADER_BYTES,
   RECORD_BATCH_MAGIC,
   stampBatch,
   stampProducer,
-} from '../../../protocol/record-batch.ts';
-import { varintBytes, writeVarint } from '../../../protocol/varint.ts';
+} from '../../../protocol/records/record-batch.ts';
 import type { KeyQuery, LookupBudget, Match } from './key-query.ts';
 
 /** A record's attributes, timestamp delta and offset delta, which are all zero in a batch of one record. */

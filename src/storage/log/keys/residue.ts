@@ -5,7 +5,7 @@
  * any partitioner and partition count: keys that follow no such rule get the divisor 1, which rules out nothing.
  */
 
-import { murmur2 } from '../../../protocol/murmur2.ts';
+import { murmur2 } from '../../../protocol/keys/murmur2.ts';
 
 const HASH_MAX = 0x7fffffff;
 

@@ -1,7 +1,7 @@
 /** Writes a run from entries that arrive in order, with the memory of one group however large the run is. */
 
 import type { Slabs } from '../../../platform/slabs.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { Block, BlockBuilder, ENTRY, ENTRY_BYTES, hashOf, ROOT_ENTRY } from './block.ts';
 import { ResidueFinder } from './residue.ts';
 import {

@@ -7,7 +7,7 @@ import {
   lastOffsetOf,
   type RecordBatchHeader,
   readBatchHeader,
-} from '../../../protocol/record-batch.ts';
+} from '../../../protocol/records/record-batch.ts';
 import { scanBatches } from '../batch-scan.ts';
 import { Interrupted } from '../segment-walk.ts';
 import type { EntryBuffer } from './entry-buffer.ts';

@@ -3,8 +3,8 @@
  * batches, a JSON footer and a fixed trailer. See docs/internals/tiering.md.
  */
 
-import { readUint32, writeInt32 } from '../../../protocol/bytes.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
+import { readUint32, writeInt32 } from '../../../protocol/bytes/bytes.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { corruptObject, ObjectStoreError } from '../../object-store/object-store.ts';
 import { decodeProducers, encodeProducers } from '../checkpoint-format.ts';
 import type { EpochStart } from '../leader-epochs.ts';

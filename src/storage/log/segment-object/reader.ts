@@ -1,8 +1,8 @@
 /** Reads and verifies segment objects. Every failure is an `ObjectStoreError` that names the object. */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
-import { lastOffsetOf, readBatchHeader } from '../../../protocol/record-batch.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
+import { lastOffsetOf, readBatchHeader } from '../../../protocol/records/record-batch.ts';
 import {
   corruptObject,
   type ReadableObjectStore,

@@ -1,14 +1,14 @@
 /** Streams record batches into a segment object. */
 
-import { hasCodec, loadCodec } from '../../../protocol/compression.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
+import { hasCodec, loadCodec } from '../../../protocol/codecs/compression.ts';
 import {
   compressionOf,
   lastOffsetOf,
   RecordBatchError,
   type RecordBatchHeader,
   verifyBatch,
-} from '../../../protocol/record-batch.ts';
+} from '../../../protocol/records/record-batch.ts';
 import type { ObjectStore, StoreRequestOptions } from '../../object-store/object-store.ts';
 import { largestTimestamp } from '../segment-index.ts';
 import {

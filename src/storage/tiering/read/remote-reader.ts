@@ -3,7 +3,7 @@
 import { firstIndex } from '../../../platform/binary-search.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Logger, Meter } from '../../../platform/ports.ts';
-import { lastOffsetOf, readBatchHeader, splitBatches } from '../../../protocol/record-batch.ts';
+import { lastOffsetOf, readBatchHeader, splitBatches } from '../../../protocol/records/record-batch.ts';
 import type { FetchedRecords } from '../../log/log-state.ts';
 import type { Block, SegmentFooter } from '../../log/segment-object/footer.ts';
 import {

@@ -6,7 +6,7 @@
 import { firstIndex } from '../../../platform/binary-search.ts';
 import type { CacheFile } from '../../../platform/disk/cache-files.ts';
 import { deflateText, inflateText } from '../../../platform/text/deflated-text.ts';
-import { crc32c } from '../../../protocol/crc32c.ts';
+import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { filterOf, hashOfKey, mayContain } from './filter.ts';
 import {
   blockOf,

@@ -10,6 +10,7 @@ import {
 } from '../../../../src/cluster/metadata/records.ts';
 import type { Clock, Logger, Random, Timers } from '../../../../src/platform/ports.ts';
 import type { Api } from '../../../../src/protocol/api.ts';
+import { uuidFrom } from '../../../../src/protocol/bytes/uuid.ts';
 import {
   AlterPartition,
   type AlterPartitionResponse,
@@ -22,7 +23,6 @@ import { BrokerRegistration } from '../../../../src/protocol/messages/broker-reg
 import { CreateTopics, type CreateTopicsRequest } from '../../../../src/protocol/messages/create-topics.ts';
 import { IncrementalAlterConfigs } from '../../../../src/protocol/messages/incremental-alter-configs.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
-import { uuidFrom } from '../../../../src/protocol/uuid.ts';
 import { checkInvariants } from './invariants.ts';
 
 const CLUSTER_ID = uuidFrom(new Uint8Array(16).fill(200));

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClassicGroup } from '../../../../src/cluster/coordinator/classic/classic-group.ts';
 import type { DelayedResponse } from '../../../../src/cluster/coordinator/classic/responses.ts';
-import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import type { JoinGroupRequest, JoinGroupResponse } from '../../../../src/protocol/messages/join-group.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '../../../../src/protocol/messages/sync-group.ts';
 import { LIMITS } from './support.ts';

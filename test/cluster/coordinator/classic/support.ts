@@ -1,5 +1,5 @@
 import { ClassicGroup } from '../../../../src/cluster/coordinator/classic/classic-group.ts';
-import { KafkaError } from '../../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import type { JoinGroupRequest, JoinGroupResponse } from '../../../../src/protocol/messages/join-group.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '../../../../src/protocol/messages/sync-group.ts';
 

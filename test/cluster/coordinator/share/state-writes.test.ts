@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeRecords } from '../../../../src/cluster/metadata/records.ts';
 import { recordLocksOf } from '../../../../src/cluster/metadata/sections/share-state.ts';
 import { finishedRange, RANGE_STATE } from '../../../../src/cluster/metadata/share-ranges.ts';
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
 import { topicRecords } from '../support/fakes.ts';
 import { shareWorld, TOPIC } from './support.ts';

@@ -4,7 +4,7 @@ import { GroupCoordinatorCore } from '../../../../src/cluster/coordinator/core.t
 import { GROUP_LIMITS } from '../../../../src/cluster/coordinator/limits.ts';
 import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
-import type { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import type { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,

@@ -5,7 +5,7 @@ import type { LiveGroups } from '../../../../src/cluster/coordinator/subscriptio
 import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
 import type { Clock, Logger, Random, Timer, Timers } from '../../../../src/platform/ports.ts';
-import { KafkaError } from '../../../../src/protocol/errors.ts';
+import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
 
 /** The view of a coordinator that has no classic rebalance in progress. */
 export const STORED_GROUPS: LiveGroups = {

@@ -19,7 +19,7 @@ import { initProducer } from '../../../../src/cluster/coordinator/transactions/p
 import type { Producer } from '../../../../src/cluster/coordinator/transactions/transaction.ts';
 import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
-import { ERROR_CODE, type ErrorName } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../../../src/protocol/errors/errors.ts';
 import { topicRecords } from '../support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

@@ -9,7 +9,7 @@ import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
 } from '../../../../src/cluster/coordinator/transactions/markers.ts';
-import { ERROR_CODE, errorDefinition, KafkaError } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE, errorDefinition, KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../support/fakes.ts';
 

@@ -2,8 +2,8 @@ import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { RaftNode, type RaftNodeLimits, type StateMachine } from '../../../../src/cluster/raft/raft-node.ts';
 import type { Disk } from '../../../../src/platform/ports.ts';
 import type { AnyApi } from '../../../../src/protocol/api.ts';
+import { uuidFrom } from '../../../../src/protocol/bytes/uuid.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
-import { uuidFrom } from '../../../../src/protocol/uuid.ts';
 
 /** A state machine that stores each applied entry as a line of text. */
 class TextLog implements StateMachine {

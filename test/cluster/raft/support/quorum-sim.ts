@@ -16,7 +16,7 @@ import type {
   VoterSet,
 } from '../../../../src/cluster/raft/types.ts';
 import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../src/cluster/raft/types.ts';
-import { crc32c } from '../../../../src/protocol/crc32c.ts';
+import { crc32c } from '../../../../src/protocol/bytes/crc32c.ts';
 import { blank, keepSnapshot, type SimDurable, write } from './durable.ts';
 import { QuorumChecks } from './quorum-checks.ts';
 import { type AppliedState, applyEntry, decodeState, encodeState } from './state-machine.ts';

@@ -5,10 +5,15 @@ import {
   TransactionRanges,
 } from '../../../../src/connectors/backup/restore/batch-rewriter.ts';
 import { PointInTime } from '../../../../src/connectors/backup/restore/point-in-time.ts';
-import { ATTRIBUTE, lastOffsetOf, stampBatch, verifyBatch } from '../../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../../src/protocol/record-batch-builder.ts';
-import { RecordCursor } from '../../../../src/protocol/record-cursor.ts';
-import { encodeMarker } from '../../../../src/protocol/transaction-marker.ts';
+import {
+  ATTRIBUTE,
+  lastOffsetOf,
+  stampBatch,
+  verifyBatch,
+} from '../../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../../../src/protocol/records/record-cursor.ts';
+import { encodeMarker } from '../../../../src/protocol/records/transaction-marker.ts';
 import type { AbortedTransaction } from '../../../../src/storage/log/transactions.ts';
 
 const time = fc.integer({ min: 1, max: 20 });

@@ -7,7 +7,7 @@ import {
   listRestores,
   runRestore,
 } from '../../../../src/connectors/backup/restore/restore.ts';
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import { Metadata } from '../../../../src/protocol/messages/metadata.ts';
 import {
   BeginRestore,
@@ -15,8 +15,8 @@ import {
   RestoreRecords,
   RestoreState,
 } from '../../../../src/protocol/messages/restore.ts';
-import { readBatchHeader } from '../../../../src/protocol/record-batch.ts';
-import { encodeMarker } from '../../../../src/protocol/transaction-marker.ts';
+import { readBatchHeader } from '../../../../src/protocol/records/record-batch.ts';
+import { encodeMarker } from '../../../../src/protocol/records/transaction-marker.ts';
 import { BatchPacker } from '../../../../src/storage/log/compaction/batch-packer.ts';
 import { ObjectStoreError } from '../../../../src/storage/object-store/object-store.ts';
 import { inCluster, type Scene, valuesOf } from './support.ts';

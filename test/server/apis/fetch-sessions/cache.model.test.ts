@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import type { FetchSessionCache } from '../../../../src/server/apis/fetch-sessions/cache.ts';
 import { type Fetched, fetched, namesIn, newCache, request } from './support.ts';
 

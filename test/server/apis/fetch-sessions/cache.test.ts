@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import type { FetchPlan, FetchSessionCache } from '../../../../src/server/apis/fetch-sessions/cache.ts';
 import { type Fetched, fetched, namesIn, newCache, request } from './support.ts';
 

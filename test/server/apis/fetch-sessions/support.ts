@@ -1,6 +1,6 @@
+import { ZERO_UUID } from '../../../../src/protocol/bytes/uuid.ts';
 import type { FetchRequest, FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
 import type { Complete } from '../../../../src/protocol/schema.ts';
-import { ZERO_UUID } from '../../../../src/protocol/uuid.ts';
 import {
   FetchSessionCache,
   type FetchSessionLimits,

@@ -10,8 +10,12 @@ import { LogLevels } from '../../../../src/platform/logging/log-levels.ts';
 import type { DiskSpace } from '../../../../src/platform/ports.ts';
 import { Slabs } from '../../../../src/platform/slabs.ts';
 import type { Api } from '../../../../src/protocol/api.ts';
-import { decodeRequestBody, decodeRequestHeader, encodeRequest } from '../../../../src/protocol/codec.ts';
-import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors.ts';
+import {
+  decodeRequestBody,
+  decodeRequestHeader,
+  encodeRequest,
+} from '../../../../src/protocol/encoding/codec.ts';
+import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import type { DescribeQuorumResponse } from '../../../../src/protocol/messages/describe-quorum.ts';
 import type { FetchRequest, FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
 import type { ProduceResponse } from '../../../../src/protocol/messages/produce.ts';

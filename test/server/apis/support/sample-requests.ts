@@ -1,8 +1,8 @@
 /** Sends a request of any API to the fake broker, and finds out whether it was denied. */
 import type { AnyApi } from '../../../../src/protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors.ts';
+import { ZERO_UUID } from '../../../../src/protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import type { Schema } from '../../../../src/protocol/schema.ts';
-import { ZERO_UUID } from '../../../../src/protocol/uuid.ts';
 import { brokerRoutes } from '../../../../src/server/apis/routes.ts';
 import { CLIENT, world } from './fake-broker.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { COMPRESSION } from '../../../../src/protocol/compression.ts';
+import { COMPRESSION } from '../../../../src/protocol/codecs/compression.ts';
 import { writeReplacing } from '../../../../src/storage/log/file-helpers.ts';
 import { checksumOf, viewOf } from '../../../../src/storage/log/keys/block.ts';
 import type { LogConfig } from '../../../../src/storage/log/log-config.ts';

@@ -1,7 +1,7 @@
 /** Compares lookups with a plain reading of the log, after random changes, crashes and corruption of index files. */
 
 import { expect, test } from 'vitest';
-import { COMPRESSION } from '../../../../src/protocol/compression.ts';
+import { COMPRESSION } from '../../../../src/protocol/codecs/compression.ts';
 import type { LogDirectory } from '../../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../../src/storage/log/partition-log.ts';
 import { MemoryTier, TIERING } from '../memory-tier.ts';

@@ -2,17 +2,17 @@
 
 import { expect } from 'vitest';
 import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
-import { nodeCodecs } from '../../../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,
   type CompressionId,
   loadCompressor,
   setCodecLoader,
-} from '../../../../src/protocol/compression.ts';
-import { ATTRIBUTE, verifyBatch } from '../../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../../../src/protocol/record-decoder.ts';
-import { readMarker } from '../../../../src/protocol/transaction-marker.ts';
+} from '../../../../src/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../../src/protocol/codecs/native.ts';
+import { ATTRIBUTE, verifyBatch } from '../../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../../src/protocol/records/record-decoder.ts';
+import { readMarker } from '../../../../src/protocol/records/transaction-marker.ts';
 import { type KeyQuery, KeySelection } from '../../../../src/storage/log/keys/key-query.ts';
 import { lookUp } from '../../../../src/storage/log/keys/lookup.ts';
 import type { PartitionLog } from '../../../../src/storage/log/partition-log.ts';

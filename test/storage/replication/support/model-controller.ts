@@ -1,4 +1,4 @@
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import type { LeaderProposal } from '../../../../src/storage/replication/partition-leader-core.ts';
 
 export interface PartitionState {

@@ -1,4 +1,4 @@
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import { findDivergence, mustStartOver } from '../../../../src/storage/replication/divergence.ts';
 import type { AlterOutcome } from '../../../../src/storage/replication/isr-state.ts';
 import { PartitionFollowerCore } from '../../../../src/storage/replication/partition-follower-core.ts';

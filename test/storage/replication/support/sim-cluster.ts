@@ -1,15 +1,15 @@
 import { SimWorld } from '../../../../chaos/sim/world.ts';
 import type { Clock, Platform } from '../../../../src/platform/ports.ts';
-import { encodeRequest } from '../../../../src/protocol/codec.ts';
-import { ERROR_CODE, errorDefinition } from '../../../../src/protocol/errors.ts';
+import { encodeRequest } from '../../../../src/protocol/encoding/codec.ts';
+import { ERROR_CODE, errorDefinition } from '../../../../src/protocol/errors/errors.ts';
 import type {
   AlterPartitionRequest,
   AlterPartitionResponse,
 } from '../../../../src/protocol/messages/alter-partition.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
-import { splitBatches } from '../../../../src/protocol/record-batch.ts';
-import { RecordBatchBuilder } from '../../../../src/protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../../../src/protocol/record-decoder.ts';
+import { splitBatches } from '../../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../../src/protocol/records/record-decoder.ts';
 import {
   DEFAULT_LOG_CONFIG,
   type LogConfig,

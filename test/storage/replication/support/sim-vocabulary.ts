@@ -1,6 +1,6 @@
 /** The event and message types of the replication simulation. */
 
-import { ERROR_CODE } from '../../../../src/protocol/errors.ts';
+import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import type { AlterOutcome } from '../../../../src/storage/replication/isr-state.ts';
 import type {
   FetchedPartition,

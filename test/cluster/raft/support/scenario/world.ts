@@ -9,7 +9,7 @@ import type {
   VoterChange,
 } from '../../../../../src/cluster/raft/types.ts';
 import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../../src/cluster/raft/types.ts';
-import { crc32c } from '../../../../../src/protocol/crc32c.ts';
+import { crc32c } from '../../../../../src/protocol/bytes/crc32c.ts';
 import { blank, keepSnapshot, type SimDurable, write } from '../durable.ts';
 import { type Message, Network } from './network.ts';
 import { changesOf, entriesOf, look, requestText, responseText, statusOf, votersOf } from './words.ts';
