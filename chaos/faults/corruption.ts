@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { scanBatches } from '../../src/storage/log/batch-scan.ts';
+import { scanBatches } from '../../src/storage/log/recovery/batch-scan.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { trustsPageCache } from '../invariants/recovery-points.ts';
 import { type FaultContext, faultKind, SKIPPED, type Undo } from './fault.ts';

@@ -1,6 +1,6 @@
 import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/bytes/uuid.ts';
-import { makeDirectory } from '../storage/log/file-helpers.ts';
+import { makeDirectory } from '../storage/log/files/file-helpers.ts';
 import type { ExpandedVariables } from './config.ts';
 import type { ClusterLocation } from './relocation.ts';
 

@@ -14,7 +14,7 @@ import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
-import { checkRecords } from '../../src/storage/log/record-checks.ts';
+import { checkRecords } from '../../src/storage/log/writing/record-checks.ts';
 import { jsonValue } from './json-value.ts';
 
 const GB = 1e9;

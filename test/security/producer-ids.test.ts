@@ -8,7 +8,7 @@ import {
 } from '../../src/protocol/records/producer-id-ranges.ts';
 import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { ownedProducerId, ownsProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
-import { ProducerStates } from '../../src/storage/log/producer-states.ts';
+import { ProducerStates } from '../../src/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from '../storage/log/support.ts';
 
 test('an owned id is a safe integer in its range, for any serial number', () => {

@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import type { Platform } from '../../src/platform/ports.ts';
 import { locate } from '../../src/server/relocation.ts';
-import { makeDirectory } from '../../src/storage/log/file-helpers.ts';
+import { makeDirectory } from '../../src/storage/log/files/file-helpers.ts';
 
 const PRODUCTION = [1, 2, 3, 4];
 /** The copy of node N runs on machine `DRILL + N`. */

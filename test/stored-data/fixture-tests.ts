@@ -25,7 +25,7 @@ import { readRecord } from '../../src/schemas/registry/records.ts';
 import { RegistryState } from '../../src/schemas/registry/state.ts';
 import { ownedProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
-import { writeAtomically } from '../../src/storage/log/file-helpers.ts';
+import { writeAtomically } from '../../src/storage/log/files/file-helpers.ts';
 import * as dsl from '../../src/streams/index.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
 import { produceOf } from '../server/support/kafka-listener.ts';

@@ -50,7 +50,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'segment shifted before its progress is durable',
     row: 'retention on a full disk survives a power loss',
-    file: 'src/storage/log/segment-shift.ts',
+    file: 'src/storage/log/retention/segment-shift.ts',
     replace: 'await this.#disk.syncDir(this.#directory);\n    const file =',
     by: 'const file =',
     scenario: 'scripted',
@@ -63,7 +63,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: the trim keeps a whole batch',
     row: 'DeleteRecords can end inside a batch',
-    file: 'src/storage/log/segment-trimmer.ts',
+    file: 'src/storage/log/retention/segment-trimmer.ts',
     replace: 'return { offset, position, mayShift, isStillWanted: () => true };',
     by: 'return position > 0 ? { offset: baseOffset, position, mayShift, isStillWanted: () => true } : undefined;',
     scenario: 'erasure',
@@ -73,7 +73,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a restart resets the clock',
     row: 'frequent restarts do not postpone an erasure',
-    file: 'src/storage/log/log-recovery.ts',
+    file: 'src/storage/log/recovery/log-recovery.ts',
     replace: 'state.erasure = this.#options.checkpoint?.erasure ?? state.erasure;',
     by: '',
     scenario: 'scripted',

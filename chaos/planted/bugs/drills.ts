@@ -5,7 +5,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: salvage leaves no gap',
     row: 'no reader skips corrupt records unnoticed',
-    file: 'src/storage/log/log-salvage.ts',
+    file: 'src/storage/log/corruption/log-salvage.ts',
     replace: "await writeGap(disk, directory, gap, 'gap');",
     by: 'void gap;',
     scenario: 'corruptionDrills',
@@ -19,7 +19,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: salvage drops the rest of the segment',
     row: 'corruption costs only the corrupt range',
-    file: 'src/storage/log/log-salvage.ts',
+    file: 'src/storage/log/corruption/log-salvage.ts',
     replace: 'const next = await this.#findNext(head);',
     by: 'const next = undefined;',
     scenario: 'corruptionDrills',

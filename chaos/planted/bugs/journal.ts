@@ -24,14 +24,14 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     ...DRILL,
     name: 'journal replay undoes a truncation',
-    file: 'src/storage/log/log-writer.ts',
+    file: 'src/storage/log/writing/log-writer.ts',
     replace: 'await this.releaseJournal();\n    await this.checkpointer',
     by: 'await this.#context.journal.writeBack(this.#name);\n    await this.checkpointer',
   },
   {
     ...DRILL,
     name: 'journal replay undoes a reset',
-    file: 'src/storage/log/log-writer.ts',
+    file: 'src/storage/log/writing/log-writer.ts',
     replace: 'await this.releaseJournal();\n    await disk.mkdir',
     by: 'await disk.mkdir',
   },
@@ -59,7 +59,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     ...DRILL,
     name: 'journal not written back before a large write',
-    file: 'src/storage/log/log-writer.ts',
+    file: 'src/storage/log/writing/log-writer.ts',
     replace: 'await this.#context.journal.writeBack(this.#name);',
     by: '',
   },

@@ -81,7 +81,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'repeated batch appended again',
     row: 'idempotence lost on failover',
-    file: 'src/storage/log/producer-states.ts',
+    file: 'src/storage/log/producers/producer-states.ts',
     replace: 'if (repeated !== undefined) return repeated;',
     by: 'if (repeated !== undefined) return undefined;',
     scenario: 'failovers',
@@ -219,7 +219,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'producers forgotten in a restart',
     row: 'idempotence lost on failover (KIP-360)',
-    file: 'src/storage/log/log-recovery.ts',
+    file: 'src/storage/log/recovery/log-recovery.ts',
     replace: 'state.noteProducer(segment, header, bytes, this.#nowWallMs);',
     by: '',
     scenario: 'failovers',
@@ -229,7 +229,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'sequence gap accepted',
     row: 'idempotence lost on failover',
-    file: 'src/storage/log/producer-states.ts',
+    file: 'src/storage/log/producers/producer-states.ts',
     replace: 'if (baseSequence !== expected) {',
     by: 'if (baseSequence < expected) {',
     scenario: 'gaps',
@@ -264,7 +264,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'retention beyond the high watermark',
     row: 'log start (KAFKA-9491, 5634, 6975, 7104)',
-    file: 'src/storage/log/retention.ts',
+    file: 'src/storage/log/retention/retention.ts',
     replace: 'segment.endOffset <= highWatermark && segment.sizeBytes > 0',
     by: 'segment.sizeBytes > 0',
     scenario: 'retention',

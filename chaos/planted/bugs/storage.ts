@@ -5,7 +5,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'log not synced',
     row: 'durability is the default',
-    file: 'src/storage/log/file-helpers.ts',
+    file: 'src/storage/log/files/file-helpers.ts',
     replace: 'await file.writeDurably(position, parts, mode);',
     by: 'await file.write(position, parts);',
     scenario: 'short',
@@ -14,7 +14,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'padding left in a closed segment',
     row: 'direct writes',
-    file: 'src/storage/log/log-writer.ts',
+    file: 'src/storage/log/writing/log-writer.ts',
     replace:
       'await this.#awaitSync(segment, this.#files.truncate(segment.baseOffset, position));\n    this.#padding = undefined;',
     by: 'this.#padding = undefined;',
@@ -38,7 +38,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sync that found no room taken for late',
     row: 'failed fsync (PostgreSQL 2018, ATC 20)',
-    file: 'src/storage/log/log-writer.ts',
+    file: 'src/storage/log/writing/log-writer.ts',
     replace: 'if (segment.mustRewrite) await this.#rewrite(segment);',
     by: '',
     scenario: 'fullSyncs',
@@ -82,7 +82,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of a segment not synced',
     row: 'unsynced rename (KAFKA-16541, 9892)',
-    file: 'src/storage/log/log-writer.ts',
+    file: 'src/storage/log/writing/log-writer.ts',
     replace: '      await this.#files.syncDirectory();\n      segment.created = true;',
     by: '      segment.created = true;',
     scenario: 'short',
@@ -95,7 +95,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'mark of a clean stop stays',
     row: 'stale clean shutdown marker',
-    file: 'src/storage/log/stop-marks.ts',
+    file: 'src/storage/log/recovery/stop-marks.ts',
     replace: 'if (marks.isClean) {',
     by: 'if (marks.isClean && disk === undefined) {',
     scenario: 'marks',
@@ -121,7 +121,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'torn tail taken for whole',
     row: 'torn and reordered writes',
-    file: 'src/storage/log/batch-scan.ts',
+    file: 'src/storage/log/recovery/batch-scan.ts',
     replace: 'return { header: verifyBatch(bytes, position) };',
     by: 'return { header: readBatchHeader(bytes, position) };',
     scenario: 'torn',
@@ -145,7 +145,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage taken for a torn tail',
     row: 'crash or corruption? (FAST 18; NATS 7549)',
-    file: 'src/storage/log/batch-scan.ts',
+    file: 'src/storage/log/recovery/batch-scan.ts',
     replace: "return { verdict: 'corrupt', reason };\n}",
     by: "return { verdict: 'torn', reason };\n}",
     scenario: 'rot',
@@ -158,7 +158,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage below the checkpoint taken for a torn tail',
     row: 'crash or corruption? (FAST 18; NATS 7549)',
-    file: 'src/storage/log/batch-scan.ts',
+    file: 'src/storage/log/recovery/batch-scan.ts',
     replace: 'if (corruption.offset < corruption.recoveryPoint) {',
     by: 'if (corruption.offset < 0) {',
     scenario: 'rottenTails',
@@ -195,7 +195,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'segment checkpoint without its leader epochs',
     row: 'recovery skips state that only a scan rebuilds',
-    file: 'src/storage/log/log-recovery.ts',
+    file: 'src/storage/log/recovery/log-recovery.ts',
     replace: 'state.epochs = new LeaderEpochs(checkpoint.epochs);',
     by: '',
     scenario: 'failovers',
@@ -204,7 +204,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'old segments are never read again',
     row: 'silent corruption (FAST 08)',
-    file: 'src/storage/log/log-scrub.ts',
+    file: 'src/storage/log/corruption/log-scrub.ts',
     replace: 'await this.#check(segment, walk);',
     by: '',
     scenario: 'oldRot',
@@ -217,7 +217,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'write on a full disk taken for whole',
     row: 'full disk, short writev',
-    file: 'src/storage/log/file-helpers.ts',
+    file: 'src/storage/log/files/file-helpers.ts',
     replace: 'await file.writeDurably(position, parts, mode);',
     by: "await file.writeDurably(position, parts).catch((error: { code?: string }) => {\n        if (error.code !== 'ENOSPC') throw error;\n      });",
     scenario: 'fullDisks',
@@ -230,7 +230,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'loss of power not noted before it is told',
     row: 'found by the simulator, seed 40100',
-    file: 'src/storage/log/stop-marks.ts',
+    file: 'src/storage/log/recovery/stop-marks.ts',
     replace:
       'if (!marks.nothingLost && !marks.#isLossUnreported) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);',
     by: '',

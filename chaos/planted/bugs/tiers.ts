@@ -25,7 +25,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: upload waits for a local segment boundary',
     row: 'replicas roll at different offsets (Redpanda #1784)',
-    file: 'src/storage/log/log-tiers.ts',
+    file: 'src/storage/log/tiers/log-tiers.ts',
     replace: 'get continuesRemote(): boolean {',
     by: 'get continuesRemote(): boolean { if (!this.#state.segments.some((each) => each.baseOffset === this.remote?.endOffset)) return false;',
     scenario: 'tierFailovers',
@@ -65,7 +65,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: aborted transactions taken from the local log',
     row: 'Redpanda #7819',
-    file: 'src/storage/log/log-tiers.ts',
+    file: 'src/storage/log/tiers/log-tiers.ts',
     replace: 'if (remote) return this.#abortedAcrossTiers(remote, fromOffset, toOffset);',
     by: 'if (remote) return this.#reader.abortedBetween(this.#state.logStartOffset, toOffset);',
     scenario: 'tierTransactions',
@@ -115,7 +115,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: search by time ignores the log start',
     row: 'Redpanda #18097',
-    file: 'src/storage/log/log-tiers.ts',
+    file: 'src/storage/log/tiers/log-tiers.ts',
     replace: 'remote.offsetForTimestamp(timestamp, from, localStart));',
     by: 'remote.offsetForTimestamp(timestamp, 0, localStart)); if (found) return found;',
     scenario: 'tierRetention',
@@ -146,7 +146,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: future timestamps keep local segments',
     row: 'KAFKA-20609',
-    file: 'src/storage/log/log-tiers.ts',
+    file: 'src/storage/log/tiers/log-tiers.ts',
     replace: 'timestampAfterMaxMs: 0,',
     by: '',
     scenario: 'tierFailovers',
@@ -167,7 +167,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: local retention ignores the upload',
     row: 'nothing is deleted while the store is down (KIP-405)',
-    file: 'src/storage/log/log-tiers.ts',
+    file: 'src/storage/log/tiers/log-tiers.ts',
     replace: 'remote && this.continuesRemote ? remote.endOffset : 0',
     by: 'Number.POSITIVE_INFINITY',
     scenario: 'tierFailovers',

@@ -70,7 +70,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'marker written twice',
     row: 'markers are idempotent (KIP-890)',
-    file: 'src/storage/log/producer-states.ts',
+    file: 'src/storage/log/producers/producer-states.ts',
     replace: 'return !isWritten;',
     by: 'return true;',
     scenario: 'repeatedMarkers',
@@ -107,7 +107,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'aborted transactions forgotten in a restart',
     row: 'aborted index (KIP-98)',
-    file: 'src/storage/log/log-reader.ts',
+    file: 'src/storage/log/reading/log-reader.ts',
     replace: 'return { aborted: [...aborted], openOffset: openOffsetOf(producers) };',
     by: 'return { aborted: aborted.slice(aborted.length), openOffset: openOffsetOf(producers) };',
     scenario,
@@ -116,7 +116,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'late write after the marker',
     row: 'hanging transaction (KIP-890)',
-    file: 'src/storage/log/producer-states.ts',
+    file: 'src/storage/log/producers/producer-states.ts',
     replace: 'checkTransaction(header, entry, verification);',
     by: '',
     scenario: 'lateTransactions',

@@ -12,7 +12,7 @@ import { type BackupGap, gapsOf, type Manifest } from '../../../src/connectors/b
 import { pruneBackups } from '../../../src/connectors/backup/prune.ts';
 import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
 import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
-import { scanBatches } from '../../../src/storage/log/batch-scan.ts';
+import { scanBatches } from '../../../src/storage/log/recovery/batch-scan.ts';
 import { isStoreError, type ObjectStore } from '../../../src/storage/object-store/object-store.ts';
 import { retryingStore } from '../../../src/storage/object-store/retrying-store.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';

@@ -3,7 +3,7 @@
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 import { nodeConfig } from '../../../src/server/config-check.ts';
 import { OdradekNode } from '../../../src/server/odradek-node.ts';
-import { makeDirectory } from '../../../src/storage/log/file-helpers.ts';
+import { makeDirectory } from '../../../src/storage/log/files/file-helpers.ts';
 import type { SimNode } from '../../sim/node.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';
 import type { SimWorld } from '../../sim/world.ts';

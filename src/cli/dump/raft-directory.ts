@@ -14,7 +14,7 @@ import { decodeFrame, type WalRecord } from '../../cluster/raft/wal-format.ts';
 import { walName, walSequences } from '../../cluster/raft/wal-recovery.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
-import { readIfExists } from '../../storage/log/file-helpers.ts';
+import { readIfExists } from '../../storage/log/files/file-helpers.ts';
 import { isMissing } from './read-only-disk.ts';
 
 export interface ReadSnapshot {

@@ -5,9 +5,9 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
 } from '../../protocol/records/record-batch.ts';
-import { scanBatches } from '../../storage/log/batch-scan.ts';
-import type { LogFiles } from '../../storage/log/log-files.ts';
-import { inspectCorruption } from '../../storage/log/segment-scan.ts';
+import type { LogFiles } from '../../storage/log/files/log-files.ts';
+import { scanBatches } from '../../storage/log/recovery/batch-scan.ts';
+import { inspectCorruption } from '../../storage/log/segments/segment-scan.ts';
 
 const CHUNK_BYTES = 2 ** 20;
 

@@ -2,10 +2,10 @@
 
 import type { Disk } from '../../platform/ports.ts';
 import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
-import type { OffsetsCheckpoint } from '../../storage/log/checkpoint-format.ts';
-import { readIfExists } from '../../storage/log/file-helpers.ts';
+import type { OffsetsCheckpoint } from '../../storage/log/checkpoints/checkpoint-format.ts';
+import { readIfExists } from '../../storage/log/files/file-helpers.ts';
 import { type EpochStart, LeaderEpochs } from '../../storage/log/leader-epochs.ts';
-import { readIndexTrailer, SegmentIndex } from '../../storage/log/segment-index.ts';
+import { readIndexTrailer, SegmentIndex } from '../../storage/log/segments/segment-index.ts';
 import { fileName } from './log-directory.ts';
 
 /**

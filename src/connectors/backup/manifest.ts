@@ -5,7 +5,7 @@
 
 import * as z from 'zod';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
-import type { AbortedTransaction } from '../../storage/log/transactions.ts';
+import type { AbortedTransaction } from '../../storage/log/producers/transactions.ts';
 import { corruptObject, isObjectName } from '../../storage/object-store/object-store.ts';
 import { BackupError } from './errors.ts';
 

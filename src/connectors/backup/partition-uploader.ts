@@ -8,10 +8,10 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
 } from '../../protocol/records/record-batch.ts';
-import { emptyBatch } from '../../storage/log/gaps.ts';
+import { emptyBatch } from '../../storage/log/corruption/gaps.ts';
 import type { EpochStart } from '../../storage/log/leader-epochs.ts';
+import type { AbortedTransaction } from '../../storage/log/producers/transactions.ts';
 import { writeSegmentObject } from '../../storage/log/segment-object/writer.ts';
-import type { AbortedTransaction } from '../../storage/log/transactions.ts';
 import type { ObjectStore } from '../../storage/object-store/object-store.ts';
 import { BackupError } from './errors.ts';
 import { bytesOf, type PartitionBackup, type SegmentBackup } from './manifest.ts';

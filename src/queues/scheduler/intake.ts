@@ -15,7 +15,7 @@ import {
 } from '../../protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
 import { RecordCursor } from '../../protocol/records/record-cursor.ts';
-import type { CheckOptions } from '../../storage/log/producer-states.ts';
+import type { CheckOptions } from '../../storage/log/producers/producer-states.ts';
 import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
 import { produceRejection } from '../../storage/replication/rejections.ts';
 import {

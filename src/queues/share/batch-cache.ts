@@ -10,7 +10,7 @@ import { sleep } from '../../platform/time/retry.ts';
 import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { compressionOf, readBatchHeader } from '../../protocol/records/record-batch.ts';
-import type { AbortedTransaction } from '../../storage/log/transactions.ts';
+import type { AbortedTransaction } from '../../storage/log/producers/transactions.ts';
 import type { FetchedRecords, ReplicaLog } from '../../storage/replication/types.ts';
 import { CachedBatch, type ReadRules } from './cached-batch.ts';
 import { byOffset, indexAt, NO_KEY } from './range-list.ts';

@@ -22,7 +22,7 @@ import type { Platform, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
-import { countRecords } from '../../storage/log/record-count.ts';
+import { countRecords } from '../../storage/log/reading/record-count.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import { MOVE_METRICS } from './move-metrics.ts';
 

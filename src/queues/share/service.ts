@@ -49,7 +49,7 @@ import type {
   WriteShareStateRequest,
   WriteShareStateResponse,
 } from '../../protocol/messages/write-share-state.ts';
-import { countRecords } from '../../storage/log/record-count.ts';
+import { countRecords } from '../../storage/log/reading/record-count.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';

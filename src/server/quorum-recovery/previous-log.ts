@@ -2,7 +2,7 @@
 
 import type { Erasure } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
-import { writeAtomically } from '../../storage/log/file-helpers.ts';
+import { writeAtomically } from '../../storage/log/files/file-helpers.ts';
 import type { NodeService } from '../node-service.ts';
 
 export const PREVIOUS = 'raft.before-recovery';

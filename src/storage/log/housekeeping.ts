@@ -6,7 +6,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Timer, Timers } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
-import { isDiskFull } from './file-helpers.ts';
+import { isDiskFull } from './files/file-helpers.ts';
 import type { LogEvents } from './log-events.ts';
 
 interface Job {

@@ -2,17 +2,17 @@
 
 import type { Clock, Disk, Logger, Timers } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
-import type { FilePool } from './file-pool.ts';
-import type { FreeSpace } from './free-space.ts';
-import type { IndexCache } from './index-cache.ts';
+import type { FilePool } from './files/file-pool.ts';
+import type { FreeSpace } from './files/free-space.ts';
 import type { Journal } from './journal/journal.ts';
 import type { KeyIndexer } from './keys/key-indexer.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogEvents } from './log-events.ts';
-import type { ProducerLimiter } from './producer-limits.ts';
-import type { RemoteTier } from './remote-tier.ts';
-import type { SharedReads } from './shared-reads.ts';
-import type { TailBudget } from './tail-cache.ts';
+import type { ProducerLimiter } from './producers/producer-limits.ts';
+import type { SharedReads } from './reading/shared-reads.ts';
+import type { TailBudget } from './reading/tail-cache.ts';
+import type { IndexCache } from './segments/index-cache.ts';
+import type { RemoteTier } from './tiers/remote-tier.ts';
 
 export interface LogContext {
   readonly disk: Disk;

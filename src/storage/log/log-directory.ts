@@ -24,34 +24,40 @@ import type {
 import { Slabs } from '../../platform/slabs.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
+import { OFFSETS_FILE, OffsetsFile } from './checkpoints/offsets-file.ts';
+import { CHECKPOINT_CYCLE_MS, checkpointSegments } from './checkpoints/segment-checkpointer.ts';
 import { Cleaner } from './compaction/cleaner.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
-import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory, unlessFull } from './file-helpers.ts';
-import { FilePool } from './file-pool.ts';
-import { FreeSpace } from './free-space.ts';
-import { GroupCommit } from './group-commit.ts';
+import { salvageLog } from './corruption/log-salvage.ts';
+import { Scrubber } from './corruption/scrubber.ts';
+import {
+  Coalesced,
+  forEachConcurrently,
+  isDiskFull,
+  makeDirectory,
+  unlessFull,
+} from './files/file-helpers.ts';
+import { FilePool } from './files/file-pool.ts';
+import { FreeSpace } from './files/free-space.ts';
+import { LogFiles } from './files/log-files.ts';
+import { Trash } from './files/trash.ts';
 import { Housekeeping } from './housekeeping.ts';
-import { IndexCache } from './index-cache.ts';
 import { Journal } from './journal/journal.ts';
 import { KeyIndexer } from './keys/key-indexer.ts';
-import { idsOf, LOG_NAME, loadLogs } from './load-logs.ts';
 import { DEFAULT_LOG_CONFIG, DEFAULT_LOG_LIMITS, type LogConfig, type LogLimits } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { LogEvents } from './log-events.ts';
-import { LogFiles } from './log-files.ts';
-import { emptyLog, recoverLog } from './log-recovery.ts';
-import { salvageLog } from './log-salvage.ts';
 import type { LogState } from './log-state.ts';
 import { LOG_METRICS } from './metrics.ts';
-import { OFFSETS_FILE, OffsetsFile } from './offsets-file.ts';
 import { PartitionLog } from './partition-log.ts';
-import { ProducerLimiter } from './producer-limits.ts';
-import { Scrubber } from './scrubber.ts';
-import { CHECKPOINT_CYCLE_MS, checkpointSegments } from './segment-checkpointer.ts';
-import { SharedReads } from './shared-reads.ts';
-import { ShutdownMarkers } from './stop-marks.ts';
-import { TailBudget } from './tail-cache.ts';
-import { Trash } from './trash.ts';
+import { ProducerLimiter } from './producers/producer-limits.ts';
+import { SharedReads } from './reading/shared-reads.ts';
+import { TailBudget } from './reading/tail-cache.ts';
+import { idsOf, LOG_NAME, loadLogs } from './recovery/load-logs.ts';
+import { emptyLog, recoverLog } from './recovery/log-recovery.ts';
+import { ShutdownMarkers } from './recovery/stop-marks.ts';
+import { IndexCache } from './segments/index-cache.ts';
+import { GroupCommit } from './writing/group-commit.ts';
 
 /** The decisions that depend on the cluster. They have no defaults, because a wrong "yes" destroys records. */
 export interface LogPolicy {

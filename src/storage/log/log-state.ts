@@ -6,16 +6,16 @@
 
 import { assert } from '../../platform/assert.ts';
 import type { RecordBatchHeader } from '../../protocol/records/record-batch.ts';
-import { encodeProducers } from './checkpoint-format.ts';
-import { NOTHING_PENDING, type PendingErasure } from './erasure-backlog.ts';
-import type { GapFiles } from './gaps.ts';
+import { encodeProducers } from './checkpoints/checkpoint-format.ts';
+import type { GapFiles } from './corruption/gaps.ts';
 import { type EpochStart, LeaderEpochs } from './leader-epochs.ts';
 import type { LogConfig } from './log-config.ts';
-import { openOffsetOf, type ProducerEntry, type ProducerStates } from './producer-states.ts';
-import { expiredSegments, segmentBytesOf } from './retention.ts';
-import { Segment, segmentFor } from './segment.ts';
-import { indexedBatch, type SegmentIndex } from './segment-index.ts';
-import type { Tail } from './tail-cache.ts';
+import { openOffsetOf, type ProducerEntry, type ProducerStates } from './producers/producer-states.ts';
+import type { Tail } from './reading/tail-cache.ts';
+import { NOTHING_PENDING, type PendingErasure } from './retention/erasure-backlog.ts';
+import { expiredSegments, segmentBytesOf } from './retention/retention.ts';
+import { Segment, segmentFor } from './segments/segment.ts';
+import { indexedBatch, type SegmentIndex } from './segments/segment-index.ts';
 
 /** The deleted records of a smaller segment are not worth a new file, except in a queue. */
 const PURGED_ROLL_BYTES_MIN = 2 ** 20;

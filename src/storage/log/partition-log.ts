@@ -7,39 +7,44 @@ import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import { CorruptRecords } from '../../protocol/errors/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
-import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
+import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoints/checkpoint-format.ts';
+import { checkpointOf, epochsDue } from './checkpoints/log-checkpoint.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
-import { NOTHING_PENDING } from './erasure-backlog.ts';
-import { isDiskFull } from './file-helpers.ts';
-import { emptyBatch, LogGaps } from './gaps.ts';
-import { type GroupCommit, LogFlusher } from './group-commit.ts';
+import { emptyBatch, LogGaps } from './corruption/gaps.ts';
+import type { FailedLog } from './corruption/log-salvage.ts';
+import { LogScrub } from './corruption/log-scrub.ts';
+import { isDiskFull } from './files/file-helpers.ts';
+import type { LogFiles } from './files/log-files.ts';
 import { KeyIndex } from './keys/key-index.ts';
 import { type EpochEnd, type EpochStart, LeaderEpochs } from './leader-epochs.ts';
-import { appendFollowerRecords, appendLeaderBatch, appendMarker, type LeaderAppend } from './log-append.ts';
-import { checkpointOf, epochsDue } from './log-checkpoint.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
+import type { FetchedRecords, LogState } from './log-state.ts';
+import type { ProducerKind, ProducerTable } from './producers/producer-limits.ts';
+import type { CheckOptions, ProducerEntry, SentMarker } from './producers/producer-states.ts';
+import type { AbortedTransaction } from './producers/transactions.ts';
+import { LogReader } from './reading/log-reader.ts';
+import { type TimestampedOffset, TimestampSearch } from './reading/timestamp-search.ts';
+import { NOTHING_PENDING } from './retention/erasure-backlog.ts';
 import {
   dueDeletedOffset,
   mustRollToErase,
   type Obstacles,
   observeErasure,
   overdueReason,
-} from './log-erasure.ts';
-import type { LogFiles } from './log-files.ts';
-import { LogReader } from './log-reader.ts';
-import type { FailedLog } from './log-salvage.ts';
-import { LogScrub } from './log-scrub.ts';
-import type { FetchedRecords, LogState } from './log-state.ts';
-import { LogTiers } from './log-tiers.ts';
-import { LogWriter } from './log-writer.ts';
-import type { ProducerKind, ProducerTable } from './producer-limits.ts';
-import type { CheckOptions, ProducerEntry, SentMarker } from './producer-states.ts';
-import { expiredSegments } from './retention.ts';
-import { SegmentTrimmer } from './segment-trimmer.ts';
-import type { Throttle } from './segment-walk.ts';
-import { type TimestampedOffset, TimestampSearch } from './timestamp-search.ts';
-import type { AbortedTransaction } from './transactions.ts';
+} from './retention/log-erasure.ts';
+import { expiredSegments } from './retention/retention.ts';
+import { SegmentTrimmer } from './retention/segment-trimmer.ts';
+import type { Throttle } from './segments/segment-walk.ts';
+import { LogTiers } from './tiers/log-tiers.ts';
+import { type GroupCommit, LogFlusher } from './writing/group-commit.ts';
+import {
+  appendFollowerRecords,
+  appendLeaderBatch,
+  appendMarker,
+  type LeaderAppend,
+} from './writing/log-append.ts';
+import { LogWriter } from './writing/log-writer.ts';
 
 export class PartitionLog {
   readonly topicId: string;

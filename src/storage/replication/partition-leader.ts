@@ -9,7 +9,12 @@ import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/er
 import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
 import type { DeleteRecordsResponse } from '../../protocol/messages/delete-records.ts';
 import type { ProduceResponse } from '../../protocol/messages/produce.ts';
-import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
+import type {
+  CheckOptions,
+  ProducerEntry,
+  SentMarker,
+  Verification,
+} from '../log/producers/producer-states.ts';
 import { findDivergence, mustStartOver } from './divergence.ts';
 import type { PartitionHost } from './host.ts';
 import type { ChangingPartition } from './isr-updater.ts';

@@ -15,7 +15,7 @@ import { fillerMarker, isEmptyBatch, isFiller } from '../../protocol/records/fil
 import { FIELD, readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { isErased } from '../log/compaction/batch-packer.ts';
 import { restOfBatch } from '../log/compaction/rest-of-batch.ts';
-import type { AbortedTransaction } from '../log/transactions.ts';
+import type { AbortedTransaction } from '../log/producers/transactions.ts';
 import { endOfEpoch } from './divergence.ts';
 import type { PartitionHost } from './host.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';

@@ -20,8 +20,13 @@ import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
-import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
-import { countRecords, type RecordCount } from '../log/record-count.ts';
+import type {
+  CheckOptions,
+  ProducerEntry,
+  SentMarker,
+  Verification,
+} from '../log/producers/producer-states.ts';
+import { countRecords, type RecordCount } from '../log/reading/record-count.ts';
 import { CopyThrottle } from './copy-throttle.ts';
 import { FetchPurgatory, type ReserveResponse } from './fetch-purgatory.ts';
 import type { PartitionHost } from './host.ts';

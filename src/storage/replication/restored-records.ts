@@ -16,7 +16,7 @@ import {
   verifyBatch,
 } from '../../protocol/records/record-batch.ts';
 import { readMarker } from '../../protocol/records/transaction-marker.ts';
-import { emptyBatch } from '../log/gaps.ts';
+import { emptyBatch } from '../log/corruption/gaps.ts';
 import type { ReplicaLog } from './types.ts';
 
 /**

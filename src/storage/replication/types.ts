@@ -9,15 +9,15 @@ import type {
 } from '../../protocol/messages/alter-partition.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import type { OffsetGap } from '../../protocol/recovery/offset-gaps.ts';
-import type { LogGaps } from '../log/gaps.ts';
+import type { LogGaps } from '../log/corruption/gaps.ts';
 import type { KeyIndex } from '../log/keys/key-index.ts';
 import type { EpochStart } from '../log/leader-epochs.ts';
 import type { LogConfig } from '../log/log-config.ts';
-import type { LogTiers } from '../log/log-tiers.ts';
-import type { CheckOptions, ProducerEntry, SentMarker } from '../log/producer-states.ts';
-import type { AbortedTransaction } from '../log/transactions.ts';
+import type { CheckOptions, ProducerEntry, SentMarker } from '../log/producers/producer-states.ts';
+import type { AbortedTransaction } from '../log/producers/transactions.ts';
+import type { LogTiers } from '../log/tiers/log-tiers.ts';
 
-export type { ProducerEntry, Verification } from '../log/producer-states.ts';
+export type { ProducerEntry, Verification } from '../log/producers/producer-states.ts';
 
 /** The committed state of one partition that this broker has, or had, a replica of. */
 export interface PartitionAssignment {

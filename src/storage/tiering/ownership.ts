@@ -10,7 +10,7 @@ import { ALL_BROKERS, brokerConfigIn, STORE_CONFIRMED } from '../../cluster/meta
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { readIfExists, writeAtomically } from '../log/file-helpers.ts';
+import { readIfExists, writeAtomically } from '../log/files/file-helpers.ts';
 import type { TieringContext } from './context.ts';
 import { newObjectId, prefixOf } from './object-names.ts';
 

@@ -9,7 +9,7 @@ import { assert } from '../../platform/assert.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { readChecked, writeAtomically } from '../log/file-helpers.ts';
+import { readChecked, writeAtomically } from '../log/files/file-helpers.ts';
 import { type Link, PAGE_BYTES } from './page.ts';
 import { clearFreePages, PageFile, type PageFileHost } from './page-file.ts';
 import { PageNumbers } from './page-numbers.ts';

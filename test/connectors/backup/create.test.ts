@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { listBackupIds, readImage, readManifest } from '../../../src/connectors/backup/catalog.ts';
 import { listBackups, verifyBackup } from '../../../src/connectors/backup/inspect.ts';
-import { makeDirectory } from '../../../src/storage/log/file-helpers.ts';
+import { makeDirectory } from '../../../src/storage/log/files/file-helpers.ts';
 import { ObjectStoreError } from '../../../src/storage/object-store/object-store.ts';
 import { numbered, partitionIn, start } from './backed-up-cluster.ts';
 

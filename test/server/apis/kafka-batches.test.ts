@@ -15,7 +15,7 @@ import {
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import { encodeMarker } from '../../../src/protocol/records/transaction-marker.ts';
 import { forKafkaConsumer, pastRemovedTail } from '../../../src/server/apis/kafka-batches.ts';
-import { emptyBatch } from '../../../src/storage/log/gaps.ts';
+import { emptyBatch } from '../../../src/storage/log/corruption/gaps.ts';
 import { fetchRejection } from '../../../src/storage/replication/rejections.ts';
 
 const PRODUCER = { producerId: 7, producerEpoch: 1, baseSequence: 3 };

@@ -7,7 +7,7 @@ import {
   findValidBatch,
   isIncomplete,
   scanBatches,
-} from '../../../src/storage/log/batch-scan.ts';
+} from '../../../src/storage/log/recovery/batch-scan.ts';
 import { batch } from './support.ts';
 
 function batches(count: number): Uint8Array[] {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { JournalDrill } from '../../../chaos/workloads/drills/journal-drill.ts';
 import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { Coalesced } from '../../../src/storage/log/file-helpers.ts';
+import { Coalesced } from '../../../src/storage/log/files/file-helpers.ts';
 import { decodeFile, encodeFrame, frameBytes } from '../../../src/storage/log/journal/frames.ts';
 import type { LogLimits } from '../../../src/storage/log/log-config.ts';
 import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';

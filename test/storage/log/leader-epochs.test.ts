@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeEpochs, encodeEpochs } from '../../../src/storage/log/checkpoint-format.ts';
+import { decodeEpochs, encodeEpochs } from '../../../src/storage/log/checkpoints/checkpoint-format.ts';
 import { LeaderEpochs } from '../../../src/storage/log/leader-epochs.ts';
 
 describe('the leader-epoch cache', () => {

@@ -1,9 +1,12 @@
 import { lastOffsetOf, readBatchHeader } from '../../../src/protocol/records/record-batch.ts';
 import type { FetchedRecords } from '../../../src/storage/log/log-state.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import type { RemoteTier } from '../../../src/storage/log/remote-tier.ts';
-import { firstRecordSince, type TimestampedOffset } from '../../../src/storage/log/timestamp-search.ts';
-import { type AbortedTransaction, joinAborted } from '../../../src/storage/log/transactions.ts';
+import { type AbortedTransaction, joinAborted } from '../../../src/storage/log/producers/transactions.ts';
+import {
+  firstRecordSince,
+  type TimestampedOffset,
+} from '../../../src/storage/log/reading/timestamp-search.ts';
+import type { RemoteTier } from '../../../src/storage/log/tiers/remote-tier.ts';
 
 /** Keeps as little on the disk as possible. */
 export const TIERING = { localRetentionMs: 0, localRetentionBytes: -1, isCopyDisabled: false };

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { ProducerStates } from '../../../src/storage/log/producer-states.ts';
+import { ProducerStates } from '../../../src/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 async function openLogs(node: TestNode, count: number) {

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readBatchHeader, stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeProducers, encodeProducers } from '../../../src/storage/log/checkpoint-format.ts';
+import { decodeProducers, encodeProducers } from '../../../src/storage/log/checkpoints/checkpoint-format.ts';
 import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { addSequence, ProducerStates } from '../../../src/storage/log/producer-states.ts';
+import { addSequence, ProducerStates } from '../../../src/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const SEQUENCE_MAX = 0x7fffffff;

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { Slabs } from '../../../src/platform/slabs.ts';
-import { Segment } from '../../../src/storage/log/segment.ts';
-import { SharedReads } from '../../../src/storage/log/shared-reads.ts';
+import { SharedReads } from '../../../src/storage/log/reading/shared-reads.ts';
+import { Segment } from '../../../src/storage/log/segments/segment.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

@@ -13,7 +13,7 @@ import { FIELD, stampProducer } from '../../../src/protocol/records/record-batch
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import type { LogConfig } from '../../../src/storage/log/log-config.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { SegmentIndex } from '../../../src/storage/log/segment-index.ts';
+import { SegmentIndex } from '../../../src/storage/log/segments/segment-index.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const HOUR_MS = 3_600_000;

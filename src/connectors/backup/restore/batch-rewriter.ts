@@ -24,7 +24,7 @@ import {
 } from '../../../protocol/records/record-batch.ts';
 import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { BatchPacker, isErased } from '../../../storage/log/compaction/batch-packer.ts';
-import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
+import type { AbortedTransaction } from '../../../storage/log/producers/transactions.ts';
 
 const REPACKED_BYTES_MAX = 64 * 1024;
 

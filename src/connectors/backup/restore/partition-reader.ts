@@ -13,10 +13,10 @@ import {
   splitBatches,
 } from '../../../protocol/records/record-batch.ts';
 import { readMarker } from '../../../protocol/records/transaction-marker.ts';
-import { scanBatches } from '../../../storage/log/batch-scan.ts';
+import type { AbortedTransaction } from '../../../storage/log/producers/transactions.ts';
+import { scanBatches } from '../../../storage/log/recovery/batch-scan.ts';
 import { decodeFooter, type SegmentFooter } from '../../../storage/log/segment-object/footer.ts';
 import { readFooter, readSegmentObject } from '../../../storage/log/segment-object/reader.ts';
-import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
 import {
   isStoreError,
   type ObjectStoreError,

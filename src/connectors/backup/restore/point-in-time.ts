@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/records/record-batch.ts';
 import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { isErased } from '../../../storage/log/compaction/batch-packer.ts';
-import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
+import type { AbortedTransaction } from '../../../storage/log/producers/transactions.ts';
 import type { PartitionBackup } from '../manifest.ts';
 import type { Selection, TransactionRanges } from './batch-rewriter.ts';
 

@@ -20,8 +20,8 @@ import {
   stampProducer,
 } from '../../../protocol/records/record-batch.ts';
 import type { RecordCursor } from '../../../protocol/records/record-cursor.ts';
-import { addSequence } from '../producer-states.ts';
-import type { IndexedBatch } from '../segment-index.ts';
+import { addSequence } from '../producers/producer-states.ts';
+import type { IndexedBatch } from '../segments/segment-index.ts';
 
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
 /** The timestamp of an empty batch, chosen so that timestamp lookups skip the batch. */

@@ -7,7 +7,7 @@ import { asError } from '../../../platform/as-error.ts';
 import type { BackgroundThread, Counter, Disk, Logger, Random, Sample } from '../../../platform/ports.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { RecordBatchError } from '../../../protocol/records/record-batch.ts';
-import { isDiskFull } from '../file-helpers.ts';
+import { isDiskFull } from '../files/file-helpers.ts';
 import type { LogEvents } from '../log-events.ts';
 import { LOG_METRICS as M } from '../metrics.ts';
 import type { PartitionLog } from '../partition-log.ts';

@@ -12,9 +12,9 @@
 
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
 import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
-import type { ProducerEntry } from '../producer-states.ts';
-import { indexedBatch } from '../segment-index.ts';
-import type { AbortedTransaction } from '../transactions.ts';
+import type { ProducerEntry } from '../producers/producer-states.ts';
+import type { AbortedTransaction } from '../producers/transactions.ts';
+import { indexedBatch } from '../segments/segment-index.ts';
 import type { BatchPacker } from './batch-packer.ts';
 import type { CommitRuns } from './commit-runs.ts';
 import type { OffsetMap } from './offset-map.ts';

@@ -1,7 +1,7 @@
 /** Selects the segments that can be compacted and computes their dirty ratio, without I/O. */
 
 import type { LogConfig } from '../log-config.ts';
-import type { Segment } from '../segment.ts';
+import type { Segment } from '../segments/segment.ts';
 
 /** Kafka's tools require offsets relative to a segment's base offset to fit in 31 bits. */
 const RELATIVE_MAX = 0x7fff_ffff;

@@ -6,20 +6,20 @@
 
 import { DiskError } from '../../../platform/ports.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { encodeProducers } from '../checkpoint-format.ts';
-import { closedOffset } from '../erasure-backlog.ts';
-import { isDiskFull } from '../file-helpers.ts';
+import { encodeProducers } from '../checkpoints/checkpoint-format.ts';
+import { isDiskFull } from '../files/file-helpers.ts';
+import type { LogFiles } from '../files/log-files.ts';
 import type { KeyIndex } from '../keys/key-index.ts';
 import type { SegmentKeys } from '../keys/segment-keys.ts';
 import type { LogContext } from '../log-context.ts';
-import { mustCompactToErase } from '../log-erasure.ts';
-import type { LogFiles } from '../log-files.ts';
-import type { LogReader } from '../log-reader.ts';
 import type { LogState } from '../log-state.ts';
-import type { LogWriter } from '../log-writer.ts';
-import { segmentBytesOf } from '../retention.ts';
-import { Segment } from '../segment.ts';
-import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segment-walk.ts';
+import type { LogReader } from '../reading/log-reader.ts';
+import { closedOffset } from '../retention/erasure-backlog.ts';
+import { mustCompactToErase } from '../retention/log-erasure.ts';
+import { segmentBytesOf } from '../retention/retention.ts';
+import { Segment } from '../segments/segment.ts';
+import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segments/segment-walk.ts';
+import type { LogWriter } from '../writing/log-writer.ts';
 import { DeadShare } from './dead-share.ts';
 import {
   bytesOf,

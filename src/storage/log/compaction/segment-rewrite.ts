@@ -1,8 +1,8 @@
 /** Writes the retained records of several segments into one new segment. */
 
 import type { Disk, DiskFile } from '../../../platform/ports.ts';
-import { type EncodedIndex, SegmentIndex } from '../segment-index.ts';
-import type { ReadBatch } from '../segment-scan.ts';
+import { type EncodedIndex, SegmentIndex } from '../segments/segment-index.ts';
+import type { ReadBatch } from '../segments/segment-scan.ts';
 import { BatchPacker } from './batch-packer.ts';
 import { type CompactionRules, Compactor } from './compactor.ts';
 

@@ -6,8 +6,8 @@
  */
 
 import type { Disk } from '../../../platform/ports.ts';
-import type { FilePool } from '../file-pool.ts';
-import { offsetsIn, pathOf } from '../log-files.ts';
+import type { FilePool } from '../files/file-pool.ts';
+import { offsetsIn, pathOf } from '../files/log-files.ts';
 
 const SUFFIX = '.swap';
 

@@ -5,7 +5,7 @@
 
 import type { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { LogState } from '../log-state.ts';
-import type { Segment } from '../segment.ts';
+import type { Segment } from '../segments/segment.ts';
 
 /** A set of records that only grows from one request to the next. */
 interface RecordSet {

@@ -2,7 +2,7 @@
 
 import { readInt64, readUint32, writeInt32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
-import { scanBatches } from '../batch-scan.ts';
+import { scanBatches } from '../recovery/batch-scan.ts';
 
 /** A write to a segment. An entry without bytes is a *release*: it cancels all earlier entries of its log. */
 export interface JournalEntry {

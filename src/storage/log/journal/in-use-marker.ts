@@ -7,7 +7,7 @@
 import type { Disk, Timer, Timers } from '../../../platform/ports.ts';
 import { readUint32, writeInt32 } from '../../../protocol/bytes/bytes.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
-import { ifExists, readChecked, unlessFull } from '../file-helpers.ts';
+import { ifExists, readChecked, unlessFull } from '../files/file-helpers.ts';
 
 export const IN_USE_FILE = '.journal-in-use';
 

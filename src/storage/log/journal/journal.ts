@@ -21,12 +21,12 @@ import {
   syncFile,
   unlessFull,
   writeSynced,
-} from '../file-helpers.ts';
-import type { FilePool } from '../file-pool.ts';
-import type { FreeSpace } from '../free-space.ts';
+} from '../files/file-helpers.ts';
+import type { FilePool } from '../files/file-pool.ts';
+import type { FreeSpace } from '../files/free-space.ts';
+import { type JournaledBytes, LogFiles } from '../files/log-files.ts';
 import type { LogLimits } from '../log-config.ts';
 import type { LogEvents } from '../log-events.ts';
-import { type JournaledBytes, LogFiles } from '../log-files.ts';
 import { LOG_METRICS } from '../metrics.ts';
 import { encodeFrame, frameBytes, type JournalEntry } from './frames.ts';
 import { InUseMarker } from './in-use-marker.ts';

@@ -5,8 +5,8 @@
 
 import { BLOCK_BYTES } from '../../../platform/disk/blocks.ts';
 import type { Disk, DiskFile } from '../../../platform/ports.ts';
-import { ifExists, isUnreadable } from '../file-helpers.ts';
-import { pathOf } from '../log-files.ts';
+import { ifExists, isUnreadable } from '../files/file-helpers.ts';
+import { pathOf } from '../files/log-files.ts';
 import { type DecodedEntry, type DecodedFile, decodeFile } from './frames.ts';
 import { IN_USE_FILE, readDurableSize } from './in-use-marker.ts';
 import { SegmentOverlay } from './overlay.ts';

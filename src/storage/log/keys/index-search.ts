@@ -15,8 +15,8 @@ import {
   readBatchHeader,
   verifyBatch,
 } from '../../../protocol/records/record-batch.ts';
-import { isDiskFull } from '../file-helpers.ts';
-import { Interrupted } from '../segment-walk.ts';
+import { isDiskFull } from '../files/file-helpers.ts';
+import { Interrupted } from '../segments/segment-walk.ts';
 import { COMPRESSED, CorruptIndex, checksumOf, ENTRY, INDEX_KEY_BYTES_MAX, viewOf } from './block.ts';
 import type { KeyIndex } from './key-index.ts';
 import { type IndexKey, type KeySelection, type Match, textOf } from './key-query.ts';

@@ -3,7 +3,7 @@
 import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { CorruptRecords, type Gap } from '../../../protocol/errors/corrupt-records.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
-import type { LogGaps } from '../gaps.ts';
+import type { LogGaps } from '../corruption/gaps.ts';
 import { IndexSearch } from './index-search.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeyQuery, LookupBudget } from './key-query.ts';

@@ -7,7 +7,7 @@
 import { firstIndex } from '../../../platform/binary-search.ts';
 import { readBatchHeader, splitBatches } from '../../../protocol/records/record-batch.ts';
 import type { LogState } from '../log-state.ts';
-import type { LogTiers } from '../log-tiers.ts';
+import type { LogTiers } from '../tiers/log-tiers.ts';
 import type { KeyIndexer } from './key-indexer.ts';
 import type { KeyRun } from './run.ts';
 import { MERGE_RATIO } from './run-merge.ts';

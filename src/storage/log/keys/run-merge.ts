@@ -3,7 +3,7 @@
 import { asError } from '../../../platform/as-error.ts';
 import { DiskError } from '../../../platform/ports.ts';
 import type { Slabs } from '../../../platform/slabs.ts';
-import { isDiskFull } from '../file-helpers.ts';
+import { isDiskFull } from '../files/file-helpers.ts';
 import { type Block, CorruptIndex, compareKeys, ENTRY } from './block.ts';
 import { checked, type KeyRun, LEAF_BYTES_MAX, LEAVES_PER_GROUP } from './run.ts';
 import type { RunWriter } from './run-writer.ts';

@@ -3,9 +3,9 @@
 import { asError } from '../../../platform/as-error.ts';
 import type { Disk, DiskFile, Logger } from '../../../platform/ports.ts';
 import { DiskError } from '../../../platform/ports.ts';
-import type { FilePool } from '../file-pool.ts';
-import type { FreeSpace } from '../free-space.ts';
-import { pathOf } from '../log-files.ts';
+import type { FilePool } from '../files/file-pool.ts';
+import type { FreeSpace } from '../files/free-space.ts';
+import { pathOf } from '../files/log-files.ts';
 import { decodeFooter, FOOTER_BYTES, type Footer, type KeyMemory, KeyRun } from './run.ts';
 import type { RunSink } from './run-writer.ts';
 

@@ -6,7 +6,7 @@
 
 import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
-import { Ring } from '../ring.ts';
+import { Ring } from '../reading/ring.ts';
 import { Block, CorruptIndex, ENTRY, ROOT_ENTRY, viewOf } from './block.ts';
 import type { IndexKey } from './key-query.ts';
 import { ANY_RESIDUE } from './residue.ts';

@@ -8,8 +8,8 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
 } from '../../../protocol/records/record-batch.ts';
-import { scanBatches } from '../batch-scan.ts';
-import { Interrupted } from '../segment-walk.ts';
+import { scanBatches } from '../recovery/batch-scan.ts';
+import { Interrupted } from '../segments/segment-walk.ts';
 import type { EntryBuffer } from './entry-buffer.ts';
 import { openBatch, readable } from './key-scan.ts';
 import type { BatchMark, KeyRun, RunRange } from './run.ts';

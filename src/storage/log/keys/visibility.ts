@@ -1,8 +1,8 @@
 /** Decides which transactional records of an offset range a `read_committed` lookup returns. */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
-import type { ProducerEntry } from '../producer-states.ts';
-import type { AbortedTransaction } from '../transactions.ts';
+import type { ProducerEntry } from '../producers/producer-states.ts';
+import type { AbortedTransaction } from '../producers/transactions.ts';
 
 type Aborted = readonly AbortedTransaction[];
 

@@ -6,10 +6,10 @@
 import { readUint32, writeInt32 } from '../../../protocol/bytes/bytes.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { corruptObject, ObjectStoreError } from '../../object-store/object-store.ts';
-import { decodeProducers, encodeProducers } from '../checkpoint-format.ts';
+import { decodeProducers, encodeProducers } from '../checkpoints/checkpoint-format.ts';
 import type { EpochStart } from '../leader-epochs.ts';
-import type { ProducerEntry } from '../producer-states.ts';
-import type { AbortedTransaction } from '../transactions.ts';
+import type { ProducerEntry } from '../producers/producer-states.ts';
+import type { AbortedTransaction } from '../producers/transactions.ts';
 
 /** Consecutive whole batches: the unit of indexing, verification and caching. */
 export interface Block {

@@ -8,7 +8,7 @@ import {
   type ReadableObjectStore,
   type StoreRequestOptions,
 } from '../../object-store/object-store.ts';
-import { scanBatches } from '../batch-scan.ts';
+import { scanBatches } from '../recovery/batch-scan.ts';
 import { type Block, decodeFooter, readTrailer, type SegmentFooter } from './footer.ts';
 
 /** What the metadata or a manifest records about a segment object. Readers check the object against it. */

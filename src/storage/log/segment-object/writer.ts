@@ -10,7 +10,7 @@ import {
   verifyBatch,
 } from '../../../protocol/records/record-batch.ts';
 import type { ObjectStore, StoreRequestOptions } from '../../object-store/object-store.ts';
-import { largestTimestamp } from '../segment-index.ts';
+import { largestTimestamp } from '../segments/segment-index.ts';
 import {
   type Block,
   decodeFooter,

@@ -5,6 +5,12 @@ import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Logger, Meter } from '../../../platform/ports.ts';
 import { lastOffsetOf, readBatchHeader, splitBatches } from '../../../protocol/records/record-batch.ts';
 import type { FetchedRecords } from '../../log/log-state.ts';
+import type { AbortedTransaction } from '../../log/producers/transactions.ts';
+import {
+  firstRecordSince,
+  loadCodecFor,
+  type TimestampedOffset,
+} from '../../log/reading/timestamp-search.ts';
 import type { Block, SegmentFooter } from '../../log/segment-object/footer.ts';
 import {
   type BlockRange,
@@ -14,8 +20,6 @@ import {
   type SegmentRef,
   verifiedBlock,
 } from '../../log/segment-object/reader.ts';
-import { firstRecordSince, loadCodecFor, type TimestampedOffset } from '../../log/timestamp-search.ts';
-import type { AbortedTransaction } from '../../log/transactions.ts';
 import { isStoreError, ObjectStoreError, type ReadableObjectStore } from '../../object-store/object-store.ts';
 import { REMOTE_READ_METRICS as METRICS } from './metrics.ts';
 import { type Loadable, ReadCache } from './read-cache.ts';

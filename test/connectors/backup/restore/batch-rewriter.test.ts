@@ -14,7 +14,7 @@ import {
 import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
 import { RecordCursor } from '../../../../src/protocol/records/record-cursor.ts';
 import { encodeMarker } from '../../../../src/protocol/records/transaction-marker.ts';
-import type { AbortedTransaction } from '../../../../src/storage/log/transactions.ts';
+import type { AbortedTransaction } from '../../../../src/storage/log/producers/transactions.ts';
 
 const time = fc.integer({ min: 1, max: 20 });
 /** Producer 0 uses no transactions. The others may end theirs after a batch. */

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { COMPRESSION } from '../../../../src/protocol/codecs/compression.ts';
-import { writeReplacing } from '../../../../src/storage/log/file-helpers.ts';
+import { writeReplacing } from '../../../../src/storage/log/files/file-helpers.ts';
 import { checksumOf, viewOf } from '../../../../src/storage/log/keys/block.ts';
 import type { LogConfig } from '../../../../src/storage/log/log-config.ts';
 import { MemoryTier, TIERING } from '../memory-tier.ts';
