@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
-import type { DirectoryKind } from '../server/config-placeholders.ts';
-import type { ResolvedConfig } from '../server/config-sources.ts';
+import type { DirectoryKind } from '../server/config/config-placeholders.ts';
+import type { ResolvedConfig } from '../server/config/config-sources.ts';
 import { expandHome } from './options.ts';
 import { UsageError } from './run.ts';
 import { textOf } from './text-encoding.ts';
@@ -37,8 +37,8 @@ export function configOptions<T>(command: Argv<T>) {
  */
 export async function loadConfig({ config, set, defaults }: ConfigArguments): Promise<ResolvedConfig> {
   const [{ CONFIG_FILE_ENV, resolveConfig }, { ConfigError }] = await Promise.all([
-    import('../server/config-sources.ts'),
-    import('../server/config-check.ts'),
+    import('../server/config/config-sources.ts'),
+    import('../server/config/config-check.ts'),
   ]);
   const name = config ?? process.env[CONFIG_FILE_ENV];
   try {

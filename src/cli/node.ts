@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
 import { sleep } from '../platform/time/retry.ts';
-import type { NodeConfig } from '../server/config.ts';
+import type { NodeConfig } from '../server/config/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
 import { run } from './run.ts';
@@ -131,7 +131,7 @@ async function explain(error: unknown, config: NodeConfig): Promise<string> {
   if (error instanceof DiskError && error.code !== 'EBUSY')
     return `the data directory ${dataDir} cannot be used: ${error.message}; fix this error, or set dataDir to another directory`;
   if ('code' in error && error.code === 'EADDRINUSE' && 'port' in error) {
-    const { listenerConfigs } = await import('../server/listener-config.ts');
+    const { listenerConfigs } = await import('../server/config/listener-config.ts');
     const key = listenerConfigs(config).find(({ port }) => port === error.port)?.portKey;
     return `port ${error.port} is in use by another process; stop that process, or choose another port with --set ${key}=N`;
   }

@@ -14,13 +14,13 @@ import { nodeClock } from '../platform/time/clock.ts';
 import { crc32cJs, setCrc32c } from '../protocol/bytes/crc32c.ts';
 import { setCodecLoader } from '../protocol/codecs/compression.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
-import { auditModeOf, type NodeConfig } from './config.ts';
-import { consoleRoutes } from './console.ts';
-import { memoryBudget } from './memory-budget.ts';
+import { auditModeOf, type NodeConfig } from './config/config.ts';
+import { memoryBudget } from './config/memory-budget.ts';
+import { openTieredStore } from './config/tiered-storage-config.ts';
+import { consoleRoutes } from './listeners/console.ts';
+import { createNetworks } from './listeners/networks.ts';
 import { SERVER_METRICS } from './metrics.ts';
-import { createNetworks } from './networks.ts';
 import { OdradekNode } from './odradek-node.ts';
-import { openTieredStore } from './tiered-storage-config.ts';
 
 const LOG_LEVELS: Readonly<Record<NodeConfig['logLevel'], LogLevel>> = {
   trace: 'TRACE',

@@ -26,9 +26,9 @@ import { TRANSPORT_METRICS } from '../transport/metrics.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
 import type { HttpAccess } from './apis/auth/http-access.ts';
 import { BROKER_METRICS } from './apis/metrics.ts';
+import { OBJECT_STORE_METRICS } from './config/tiered-storage-config.ts';
 import { HTTP_API_METRICS } from './http/metrics.ts';
 import { SUBSCRIPTION_METRICS } from './subscriptions/metrics.ts';
-import { OBJECT_STORE_METRICS } from './tiered-storage-config.ts';
 
 export const SERVER_METRICS = {
   ready: {

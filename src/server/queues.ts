@@ -17,13 +17,13 @@ import { StateWriter } from '../queues/share/state-writer.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
-import type { BrokerLifecycle } from './broker-lifecycle.ts';
-import type { NodeConfig } from './config.ts';
-import type { ControllerLink } from './controller-link.ts';
+import type { NodeConfig } from './config/config.ts';
 import { CopyEraser } from './copies/copy-eraser.ts';
-import type { MetadataStore } from './metadata-store.ts';
-import type { NodeSender } from './node-sender.ts';
+import type { BrokerLifecycle } from './membership/broker-lifecycle.ts';
+import type { MetadataStore } from './membership/metadata-store.ts';
 import type { NodeService } from './node-service.ts';
+import type { ControllerLink } from './peers/controller-link.ts';
+import type { NodeSender } from './peers/node-sender.ts';
 
 const PEER_TIMEOUT_MS = 3000;
 

@@ -1,7 +1,7 @@
 import type { NewTopic } from '../client/index.ts';
 import type { EditionOption } from '../platform/editions.ts';
 import type { Logger } from '../platform/ports.ts';
-import type { NodeConfigInput } from '../server/config.ts';
+import type { NodeConfigInput } from '../server/config/config.ts';
 
 /** The keys of a node's config that the cluster sets itself. */
 type OwnKeys =

@@ -16,8 +16,8 @@ import type {
   TimeAdvance,
 } from '../platform/ports.ts';
 import { threadLoadMeter } from '../platform/process/thread-load.ts';
-import type { NodeConfig } from '../server/config.ts';
-import { createNetworks } from '../server/networks.ts';
+import type { NodeConfig } from '../server/config/config.ts';
+import { createNetworks } from '../server/listeners/networks.ts';
 import type { ObjectStore } from '../storage/object-store/object-store.ts';
 import { type HeldPort, NodeSockets } from './node-sockets.ts';
 import { processObjectStore } from './process-object-store.ts';

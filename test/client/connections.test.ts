@@ -11,7 +11,7 @@ import { type ClientOptions, OdradekClient } from '../../src/client/index.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import type { Dialer } from '../../src/platform/ports.ts';
 import { Metadata, NO_TOPICS } from '../../src/protocol/messages/metadata.ts';
-import type { NodeConfigInput } from '../../src/server/config.ts';
+import type { NodeConfigInput } from '../../src/server/config/config.ts';
 import { simulated } from './support/simulated.ts';
 
 /** A cluster with a topic that has a partition on each node, and an application whose hosts can be redirected. */

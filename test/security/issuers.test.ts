@@ -11,7 +11,7 @@ import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-gro
 import { CreateAcls } from '../../src/protocol/messages/create-acls.ts';
 import { parsePrincipal, quotaUserOf, storedPrincipal } from '../../src/security/principal.ts';
 import { unmatchedReason } from '../../src/security/unmatched-acls.ts';
-import { configSchema } from '../../src/server/config.ts';
+import { configSchema } from '../../src/server/config/config.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 import { http, oauthBearer, originOf, tokenOf } from '../server/http/support.ts';
 import { RawClient } from '../server/support/end-users.ts';

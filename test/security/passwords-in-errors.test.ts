@@ -8,7 +8,7 @@ import { kinds } from '../../src/connectors/sinks/kinds.ts';
 import { checkedSettings } from '../../src/connectors/sinks/settings.ts';
 import { mayHoldPassword, withoutPasswords } from '../../src/platform/text/passwords.ts';
 import { RegistryHttp } from '../../src/schemas/serdes/registry-http.ts';
-import { resolveConfig } from '../../src/server/config-sources.ts';
+import { resolveConfig } from '../../src/server/config/config-sources.ts';
 import { parse } from '../cli/support/parse.ts';
 import { expectNoLeak, inUrls, PASSWORDS, testConfigFiles } from './password-mistakes.ts';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import type { Connection, ConnectionHandlers } from '../../src/platform/ports.ts';
-import { ConnectionProxy } from '../../src/server/connection-proxy.ts';
+import { ConnectionProxy } from '../../src/server/listeners/connection-proxy.ts';
 
 class FakeConnection implements Connection {
   readonly remote = '10.0.0.1:5';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { consoleRoutes } from '../../src/server/console.ts';
+import { consoleRoutes } from '../../src/server/listeners/console.ts';
 import { HttpRouter } from '../../src/transport/http/http-router.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-console-'));

@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import type { Platform } from '../../src/platform/ports.ts';
-import { locate } from '../../src/server/relocation.ts';
+import { locate } from '../../src/server/membership/relocation.ts';
 import { makeDirectory } from '../../src/storage/log/files/file-helpers.ts';
 
 const PRODUCTION = [1, 2, 3, 4];

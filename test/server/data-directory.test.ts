@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { nodeConfig } from '../../src/server/config-check.ts';
+import { nodeConfig } from '../../src/server/config/config-check.ts';
 import { createNode } from '../../src/server/main.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';

@@ -12,7 +12,7 @@ import { ObjectStoreError } from '../../src/storage/object-store/object-store.ts
 import { RemoteLog } from '../../src/storage/tiering/remote-log.ts';
 import { Sweeper } from '../../src/storage/tiering/sweeper.ts';
 import '../../src/client/admin/operations.ts';
-import { erasureOf } from '../../src/server/erasure.ts';
+import { erasureOf } from '../../src/server/partitions/erasure.ts';
 
 const DEADLINE_MS = 4000;
 /** The rest belongs to the layers above the log, and to a standby. */

@@ -7,7 +7,7 @@ import {
   loadIdentity,
   makeDataDirectory,
   saveIdentity,
-} from '../../src/server/identity.ts';
+} from '../../src/server/membership/identity.ts';
 
 async function openDirectory(disk: Disk, random: Random, dir: string, nodeId: number): Promise<Identity> {
   await makeDataDirectory(disk, dir);

@@ -3,7 +3,7 @@ import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { jwtVerify, SignJWT, UnsecuredJWT } from 'jose';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { nodeConfig } from '../../src/server/config-check.ts';
+import { nodeConfig } from '../../src/server/config/config-check.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { configuredKeys } from '../../src/transport/http/token-keys.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';

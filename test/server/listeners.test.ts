@@ -8,8 +8,8 @@ import { DescribeCluster } from '../../src/protocol/messages/describe-cluster.ts
 import { FindCoordinator } from '../../src/protocol/messages/find-coordinator.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
-import { nodeConfig } from '../../src/server/config-check.ts';
-import { Listeners } from '../../src/server/listeners.ts';
+import { nodeConfig } from '../../src/server/config/config-check.ts';
+import { Listeners } from '../../src/server/listeners/listeners.ts';
 import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import { type HeldPort, holdFreePort } from '../../src/testing/node-sockets.ts';
 import { openStorage } from '../../src/testing/node-storage.ts';

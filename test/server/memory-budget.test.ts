@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { nodeMemory } from '../../src/platform/process/memory.ts';
-import { resolveConfig } from '../../src/server/config-sources.ts';
-import { memoryBudget } from '../../src/server/memory-budget.ts';
+import { resolveConfig } from '../../src/server/config/config-sources.ts';
+import { memoryBudget } from '../../src/server/config/memory-budget.ts';
 
 const MIB = 2 ** 20;
 const resolve = (set: string[] = []) =>

@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { Peers } from '../../src/server/peers.ts';
+import { Peers } from '../../src/server/peers/peers.ts';
 
 test('the connect timeout grows for a peer that accepts connections but is slow to finish the handshake', async () => {
   const world = new SimWorld({ seed: 1 });

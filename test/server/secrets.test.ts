@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { brokerConfig } from '../../src/server/broker-config.ts';
-import { checkConfig, nodeConfig } from '../../src/server/config-check.ts';
-import { writtenConfig } from '../../src/server/written-config.ts';
+import { brokerConfig } from '../../src/server/config/broker-config.ts';
+import { checkConfig, nodeConfig } from '../../src/server/config/config-check.ts';
+import { writtenConfig } from '../../src/server/config/written-config.ts';
 
 const SECRET = 'a secret of the nodes';
 const configWith = (clusterSecret: string) => ({

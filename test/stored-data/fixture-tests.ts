@@ -24,7 +24,7 @@ import { loadCron } from '../../src/queues/scheduler/cron.ts';
 import { readRecord } from '../../src/schemas/registry/records.ts';
 import { RegistryState } from '../../src/schemas/registry/state.ts';
 import { ownedProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
-import type { NodeConfigInput } from '../../src/server/config.ts';
+import type { NodeConfigInput } from '../../src/server/config/config.ts';
 import { writeAtomically } from '../../src/storage/log/files/file-helpers.ts';
 import * as dsl from '../../src/streams/index.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords } from '../../src/cluster/metadata/records.ts';
 import { nodeDisk } from '../../src/platform/disk/node-disk.ts';
-import { readIdentity } from '../../src/server/identity.ts';
+import { readIdentity } from '../../src/server/membership/identity.ts';
 
 /** Creates the topic `t` with `compression.type=lz4`, and marks that value as ignored. */
 const IGNORED_COMPRESSION =

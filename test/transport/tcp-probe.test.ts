@@ -6,7 +6,7 @@ import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodePlatform } from '../../src/platform/node-platform.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { Peers } from '../../src/server/peers.ts';
+import { Peers } from '../../src/server/peers/peers.ts';
 import { HostResolver } from '../../src/transport/tcp/host-resolver.ts';
 import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
 

@@ -33,7 +33,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup does not hold compaction',
     row: 'a record after the cut supersedes one before it',
-    file: 'src/server/backup-holds.ts',
+    file: 'src/server/partitions/backup-holds.ts',
     replace: 'image().featureLevel < FEATURE_LEVEL.backups',
     by: 'true',
     scenario: 'backupFailovers',

@@ -51,7 +51,7 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'sessions kept by an isolated node',
-    file: 'src/server/isolation-watch.ts',
+    file: 'src/server/membership/isolation-watch.ts',
     replace: 'onChange(isIsolated);',
     by: 'onChange(false);',
     ...SESSIONS,

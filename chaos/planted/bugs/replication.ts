@@ -316,7 +316,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'drained node still leads',
     row: 'a reassigned replica keeps serving',
-    file: 'src/server/assignments.ts',
+    file: 'src/server/partitions/assignments.ts',
     replace: 'if (!before) return [];',
     by: 'return [];',
     scenario: 'moves',

@@ -47,7 +47,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of the data folder not synced',
     row: 'found by the simulator, seed 1',
-    file: 'src/server/identity.ts',
+    file: 'src/server/membership/identity.ts',
     replace: 'await disk.syncDir(parentOf(dir));',
     by: '',
     scenario: 'short',

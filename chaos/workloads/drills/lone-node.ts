@@ -1,7 +1,7 @@
 /** A cluster of one node beside the simulated cluster. Its records have no second replica. */
 
-import type { NodeConfigInput } from '../../../src/server/config.ts';
-import { nodeConfig } from '../../../src/server/config-check.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import { nodeConfig } from '../../../src/server/config/config-check.ts';
 import { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { makeDirectory } from '../../../src/storage/log/files/file-helpers.ts';
 import type { SimNode } from '../../sim/node.ts';

@@ -29,8 +29,8 @@ export function configCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
 async function show(args: ConfigArguments & CommonOptions): Promise<void> {
   const [{ config, origins }, { configKeys }, { writtenConfig }] = await Promise.all([
     loadConfig(args),
-    import('../../server/config-keys.ts'),
-    import('../../server/written-config.ts'),
+    import('../../server/config/config-keys.ts'),
+    import('../../server/config/written-config.ts'),
   ]);
   const written = new Map(writtenConfig(config));
   // Skip placeholder config keys, in which `NAME` stands for a section name chosen by the user. The sections
@@ -54,7 +54,7 @@ async function show(args: ConfigArguments & CommonOptions): Promise<void> {
 async function check(args: ConfigArguments & CommonOptions): Promise<void> {
   const [{ config, warnings: placeholders }, { plaintextCredentialListeners }] = await Promise.all([
     loadConfig(args),
-    import('../../server/security-settings.ts'),
+    import('../../server/config/security-settings.ts'),
   ]);
   const plaintext = plaintextCredentialListeners(config).map(
     (name) => `the listener ${name} accepts passwords and tokens without TLS (allowPlaintextCredentials)`,

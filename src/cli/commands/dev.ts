@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import type { Argv } from 'yargs';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { addressText } from '../../platform/text/address.ts';
-import type { NodeConfig } from '../../server/config.ts';
+import type { NodeConfig } from '../../server/config/config.ts';
 import type { NodePorts } from '../node.ts';
 import { type ConfigArguments, configOptions, loadConfig } from '../node-config.ts';
 import { example, oneText } from '../options.ts';

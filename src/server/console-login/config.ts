@@ -3,8 +3,8 @@
 import * as z from 'zod';
 import { isLoopback } from '../../platform/text/address.ts';
 import { CONSOLE_SESSION_LIFETIME_MS } from '../apis/auth/console-sessions.ts';
-import { text, withoutBrackets } from '../listener-config.ts';
-import type { issuers } from '../oauth-config.ts';
+import { text, withoutBrackets } from '../config/listener-config.ts';
+import type { issuers } from '../config/oauth-config.ts';
 
 export const consoleLogin = z.strictObject({
   sessionLifetimeMs: z

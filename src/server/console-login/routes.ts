@@ -3,7 +3,7 @@
 import type { HttpResponse } from '../../platform/ports.ts';
 import type { HttpRoute } from '../../transport/http/http-router.ts';
 import type { BrokerContext } from '../apis/context.ts';
-import type { NodeConfig } from '../config.ts';
+import type { NodeConfig } from '../config/config.ts';
 import type { SingleSignOn } from './single-sign-on.ts';
 
 const json = (status: number, body: object): HttpResponse => ({

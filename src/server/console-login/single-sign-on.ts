@@ -19,8 +19,8 @@ import { storeConsoleSession } from '../apis/console-session-store.ts';
 import type { BrokerContext } from '../apis/context.ts';
 import { BROKER_METRICS } from '../apis/metrics.ts';
 import type { RequestContext } from '../apis/request-context.ts';
-import type { NodeConfig } from '../config.ts';
-import { NODE_LISTENER } from '../listener-config.ts';
+import type { NodeConfig } from '../config/config.ts';
+import { NODE_LISTENER } from '../config/listener-config.ts';
 import { Provider, type ProviderLogin, reasonOf } from './provider.ts';
 
 const REQUEST = z.object({

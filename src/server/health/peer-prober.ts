@@ -9,7 +9,7 @@ import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { HealthReport } from '../../protocol/messages/broker-heartbeat.ts';
 import { SERVER_METRICS } from '../metrics.ts';
 import type { NodeService } from '../node-service.ts';
-import type { Peers, ProbeFailure } from '../peers.ts';
+import type { Peers, ProbeFailure } from '../peers/peers.ts';
 import { TimerDelays } from './timer-delays.ts';
 
 export interface PeerProberOptions {

@@ -10,7 +10,7 @@ import { formatQuorumId, parseQuorumId, supersedes } from '../../cluster/raft/qu
 import { isSame } from '../../cluster/raft/types.ts';
 import { uuidFrom, ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { GENERATION_ENTRIES } from '../../protocol/messages/metadata.ts';
-import { addressOf } from '../voter-addresses.ts';
+import { addressOf } from '../membership/voter-addresses.ts';
 import {
   chooseReplicas,
   type PartitionOutcome,

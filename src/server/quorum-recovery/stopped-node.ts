@@ -12,8 +12,8 @@ import type { ReplicaKey, VoterSet } from '../../cluster/raft/types.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { LogDirectory, type LogPolicy } from '../../storage/log/log-directory.ts';
-import { readIdentity } from '../identity.ts';
-import { MetadataStore } from '../metadata-store.ts';
+import { readIdentity } from '../membership/identity.ts';
+import { MetadataStore } from '../membership/metadata-store.ts';
 import { PREVIOUS } from './previous-log.ts';
 
 /** The ports that a quorum recovery uses. It does not use the network. */

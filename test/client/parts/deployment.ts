@@ -18,7 +18,7 @@ import { LiveClient } from '../../../src/client/live/live-client.ts';
 import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
 import { serveRegistry } from '../../../src/schemas/registry/serve.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 
 /** A node accepts tokens without TLS only from a loopback address. */
 const APP = '127.0.0.2';

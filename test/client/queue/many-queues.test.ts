@@ -10,7 +10,7 @@ import type { MetadataRequest } from '../../../src/protocol/messages/metadata.ts
 import { ShareService } from '../../../src/queues/share/service.ts';
 import { ShareSession } from '../../../src/queues/share/sessions.ts';
 import { SharePartition } from '../../../src/queues/share/share-partition.ts';
-import { BrokerLifecycle } from '../../../src/server/broker-lifecycle.ts';
+import { BrokerLifecycle } from '../../../src/server/membership/broker-lifecycle.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 

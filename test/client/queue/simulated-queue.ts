@@ -4,7 +4,7 @@ import '../../../src/client/admin/queues/queues.ts';
 import '../../../src/client/queue/engine.ts';
 import { expect } from 'vitest';
 import type { JobHandler, QueueOptions, WorkerOptions } from '../../../src/client/index.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { simulated } from '../support/simulated.ts';
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);

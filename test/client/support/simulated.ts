@@ -6,7 +6,7 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { OdradekClient } from '../../../src/client/index.ts';
 import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 
 export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConfigInput> = {}) {
   const world = new SimWorld({ seed });

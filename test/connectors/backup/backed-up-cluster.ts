@@ -4,7 +4,7 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { type CreateOptions, createBackup } from '../../../src/connectors/backup/create.ts';
 import type { Manifest, PartitionBackup } from '../../../src/connectors/backup/manifest.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 
 export const numbered = (from: number, to: number): string[] =>

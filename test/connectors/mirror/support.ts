@@ -11,7 +11,7 @@ import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MirrorOptions } from '../../../src/connectors/mirror/mirror.ts';
 import { type PromoteOptions, promote } from '../../../src/connectors/mirror/promote.ts';
 import { verify } from '../../../src/connectors/mirror/verify.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 
 function startSide(world: SimWorld, name: string, nodes: number, config?: Partial<NodeConfigInput>) {
   const cluster = new SimCluster(

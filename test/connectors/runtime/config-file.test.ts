@@ -5,7 +5,7 @@ import { kinds } from '../../../src/connectors/sinks/kinds.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import { withVariables } from '../../../src/platform/text/config-yaml.ts';
-import { resolveConfig } from '../../../src/server/config-sources.ts';
+import { resolveConfig } from '../../../src/server/config/config-sources.ts';
 
 test('substitutes environment variables in every string, and reports a missing variable', () => {
   const config = {

@@ -8,7 +8,7 @@ import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { DELAY_HEADER as H, JOB_DUE_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
 import { commandRecord, TRACKING_HEADER } from '../../../src/protocol/queues/job-tracking.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
 import { all } from './support.ts';
 

@@ -13,7 +13,7 @@ import {
 } from '../../../src/protocol/messages/share-acknowledge.ts';
 import { ShareFetch, type ShareFetchRequest } from '../../../src/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../../src/protocol/messages/share-group-heartbeat.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
 import { simulated } from '../../client/support/simulated.ts';
 

@@ -13,7 +13,7 @@ import { commonKeys, type KindKeys } from '../../../src/connectors/sinks/setting
 import { SOURCE_METRICS } from '../../../src/connectors/sources/metrics.ts';
 import { outboxKeys, sourceKeys, tableKeys } from '../../../src/connectors/sources/settings.ts';
 import type { Metric } from '../../../src/platform/ports.ts';
-import { configSchema } from '../../../src/server/config.ts';
+import { configSchema } from '../../../src/server/config/config.ts';
 import { OPERATIONS } from '../../../src/server/http/operations.ts';
 import { allMetrics } from '../../../src/server/metrics.ts';
 

@@ -4,7 +4,7 @@ import { expect, vi } from 'vitest';
 import { bytes, Odradek } from '../../../src/client/node.ts';
 import { COMPRESSION, type CompressionName } from '../../../src/protocol/codecs/compression.ts';
 import { DELAY_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
-import { listenerConfigs } from '../../../src/server/listener-config.ts';
+import { listenerConfigs } from '../../../src/server/config/listener-config.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { type HttpRoute, HttpRouter } from '../../../src/transport/http/http-router.ts';
 import { RpcServer } from '../../../src/transport/rpc/rpc-server.ts';

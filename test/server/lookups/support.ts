@@ -16,7 +16,7 @@ import {
 } from '../../../src/protocol/messages/lookup-keys.ts';
 import { splitBatches, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
 import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
 
 export const TOPIC = 'rows';

@@ -12,7 +12,7 @@ import { configRecord } from '../../../src/cluster/controller/topic-configs.ts';
 import { MetadataImage, type TopicImage } from '../../../src/cluster/metadata/image.ts';
 import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import type { AlterRemoteLogRequest } from '../../../src/protocol/messages/alter-remote-log.ts';
-import { limits } from '../../../src/server/limits-config.ts';
+import { limits } from '../../../src/server/config/limits-config.ts';
 import { TieringContext, type TieringHost } from '../../../src/storage/tiering/context.ts';
 import { nameOf, prefixOf } from '../../../src/storage/tiering/object-names.ts';
 import { RemoteReader } from '../../../src/storage/tiering/read/remote-reader.ts';

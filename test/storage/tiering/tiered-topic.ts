@@ -7,7 +7,7 @@ import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { remoteLogIn } from '../../../src/cluster/metadata/sections/remote-logs.ts';
 import { splitBatches } from '../../../src/protocol/records/record-batch.ts';
 import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import type { NodeConfigInput } from '../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { simulated } from '../../client/support/simulated.ts';
 

@@ -11,7 +11,7 @@ import '../../../../src/client/admin/operations.ts';
 import '../../../../src/client/admin/queues/queues.ts';
 import '../../../../src/client/queue/engine.ts';
 import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
-import type { NodeConfigInput } from '../../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../../src/server/config/config.ts';
 import { readOnly } from '../../../../src/storage/object-store/object-store.ts';
 import { MemoryObjectStore } from '../../../storage/object-store/memory-store.ts';
 

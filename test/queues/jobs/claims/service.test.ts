@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { ClaimClient } from '../../../../src/client/queue/claims/claim-client.ts';
 import { FEATURE_LEVEL } from '../../../../src/protocol/feature-levels.ts';
 import type { NewJob } from '../../../../src/protocol/queues/job-calls.ts';
-import type { NodeConfigInput } from '../../../../src/server/config.ts';
+import type { NodeConfigInput } from '../../../../src/server/config/config.ts';
 import { simulatedQueue } from '../../../client/queue/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };

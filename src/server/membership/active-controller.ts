@@ -1,0 +1,249 @@
+import { Controller } from '../../cluster/controller/controller.ts';
+import { BackupCoordinator } from '../../cluster/coordinator/backups/coordinator.ts';
+import type { CutSources } from '../../cluster/coordinator/backups/cut.ts';
+import { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts';
+import type { ListOffsetsAt } from '../../cluster/coordinator/share/coordinator.ts';
+import { StandbyCoordinator } from '../../cluster/coordinator/standbys/coordinator.ts';
+import {
+  TransactionCoordinator,
+  type TransactionCoordinatorOptions,
+} from '../../cluster/coordinator/transactions/coordinator.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import type { RaftNode } from '../../cluster/raft/raft-node.ts';
+import type { Isolation } from '../../platform/isolation.ts';
+import type { Platform } from '../../platform/ports.ts';
+import type { AnyApi, Api } from '../../protocol/api.ts';
+import { AddPartitionsToTxn } from '../../protocol/messages/add-partitions-to-txn.ts';
+import { DescribeTransactions } from '../../protocol/messages/describe-transactions.ts';
+import { EndTxn } from '../../protocol/messages/end-txn.ts';
+import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
+import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
+import { OffsetFetch } from '../../protocol/messages/offset-fetch.ts';
+import { WriteShareState } from '../../protocol/messages/write-share-state.ts';
+import { isSessionRevoked } from '../../security/credentials.ts';
+import type { AccessControl } from '../apis/auth/access-control.ts';
+import type { NodeConfig } from '../config/config.ts';
+import { userRulesOf } from '../config/security-settings.ts';
+import { erasureOf } from '../partitions/erasure.ts';
+import { VoterChanges } from './quorum.ts';
+
+export interface ActiveControllerOptions {
+  readonly config: NodeConfig;
+  readonly platform: Platform;
+  readonly coordinatorLogger: Platform['logger'];
+  readonly raft: RaftNode;
+  readonly access: AccessControl;
+  image(): MetadataImage;
+  readonly writeMarkers: TransactionCoordinatorOptions['writeMarkers'];
+  readonly listOffsets: ListOffsetsAt;
+  readonly listBackupOffsets: CutSources['listBackupOffsets'];
+}
+
+/**
+ * A former coordinator stays in the metadata sent to Kafka clients for this long. Apache Kafka lists a
+ * crashed broker about as long (`broker.session.timeout.ms`, 9 s), so every client tolerates it.
+ */
+const FORMER_COORDINATOR_LISTED_MS = 10_000;
+const RELOAD_RETRY_MS = 100;
+
+/**
+ * The cluster-wide services: the controller and the coordinators. They are active while this node leads the
+ * quorum.
+ */
+export class ActiveController {
+  readonly controller: Controller;
+  readonly coordinator: GroupCoordinator;
+  readonly transactions: TransactionCoordinator;
+  readonly #options: ActiveControllerOptions;
+  readonly #backups: BackupCoordinator;
+  readonly #standbys: StandbyCoordinator;
+  readonly #voterChanges: VoterChanges;
+  /** The Raft epoch in which this node leads. A reload of the coordinators replaces the object. */
+  #term: { readonly epoch: number } | undefined;
+  /** The most recent quorum leader, or undefined if this node was the most recent leader. */
+  #predecessor: { readonly id: number; readonly epoch: number; isDead: boolean } | undefined;
+  /**
+   * Maps a node id to the time until which that node counts as a recent coordinator. The time is infinite for
+   * the current coordinator.
+   */
+  readonly #coordinatorUntilMs = new Map<number, number>();
+
+  constructor(options: ActiveControllerOptions) {
+    this.#options = options;
+    const { raft, access, writeMarkers } = options;
+    const { clock, timers, random, crash, meter, logger } = options.platform;
+    const ports = { clock, timers, random, crash, meter, logger: options.coordinatorLogger };
+    const { limits, topicDefaults } = options.config;
+    this.#voterChanges = new VoterChanges(raft, options.image);
+    this.controller = new Controller({
+      ...ports,
+      logger,
+      isSessionRevoked,
+      propose: (payload) => raft.propose(payload),
+      confirmLeadership: (isUrgent) => raft.confirmLeadership(isUrgent),
+      clusterId: () => raft.quorumId ?? '',
+      voterIds: () => raft.voters.map(({ id }) => id),
+      resign: (reason) => raft.resign(reason),
+      config: {
+        nodeId: options.config.nodeId,
+        deleteDelayMsMax: erasureOf(options.config)?.upperLayerMs,
+        offsetTombstoneMsMax: erasureOf(options.config)?.holdMs,
+        slowSyncMsMin: limits.slowSyncMsMin,
+        brokerSessionTimeoutMs: limits.brokerSessionTimeoutMs,
+        defaultPartitions: topicDefaults.partitions,
+        defaultReplicationFactor: topicDefaults.replicationFactor,
+        defaultMinInsyncReplicas: topicDefaults.minInsyncReplicas,
+        ...userRulesOf(options.config),
+        raisesMinIsr: options.config.edition !== undefined,
+        allowTopicDeletion: options.config.allowTopicDeletion,
+        topicPolicy: options.config.topicPolicy,
+        autoLeaderRebalance: options.config.autoLeaderRebalance,
+        leaderRebalanceIntervalMs: limits.leaderRebalanceIntervalMs,
+        hasObjectStore: options.platform.objectStore !== undefined,
+        groupsMax: limits.groupsMax,
+        groupIdBytesMax: limits.groupIdBytesMax,
+      },
+    });
+    const isolation: Isolation = { ports, state: 'coordinator', discard: () => this.#reloadCoordinators() };
+    this.coordinator = new GroupCoordinator({
+      ...ports,
+      isolation,
+      canDescribeTopic: ({ principal, clientHost }, topic) =>
+        typeof principal !== 'string' || access.canDescribeTopic(principal, clientHost, topic),
+      log: this.controller,
+      listOffsets: options.listOffsets,
+      limits,
+    });
+    this.transactions = new TransactionCoordinator({
+      ...ports,
+      isolation,
+      log: this.controller,
+      groups: this.coordinator,
+      writeMarkers,
+      limits,
+    });
+    const cutSources = {
+      ...ports,
+      log: this.controller,
+      transactions: this.transactions,
+      clusterId: () => raft.clusterId ?? '',
+      listBackupOffsets: options.listBackupOffsets,
+    };
+    this.#backups = new BackupCoordinator(cutSources);
+    this.#standbys = new StandbyCoordinator(cutSources);
+  }
+
+  /**
+   * Dispatches a request for the active controller to a coordinator, the quorum (voter changes) or the
+   * controller.
+   */
+  handle<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
+    const coordinate = this.#coordinates(api as AnyApi);
+    if (coordinate) return coordinate(request as never) as Promise<Response>;
+    if (!this.#voterChanges.has(api as AnyApi)) return this.controller.handle(api, request);
+    return this.#voterChanges.handle(api as AnyApi, request) as Promise<Response>;
+  }
+
+  /** Returns the coordinator's handler if the API is one that brokers send to a coordinator. */
+  #coordinates(api: AnyApi): ((request: never) => Promise<unknown>) | undefined {
+    const { addPartitions, list, describe } = this.transactions;
+    if (api === AddPartitionsToTxn) return addPartitions;
+    if (api === InitProducerId) return (request) => this.transactions.initProducer(request);
+    if (api === EndTxn) return (request) => this.transactions.end(request, true);
+    if (api === ListTransactions) return list;
+    if (api === WriteShareState) return this.coordinator.shares.write;
+    if (api === OffsetFetch) return this.coordinator.fetchOffsets;
+    return api === DescribeTransactions
+      ? describe
+      : (this.#backups.handlerOf(api) ?? this.#standbys.handlerOf(api));
+  }
+
+  onLeader(epoch: number): void {
+    const { raft, image } = this.#options;
+    const predecessor = this.#predecessor;
+    this.#predecessor = undefined;
+    this.controller.onLeader(epoch, image(), predecessor && raft.lastLeader);
+    this.#term = { epoch };
+    this.#startCoordinators(epoch, predecessor?.isDead ? 'dead' : 'unknown');
+    // If the previous quorum leader is known to be dead, report it now so that its broker is fenced. When it
+    // died, there was no active controller to report it to.
+    if (predecessor?.isDead) this.controller.brokerUnreachable(predecessor.id);
+  }
+
+  onApplied(_: MetadataImage, after: MetadataImage): void {
+    this.controller.onApplied(after);
+  }
+
+  /** Ends the requests that wait at the coordinators. The controller stays active until the quorum resigns. */
+  close(): void {
+    this.#term = undefined;
+    this.transactions.onNotLeader();
+    this.coordinator.onNotLeader();
+  }
+
+  onNotLeader(): void {
+    this.#term = undefined;
+    this.#stopCoordinators();
+    this.controller.onNotLeader();
+  }
+
+  #startCoordinators(epoch: number, predecessor: 'dead' | 'unknown'): void {
+    this.coordinator.onLeader(predecessor);
+    this.transactions.onLeader(epoch);
+    this.#backups.onLeader();
+    this.#standbys.onLeader();
+  }
+
+  #stopCoordinators(): void {
+    this.#backups.onNotLeader();
+    this.#standbys.onNotLeader();
+    this.transactions.onNotLeader();
+    this.coordinator.onNotLeader();
+  }
+
+  /**
+   * Replaces the state of all coordinators, which depend on each other, as a failover would. They may load only
+   * committed entries, so they stay inactive until an empty entry has followed those in flight.
+   */
+  #reloadCoordinators(): void {
+    if (!this.#term) return;
+    const term = { ...this.#term };
+    this.#term = term;
+    this.#stopCoordinators();
+    const reload = () => {
+      if (this.#term !== term) return;
+      this.controller.propose([]).then(
+        () => this.#term === term && this.#startCoordinators(term.epoch, 'unknown'),
+        () => this.#options.platform.timers.set(RELOAD_RETRY_MS, reload),
+      );
+    };
+    this.#options.platform.timers.soon(reload);
+  }
+
+  /** Records the current quorum leader. Call it whenever the leader may have changed. */
+  onQuorumChange(): void {
+    const { leaderId, epoch } = this.#options.raft;
+    if (leaderId !== undefined) this.#noteCoordinator(leaderId);
+    if (leaderId === undefined || leaderId === this.#options.config.nodeId) return;
+    if (epoch !== this.#predecessor?.epoch) this.#predecessor = { id: leaderId, epoch, isDead: false };
+  }
+
+  /** True if the node is the last known coordinator, or was the coordinator until a few seconds ago. */
+  isRecentCoordinator(nodeId: number): boolean {
+    const untilMs = this.#coordinatorUntilMs.get(nodeId) ?? Number.NEGATIVE_INFINITY;
+    return this.#options.platform.clock.monotonicMs() < untilMs;
+  }
+
+  #noteCoordinator(leaderId: number): void {
+    const latestMs = this.#options.platform.clock.monotonicMs() + FORMER_COORDINATOR_LISTED_MS;
+    for (const [id, untilMs] of this.#coordinatorUntilMs)
+      this.#coordinatorUntilMs.set(id, Math.min(untilMs, latestMs));
+    this.#coordinatorUntilMs.set(leaderId, Number.POSITIVE_INFINITY);
+  }
+
+  nodeDied(id: number): void {
+    if (this.#predecessor?.id === id) this.#predecessor.isDead = true;
+    this.#options.raft.peerUnreachable(id);
+    this.controller.brokerUnreachable(id);
+  }
+}

@@ -1,0 +1,73 @@
+/** Keeps a node's logs from deleting records that a running backup, the next one or a standby needs. */
+
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { queueOf } from '../../cluster/metadata/queue-topics.ts';
+import {
+  BACKUP_MARGIN_MS,
+  isHeldForBackup,
+  nextBackupStartMs,
+} from '../../cluster/metadata/sections/backups.ts';
+import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
+import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
+import { isStateTopic } from '../../cluster/metadata/state-topics.ts';
+import type { ErasureSchedule } from '../../platform/erasure.ts';
+import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
+import type { Platform } from '../../platform/ports.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { DescribeBackups } from '../../protocol/messages/backups.ts';
+import type { LogPolicy } from '../../storage/log/log-directory.ts';
+import type { ControllerLink } from '../peers/controller-link.ts';
+
+/** Makes retention and compaction skip the topics that a backup holds. */
+export function backupHolds(
+  image: () => MetadataImage,
+  controller: () => ControllerLink,
+  { logger, clock }: Pick<Platform, 'logger' | 'clock'>,
+  erasure: ErasureSchedule | undefined,
+): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs' | 'uncompactedFromOffset'> {
+  const bounded = boundedLogger(logger, clock);
+  return {
+    isHeld: (topicId) => isHeldForBackup(image(), topicId),
+    uncompactedSinceMs: (topicId, nowWallMs) =>
+      uncompactedSinceMs(image(), topicId, nowWallMs, erasure?.holdMs),
+    uncompactedFromOffset: (log, nowWallMs) =>
+      Math.min(
+        neededByHeldCut(image(), log.topicId, log.partition),
+        // A full disk would stop the source, whereas a standby only has to wait for a later cut.
+        log.hasRoom ? neededByStandbys(image(), log, nowWallMs) : Number.POSITIVE_INFINITY,
+      ),
+    // A backup notices records that retention deleted, but not those that compaction removed, so stale metadata
+    // must not decide. If the controller knows of no hold, every later cut lies beyond the range to compact.
+    async confirmCompaction(topicId) {
+      if (image().featureLevel < FEATURE_LEVEL.backups) return true;
+      if (isHeldForBackup(image(), topicId)) return false;
+      const response = await controller()
+        .send(DescribeBackups, { topicId })
+        .catch(() => undefined);
+      if (!response) bounded.info({ topicId }, 'Compaction waits until a controller responds');
+      return response?.running.length === 0;
+    },
+  };
+}
+
+/**
+ * Delay, status and state topics are compacted within minutes, but a restore to a point in time needs the values that
+ * they had between two backups. They keep those until the next backup, or as long as their queue keeps its finished jobs.
+ * An erasure deadline limits the wait for a backup to `holdMs`.
+ */
+function uncompactedSinceMs(
+  image: MetadataImage,
+  topicId: string,
+  nowWallMs: number,
+  holdMs = Number.POSITIVE_INFINITY,
+): number | undefined {
+  const topic = image.topics.get(topicId);
+  // A topic with `max.compaction.lag.ms` has a deadline for erasing old values.
+  if (!topic || Number.isSafeInteger(topic.config.maxCompactionLagMs)) return undefined;
+  const queue = queueOf(image, topic);
+  if (queue === undefined && !topic.config.delay && !isStateTopic(image, topicId)) return undefined;
+  const retentionMs = queue === undefined ? undefined : image.topicByName(queue)?.config.finishedRetentionMs;
+  if (retentionMs !== undefined) return retentionMs > 0 ? nowWallMs - retentionMs : undefined;
+  const backupMs = nextBackupStartMs(image, nowWallMs);
+  return backupMs === undefined ? undefined : Math.max(backupMs - BACKUP_MARGIN_MS, nowWallMs - holdMs);
+}
