@@ -6,7 +6,7 @@ import {
   removeEndedSessions,
   SESSIONS_MAX,
   SESSIONS_PER_PRINCIPAL_MAX,
-} from '../../src/cluster/controller/console-sessions.ts';
+} from '../../src/cluster/controller/access/console-sessions.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { isSessionRevoked } from '../../src/security/credentials.ts';

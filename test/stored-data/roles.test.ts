@@ -1,7 +1,7 @@
 /** The record of a role, and the marker that earlier releases stored. A later release must read both as they are. */
 
 import { expect, test } from 'vitest';
-import { alterRole } from '../../src/cluster/controller/acls.ts';
+import { alterRole } from '../../src/cluster/controller/access/acls.ts';
 import { sealStandby } from '../../src/cluster/controller/standbys/cuts.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';

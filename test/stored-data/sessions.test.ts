@@ -1,8 +1,8 @@
 /** The records of password rotations and ended sessions. A later release must read them as they are. */
 
 import { expect, test } from 'vitest';
+import { copySessionEnd, endSessions } from '../../src/cluster/controller/access/session-ends.ts';
 import { Draft } from '../../src/cluster/controller/draft.ts';
-import { copySessionEnd, endSessions } from '../../src/cluster/controller/session-ends.ts';
 import { followUser } from '../../src/cluster/controller/standbys/access.ts';
 import { changedItems } from '../../src/cluster/metadata/followed-items.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';

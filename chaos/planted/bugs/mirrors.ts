@@ -93,7 +93,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror drops the offsets of a group that has moved',
     row: 'operators delete a group on the source once its members run on the target',
-    file: 'src/cluster/controller/mirrors.ts',
+    file: 'src/cluster/controller/recovery/mirrors.ts',
     replace: 'group.emptySinceMs >= 0',
     by: 'false',
     scenario: 'scripted',

@@ -16,7 +16,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'dead broker timed from the start of the controller',
     row: 'a short restart makes the cluster copy all replicas of a node',
-    file: 'src/cluster/controller/dead-brokers.ts',
+    file: 'src/cluster/controller/brokers/dead-brokers.ts',
     replace: 'this.#downSinceMs.get(broker) ?? nowMs',
     by: 'this.#downSinceMs.get(broker) ?? 0',
     scenario: 'deadNodes',
@@ -26,7 +26,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'dead broker stays the target of a move',
     row: 'a replacement never completes after a second node has died',
-    file: 'src/cluster/controller/dead-brokers.ts',
+    file: 'src/cluster/controller/brokers/dead-brokers.ts',
     replace: 'if (replaced === undefined ||',
     by: 'if (replaced === undefined || partition.reassignment ||',
     scenario: 'deadNodes',
@@ -46,7 +46,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'slow replica stays in the ISR',
     row: 'one slow disk slows down every write',
-    file: 'src/cluster/controller/partition-change.ts',
+    file: 'src/cluster/controller/partitions/partition-change.ts',
     replace: 'Math.max(0, isr.length - minIsr)',
     by: '0',
     scenario: 'oneSlowDisk',
@@ -56,7 +56,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'degraded broker recovers while its fault lasts',
     row: 'leaders flap between a half-broken node and the others',
-    file: 'src/cluster/controller/degraded-brokers.ts',
+    file: 'src/cluster/controller/brokers/degraded-brokers.ts',
     replace: 'if (found || !reports.has(broker.id)) history.unwellMs = nowMs;',
     by: 'if (broker.degradation) {\n        history.symptom = undefined;\n        this.#recover(draft, broker);\n        continue;\n      } else if (found) history.unwellMs = nowMs;',
     scenario: 'oneSlowDisk',
@@ -65,7 +65,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'slow disk is not compared with the others',
     row: 'a node is evicted although all are equally slow',
-    file: 'src/cluster/controller/diagnosis.ts',
+    file: 'src/cluster/controller/brokers/diagnosis.ts',
     replace: ' && syncMs * SLOW_FACTOR <= report.syncMs',
     by: '',
     scenario: 'equallySlow',

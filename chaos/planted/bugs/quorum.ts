@@ -179,7 +179,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'inherited brokers are never fenced',
     row: 'controller dies with a broker (KAFKA-18138)',
-    file: 'src/cluster/controller/brokers.ts',
+    file: 'src/cluster/controller/brokers/brokers.ts',
     replace:
       'for (const broker of options.image.brokers.values()) this.#sessions.touch(broker.id, broker.epoch);',
     by: 'for (const broker of options.image.brokers.values()) {\n      this.#sessions.touch(broker.id, broker.epoch);\n      this.#sessions.hold(broker.id);\n    }',
@@ -193,7 +193,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'stall of the controller taken for silence',
     row: 'overload fencing (KAFKA-15019), frozen broker (KAFKA-19586)',
-    file: 'src/cluster/controller/sessions.ts',
+    file: 'src/cluster/controller/brokers/sessions.ts',
     replace: 'Math.min(Math.max(0, nowMs - this.#tickedAtMs), this.#tickMsMax)',
     by: 'Math.max(0, nowMs - this.#tickedAtMs)',
     scenario: 'silence',

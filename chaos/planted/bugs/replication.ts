@@ -67,7 +67,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'fenced replica joins the ISR',
     row: 'KIP-841',
-    file: 'src/cluster/controller/in-sync-replicas.ts',
+    file: 'src/cluster/controller/partitions/in-sync-replicas.ts',
     replace: 'if (!image.isActive(member.brokerId) || image.isCorrupt(',
     by: 'if (image.isCorrupt(',
     scenario: 'joining',
@@ -152,7 +152,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'expansion given up is not fenced',
     row: 'found by the simulator, seed 2 of lateExpansions',
-    file: 'src/cluster/controller/in-sync-replicas.ts',
+    file: 'src/cluster/controller/partitions/in-sync-replicas.ts',
     replace:
       '?? fenceChanges(partition);\n  changes.set(partition, change);\n  return successResponse(change);',
     by: ';\n  if (change) changes.set(partition, change);\n  return successResponse(change ?? partition);',
@@ -179,7 +179,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'restarted replica stays in the ISR',
     row: 'KAFKA-18106',
-    file: 'src/cluster/controller/brokers.ts',
+    file: 'src/cluster/controller/brokers/brokers.ts',
     replace: 'if (before) leaveRestarted(draft, brokerId, lossOf(before, request));',
     by: '',
     scenario: 'late',
@@ -192,7 +192,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'fetch of an earlier incarnation counts',
     row: 'stale broker epoch (KIP-903)',
-    file: 'src/cluster/controller/in-sync-replicas.ts',
+    file: 'src/cluster/controller/partitions/in-sync-replicas.ts',
     replace:
       'return member.brokerEpoch === -1 || image.brokers.get(member.brokerId)?.epoch === member.brokerEpoch;',
     by: 'return true;',
@@ -290,7 +290,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'unsynced copies trusted after a loss of power',
     row: 'KIP-966, last replica standing',
-    file: 'src/cluster/controller/partitions.ts',
+    file: 'src/cluster/controller/partitions/partitions.ts',
     replace: "return loss === 'unsynced' ? topic.config.flush === 'os' && !isSole : loss === 'all';",
     by: "return loss === 'all';",
     scenario: 'unsynced',
@@ -303,7 +303,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'moved to a replica that lags',
     row: 'a reassignment completes before all target replicas are in sync (KIP-455)',
-    file: 'src/cluster/controller/partition-change.ts',
+    file: 'src/cluster/controller/partitions/partition-change.ts',
     replace: 'if (!target.every((id) => isr.includes(id))) return partition;',
     by: 'if (!target.some((id) => isr.includes(id))) return partition;',
     scenario: 'moves',

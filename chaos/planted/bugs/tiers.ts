@@ -5,7 +5,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: upload of a deposed leader accepted',
     row: 'an entry is checked against the leader epoch (KIP-405)',
-    file: 'src/cluster/controller/remote-logs.ts',
+    file: 'src/cluster/controller/partitions/remote-logs.ts',
     replace: 'request.leaderEpoch !== current.leaderEpoch',
     by: 'false',
     scenario: 'tierHandovers',

@@ -19,7 +19,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'new controller never asks what nodes read',
     row: 'rolling upgrade',
-    file: 'src/cluster/controller/brokers.ts',
+    file: 'src/cluster/controller/brokers/brokers.ts',
     replace: 'this.#featureLevels.recordVersion(image, broker.id, request.catalogueVersion);',
     by: '',
     scenario: 'upgrades',

@@ -1,6 +1,6 @@
 /** The settings of the active controller. Every limit has its unit in its name. */
 
-import type { TopicPolicy } from './topic-policy.ts';
+import type { TopicPolicy } from './topics/topic-policy.ts';
 
 export interface ControllerConfig {
   /** The id of the node on which this controller runs. */

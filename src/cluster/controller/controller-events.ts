@@ -14,7 +14,7 @@ import {
   type ElectionKind,
   type PartitionChange,
   partitionChanges,
-} from './partition-changes.ts';
+} from './partitions/partition-changes.ts';
 import { countBy } from './responses.ts';
 
 /** Writes log messages and updates metrics for the changes that the controller appends to the metadata log. */

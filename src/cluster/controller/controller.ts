@@ -21,8 +21,8 @@ import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
+import { type RevocationCheck, removeEndedSessions } from './access/console-sessions.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
-import { type RevocationCheck, removeEndedSessions } from './console-sessions.ts';
 import {
   ControllerEvents,
   sampleCluster,
@@ -33,10 +33,10 @@ import {
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
-import { expireOffsetTombstones } from './offset-tombstones.ts';
 import { PendingReplies, UnknownOutcomeError } from './pending-replies.ts';
-import type { Entropy } from './topics.ts';
-import { raiseMinIsr, topicsWithoutMinIsr } from './unset-min-isr.ts';
+import { expireOffsetTombstones } from './topics/offset-tombstones.ts';
+import type { Entropy } from './topics/topics.ts';
+import { raiseMinIsr, topicsWithoutMinIsr } from './topics/unset-min-isr.ts';
 
 const MIN_ISR_REVIEW_MS = 5_000;
 const CONSOLE_SESSIONS_REVIEW_MS = 5_000;

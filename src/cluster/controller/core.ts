@@ -51,34 +51,40 @@ import {
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { alterRole, createAcls, deleteAcls } from './acls.ts';
-import { Brokers } from './brokers.ts';
-import { alterClientQuotas } from './client-quotas.ts';
+import { alterRole, createAcls, deleteAcls } from './access/acls.ts';
+import { alterClientQuotas } from './access/client-quotas.ts';
+import { alterConsoleSessions } from './access/console-sessions.ts';
+import { alterScramUsers, rotatePassword } from './access/scram-users.ts';
+import { endSessions } from './access/session-ends.ts';
+import { Brokers } from './brokers/brokers.ts';
+import { DeadBrokers } from './brokers/dead-brokers.ts';
+import { DegradedBrokers } from './brokers/degraded-brokers.ts';
+import { BrokerSessions } from './brokers/sessions.ts';
+import { unregisterBroker } from './brokers/unregister-broker.ts';
 import type { ControllerConfig } from './config.ts';
-import { alterConsoleSessions } from './console-sessions.ts';
-import { DeadBrokers } from './dead-brokers.ts';
-import { DegradedBrokers } from './degraded-brokers.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
-import { alterFreeze, describeFreezes } from './freezes.ts';
-import { alterPartition } from './in-sync-replicas.ts';
-import { electLeaders, rebalanceLeaders } from './leaders.ts';
-import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
-import { checkNotMoved } from './moved-changes.ts';
-import { PriorityPlacement } from './priority-placement.ts';
+import { alterPartition } from './partitions/in-sync-replicas.ts';
+import { electLeaders, rebalanceLeaders } from './partitions/leaders.ts';
+import { alterReassignments, listReassignments } from './partitions/reassignments.ts';
+import { alterRemoteLog } from './partitions/remote-logs.ts';
 import { allocateProducerIds, withOwnership } from './producer-ids.ts';
-import { alterReassignments, listReassignments } from './reassignments.ts';
-import { alterRemoteLog } from './remote-logs.ts';
-import { beginRestore, describeRestores, endRestore, restoreState } from './restores.ts';
-import { reverseMirror, rewindMirror } from './rewinds.ts';
-import { alterScramUsers, rotatePassword } from './scram-users.ts';
-import { endSessions } from './session-ends.ts';
-import { BrokerSessions } from './sessions.ts';
+import { PriorityPlacement } from './queues/priority-placement.ts';
+import { alterFreeze, describeFreezes } from './recovery/freezes.ts';
+import {
+  describeMirrors,
+  mirrorHeartbeat,
+  mirrorPositions,
+  mirrorTopics,
+  promoteMirror,
+} from './recovery/mirrors.ts';
+import { checkNotMoved } from './recovery/moved-changes.ts';
+import { beginRestore, describeRestores, endRestore, restoreState } from './recovery/restores.ts';
+import { reverseMirror, rewindMirror } from './recovery/rewinds.ts';
 import { describeHeldCut, retireStandby, sealStandby, storeCut } from './standbys/cuts.ts';
 import { recoverTopic } from './standbys/topics.ts';
-import { alterConfigs, replaceConfigs } from './topic-configs.ts';
-import { type Entropy, Topics } from './topics.ts';
-import { unregisterBroker } from './unregister-broker.ts';
+import { alterConfigs, replaceConfigs } from './topics/topic-configs.ts';
+import { type Entropy, Topics } from './topics/topics.ts';
 
 type Decide = (image: MetadataImage, request: unknown, entropy: Entropy) => Decision<unknown>;
 

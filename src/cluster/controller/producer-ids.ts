@@ -9,9 +9,9 @@ import {
 } from '../../protocol/messages/allocate-producer-ids.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { nextProducerIdAt } from '../metadata/sections/producer-ids.ts';
-import { brokerOfEpoch } from './brokers.ts';
+import { brokerOfEpoch } from './brokers/brokers.ts';
 import { type Decision, Draft } from './draft.ts';
-import type { Entropy } from './topics.ts';
+import type { Entropy } from './topics/topics.ts';
 
 export function allocateProducerIds(
   image: MetadataImage,

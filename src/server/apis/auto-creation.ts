@@ -3,7 +3,7 @@
  * trail are those of CreateTopics.
  */
 
-import { violatesTopicPolicy } from '../../cluster/controller/topic-policy.ts';
+import { violatesTopicPolicy } from '../../cluster/controller/topics/topic-policy.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Rule } from '../../protocol/access/access.ts';
 import type { AnyApi } from '../../protocol/api.ts';

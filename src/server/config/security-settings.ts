@@ -1,4 +1,4 @@
-import type { UserRules } from '../../cluster/controller/scram-users.ts';
+import type { UserRules } from '../../cluster/controller/access/scram-users.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
 import { editionAdvice } from '../../platform/editions.ts';
 import type { Logger, Platform, Random } from '../../platform/ports.ts';

@@ -1,6 +1,6 @@
 /**
  * Probes the other brokers, because a heartbeat shows only that a node can send a small message to the controller.
- * The results travel in this broker's heartbeats, and `cluster/controller/diagnosis.ts` compares them.
+ * The results travel in this broker's heartbeats, and `cluster/controller/brokers/diagnosis.ts` compares them.
  */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';

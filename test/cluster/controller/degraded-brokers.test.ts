@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { diagnose } from '../../../src/cluster/controller/diagnosis.ts';
+import { diagnose } from '../../../src/cluster/controller/brokers/diagnosis.ts';
 import type { HealthReport } from '../../../src/protocol/messages/broker-heartbeat.ts';
 import { Harness } from './support/harness.ts';
 

@@ -1,6 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { assignReplicas, type Load, type UsableBroker } from '../../../src/cluster/controller/placement.ts';
+import {
+  assignReplicas,
+  type Load,
+  type UsableBroker,
+} from '../../../src/cluster/controller/partitions/placement.ts';
 import { Harness } from './support/harness.ts';
 
 const spread = (counts: number[]) => Math.max(...counts) - Math.min(...counts);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { alterScramUsers } from '../../../src/cluster/controller/scram-users.ts';
+import { alterScramUsers } from '../../../src/cluster/controller/access/scram-users.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 
 test('more credentials than one metadata change can hold are rejected before any key is derived', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { violatesTopicPolicy } from '../../../src/cluster/controller/topic-policy.ts';
+import { violatesTopicPolicy } from '../../../src/cluster/controller/topics/topic-policy.ts';
 import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
 import { Harness } from './support/harness.ts';
 

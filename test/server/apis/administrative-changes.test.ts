@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { endRestore } from '../../../src/cluster/controller/restores.ts';
+import { endRestore } from '../../../src/cluster/controller/recovery/restores.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
 import { EndRestore } from '../../../src/protocol/messages/restore.ts';

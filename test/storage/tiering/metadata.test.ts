@@ -7,8 +7,8 @@ import {
   alterRemoteLog,
   checkTieringConfigs,
   dropRemoteLogsIfDisabled,
-} from '../../../src/cluster/controller/remote-logs.ts';
-import { configRecord } from '../../../src/cluster/controller/topic-configs.ts';
+} from '../../../src/cluster/controller/partitions/remote-logs.ts';
+import { configRecord } from '../../../src/cluster/controller/topics/topic-configs.ts';
 import { MetadataImage, type TopicImage } from '../../../src/cluster/metadata/image.ts';
 import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import type { AlterRemoteLogRequest } from '../../../src/protocol/messages/alter-remote-log.ts';

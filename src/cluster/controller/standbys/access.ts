@@ -16,10 +16,10 @@ import { quotaEntityKey } from '../../metadata/sections/client-quotas.ts';
 import { markerOf } from '../../metadata/sections/roles.ts';
 import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
-import { removeEntries } from '../acls.ts';
-import { alterQuotas } from '../client-quotas.ts';
+import { removeEntries } from '../access/acls.ts';
+import { alterQuotas } from '../access/client-quotas.ts';
+import { checkCredential, credentialRecord } from '../access/scram-users.ts';
 import type { Draft } from '../draft.ts';
-import { checkCredential, credentialRecord } from '../scram-users.ts';
 
 /** What the source has done to a user or an ACL. */
 export interface AccessChange {

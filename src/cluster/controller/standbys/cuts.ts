@@ -25,7 +25,7 @@ import { selectionOf } from '../../metadata/standby-selection.ts';
 import type { ControllerConfig } from '../config.ts';
 import { type Decision, Draft } from '../draft.ts';
 import { attempt } from '../responses.ts';
-import { setConfigs } from '../topic-configs.ts';
+import { setConfigs } from '../topics/topic-configs.ts';
 import { dismissFeeders } from './access.ts';
 import { sourceKeyOf } from './deferred-access.ts';
 import { copiesOf, ItemWriter } from './items.ts';

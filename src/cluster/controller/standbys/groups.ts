@@ -8,8 +8,8 @@ import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { areAscending, RANGE_STATE } from '../../metadata/share-ranges.ts';
 import type { ControllerConfig } from '../config.ts';
 import type { Draft } from '../draft.ts';
+import { admitGroup } from '../recovery/restores.ts';
 import { unknownPartition } from '../responses.ts';
-import { admitGroup } from '../restores.ts';
 
 /** An unchanged offset is committed again after this time, so that it does not expire on the standby. */
 const RECOMMIT_MS = 3_600_000;

@@ -14,11 +14,11 @@ import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { isNamed } from '../../metadata/sections/topics.ts';
 import { endInItemKey } from '../../metadata/session-end-keys.ts';
+import { copySessionEnd } from '../access/session-ends.ts';
 import type { ControllerConfig } from '../config.ts';
 import type { Draft } from '../draft.ts';
 import { replaceGroup } from '../group-configs.ts';
 import { attempt } from '../responses.ts';
-import { copySessionEnd } from '../session-ends.ts';
 import { feedersOf, followAcl, followQuotas, followUser, keptPrincipalsOf } from './access.ts';
 import { checkKey, DEFERRED_PREFIX, givesAccess, isOfGroup, sourceKeyOf } from './deferred-access.ts';
 import {

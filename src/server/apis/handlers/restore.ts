@@ -1,6 +1,6 @@
 /** The restore APIs. Partition leaders receive the records, and the controller handles the rest. */
 
-import { stagedById } from '../../../cluster/controller/restores.ts';
+import { stagedById } from '../../../cluster/controller/recovery/restores.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   BeginRestore,

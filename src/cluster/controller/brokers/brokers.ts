@@ -1,0 +1,360 @@
+/** Manages the lifecycle of brokers: registration, heartbeats, unfencing, controlled shutdown and fencing. */
+
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import type {
+  BrokerHeartbeatRequest,
+  BrokerHeartbeatResponse,
+} from '../../../protocol/messages/broker-heartbeat.ts';
+import type {
+  BrokerRegistrationRequest,
+  BrokerRegistrationResponse,
+} from '../../../protocol/messages/broker-registration.ts';
+import { type BrokerImage, type MetadataImage, namesOf } from '../../metadata/image.ts';
+import { type Decision, Draft } from '../draft.ts';
+import type { FeatureLevels } from '../feature-levels.ts';
+import { fenceFetches } from '../partitions/partition-change.ts';
+import {
+  countLed,
+  electMissingLeaders,
+  fence,
+  type Loss,
+  leaveForShutdown,
+  leaveRestarted,
+  removeCorruptReplicas,
+} from '../partitions/partitions.ts';
+import type { DegradedBrokers } from './degraded-brokers.ts';
+import type { BrokerSessions } from './sessions.ts';
+
+/**
+ * Looks up a broker.
+ * @throws KafkaError unless `brokerEpoch` matches its current registration
+ */
+export function brokerOfEpoch(image: MetadataImage, brokerId: number, brokerEpoch: number): BrokerImage {
+  const broker = image.brokers.get(brokerId);
+  if (!broker) throw new KafkaError('BROKER_ID_NOT_REGISTERED', `broker ${brokerId} is not registered`);
+  if (broker.epoch !== brokerEpoch)
+    throw new KafkaError(
+      'STALE_BROKER_EPOCH',
+      `broker ${brokerId} has epoch ${broker.epoch}, not ${brokerEpoch}: it has registered again`,
+    );
+  return broker;
+}
+
+type OfflineReplicas = BrokerImage['offlineReplicas'];
+
+/** The maximum number of leaderless partitions that get a leader in one Raft entry. */
+const ELECTIONS_MAX = 1_000;
+
+export class Brokers {
+  readonly #sessions: BrokerSessions;
+  readonly #featureLevels: FeatureLevels;
+  readonly #degraded: DegradedBrokers;
+  readonly #clusterId: string;
+  /**
+   * Maps a broker id to a metadata log index. A fenced broker must apply the entry at that index before it is
+   * unfenced. In a controlled shutdown, all other brokers must apply the entry before the broker may exit.
+   */
+  readonly #requiredIndexes = new Map<number, number>();
+  /**
+   * The last applied metadata log index when this controller became active. A broker that has applied this
+   * index has seen every change made by earlier controllers.
+   */
+  readonly #activationIndex: number;
+  /** The ids of the registered brokers that have not yet sent this controller a heartbeat. */
+  readonly #awaitingHeartbeat: Set<number>;
+  /** The machine name that each broker reports in its heartbeats, by broker id. */
+  readonly #machines = new Map<number, string | null>();
+  /**
+   * True if some leaderless partition may have an electable replica. While it is false, the periodic tick
+   * skips the search for such partitions.
+   */
+  #mayLackLeaders = true;
+  /**
+   * The ids of the brokers that tried to register again before sending this controller any heartbeat. The
+   * attempt shows that the broker has restarted, so no heartbeat will come from its old process.
+   */
+  readonly #restarting = new Set<number>();
+
+  constructor(options: {
+    sessions: BrokerSessions;
+    featureLevels: FeatureLevels;
+    degraded: DegradedBrokers;
+    clusterId: string;
+    image: MetadataImage;
+  }) {
+    this.#sessions = options.sessions;
+    this.#featureLevels = options.featureLevels;
+    this.#degraded = options.degraded;
+    this.#clusterId = options.clusterId;
+    this.#activationIndex = options.image.index;
+    this.#awaitingHeartbeat = new Set(options.image.brokers.keys());
+    for (const broker of options.image.brokers.values()) this.#sessions.touch(broker.id, broker.epoch);
+  }
+
+  register(image: MetadataImage, request: BrokerRegistrationRequest): Decision<BrokerRegistrationResponse> {
+    const { brokerId, incarnationId, directoryId, cleanShutdown, rack, listeners, clusterId } = request;
+    if (clusterId !== this.#clusterId)
+      throw new KafkaError(
+        'INCONSISTENT_CLUSTER_ID',
+        `broker ${brokerId} belongs to cluster ${clusterId}, this is ${this.#clusterId}`,
+      );
+    if (brokerId < 0) throw new KafkaError('INVALID_REGISTRATION', `${brokerId} is not a broker id`);
+    this.#featureLevels.recordVersion(image, brokerId, request.catalogueVersion);
+    const before = image.brokers.get(brokerId);
+    const draft = new Draft(image);
+    // This incarnation is already registered. The broker is retrying because the response was lost.
+    if (before?.incarnationId === incarnationId) return { draft, reply: () => registered(before.epoch) };
+    if (before && before.directoryId !== directoryId && this.#sessions.isLive(brokerId))
+      throw new KafkaError(
+        'DUPLICATE_BROKER_REGISTRATION',
+        `broker id ${brokerId} is in use by a live broker with another directory`,
+      );
+    if (this.#awaitingHeartbeat.has(brokerId)) this.#fenceCrashedTogether(draft, brokerId);
+    const brokerEpoch = -1;
+    draft.push({
+      type: 'RegisterBroker',
+      brokerId,
+      incarnationId,
+      directoryId,
+      listeners,
+      rack,
+      cleanShutdown,
+      brokerEpoch,
+    });
+    if (before) leaveRestarted(draft, brokerId, lossOf(before, request));
+    draft.note({ brokerId, incarnationId, directoryId, cleanShutdown }, 'Registered a broker');
+    this.#sessions.touch(brokerId, draft.base.index + 1);
+    this.#featureLevels.raise(draft);
+    return { draft, reply: (index) => registered(index) };
+  }
+
+  /**
+   * Removes brokers that crashed together from the ISRs in one step, so that any of them can be elected when
+   * it returns. Removing them one by one would leave only the last one in the ISR. If it never returned, the
+   * partition would stay offline although the others have every acknowledged record.
+   *
+   * @throws KafkaError while it is still unknown whether another broker is alive
+   */
+  #fenceCrashedTogether(draft: Draft, brokerId: number): void {
+    this.#restarting.add(brokerId);
+    const awaitingHeartbeat = draft.image
+      .sortedBrokers()
+      .filter(({ id, fenced }) => !fenced && this.#awaitingHeartbeat.has(id));
+    const silent = awaitingHeartbeat.find(({ id }) => !this.#restarting.has(id));
+    if (silent)
+      throw new KafkaError('BROKER_NOT_AVAILABLE', `waiting for a heartbeat from broker ${silent.id}`);
+    if (awaitingHeartbeat.some(({ id }) => id !== brokerId))
+      this.#fence(draft, awaitingHeartbeat, 'all restarted');
+  }
+
+  heartbeat(image: MetadataImage, request: BrokerHeartbeatRequest): Decision<BrokerHeartbeatResponse> {
+    const broker = brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
+    this.#sessions.touch(broker.id, broker.epoch, request.currentMetadataOffset);
+    this.#awaitingHeartbeat.delete(broker.id);
+    this.#restarting.delete(broker.id);
+    if (request.health) this.#degraded.onReport(broker, request.health);
+    this.#featureLevels.recordVersion(image, broker.id, request.catalogueVersion);
+    const draft = new Draft(image);
+    const isCaughtUp = request.currentMetadataOffset >= this.#unfenceIndex(broker);
+    const shouldShutDown = request.wantShutDown && this.#stop(draft, broker);
+    if (request.wantFence && !broker.fenced && !shouldShutDown)
+      this.#fence(draft, [broker], 'requested by the broker');
+    // Record the broker's corrupt replicas first, because unfencing it triggers leader elections. Otherwise a
+    // corrupt replica could be elected, and the intact replicas that were in sync with it would no longer be
+    // eligible to lead.
+    recordCorruptReplicas(draft, broker, request.offlineReplicas);
+    if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
+    this.#machines.set(broker.id, request.machine ?? null);
+    this.#featureLevels.raise(draft);
+    this.#recordMachines(draft);
+    const isFenced = draft.image.brokers.get(broker.id)?.fenced ?? true;
+    const response = { throttleTimeMs: 0, errorCode: 0, isCaughtUp, isFenced, shouldShutDown };
+    // If the heartbeat changed no metadata, respond without waiting for a Raft commit. The broker sends its
+    // next heartbeat only after this response, so a slow quorum would otherwise delay it.
+    if (draft.records.length === 0 && !shouldShutDown)
+      return { draft, reply: () => response, immediate: true };
+    let release = (): void => undefined;
+    return {
+      draft,
+      onAppended: () => {
+        release = this.#sessions.hold(broker.id);
+      },
+      reply: () => {
+        release();
+        return response;
+      },
+    };
+  }
+
+  /**
+   * Writes the machine names that brokers reported in heartbeats to the metadata log. All brokers are
+   * checked, because the cluster may have just reached the feature level that allows storing these names.
+   */
+  #recordMachines(draft: Draft): void {
+    if (draft.image.featureLevel < FEATURE_LEVEL.machines) return;
+    for (const [brokerId, machine] of this.#machines) {
+      const { epoch: brokerEpoch, machine: before } = draft.image.brokers.get(brokerId) ?? {};
+      if (brokerEpoch === undefined || machine === before) continue;
+      draft.push({ type: 'BrokerMachine', brokerId, brokerEpoch, machine });
+      draft.note({ brokerId, machine, before }, 'A broker reported the machine that it runs on');
+    }
+  }
+
+  /** Advances a controlled shutdown. Once the broker may exit, fences it and returns true. */
+  #stop(draft: Draft, broker: BrokerImage): boolean {
+    if (broker.fenced) return true;
+    const { id: brokerId, epoch: brokerEpoch } = broker;
+    if (!broker.inControlledShutdown) {
+      draft.push({ type: 'BrokerChange', brokerId, brokerEpoch, fenced: false, inControlledShutdown: true });
+      draft.note({ brokerId, brokerEpoch }, 'Started the controlled shutdown of a broker');
+    }
+    leaveForShutdown(draft, brokerId);
+    if (draft.records.length > 0) {
+      this.#requiredIndexes.set(brokerId, draft.base.index + 1);
+      return false;
+    }
+    if (
+      !this.#allBrokersApplied(
+        draft.image,
+        this.#requiredIndexes.get(brokerId) ?? this.#activationIndex,
+        brokerId,
+      )
+    )
+      return false;
+    const leadersLeft = countLed(draft.image, brokerId);
+    draft.note({ brokerId, brokerEpoch, leadersLeft }, 'Completed the controlled shutdown of a broker');
+    this.#fence(draft, [{ ...broker, inControlledShutdown: true }], 'controlled shutdown');
+    return true;
+  }
+
+  /** True when all other active brokers have applied the entry at `index` and therefore know the new leaders. */
+  #allBrokersApplied(image: MetadataImage, index: number, exceptId: number): boolean {
+    return image.sortedBrokers().every((broker) => {
+      const mustApply = broker.id !== exceptId && image.isActive(broker.id);
+      return !mustApply || this.#sessions.metadataIndex(broker.id) >= index;
+    });
+  }
+
+  /**
+   * The index that a broker must apply before it is unfenced, so that it knows which leaderships it has lost.
+   */
+  #unfenceIndex(broker: BrokerImage): number {
+    return Math.max(broker.epoch, this.#requiredIndexes.get(broker.id) ?? this.#activationIndex);
+  }
+
+  #unfence(draft: Draft, broker: BrokerImage): void {
+    const { id: brokerId, epoch: brokerEpoch } = broker;
+    draft.push({ type: 'BrokerChange', brokerId, brokerEpoch, fenced: false, inControlledShutdown: false });
+    draft.note({ brokerId, brokerEpoch }, 'Unfenced a broker');
+    this.#electMissing(draft);
+  }
+
+  /**
+   * Elects leaders for a bounded number of leaderless partitions. Changing thousands of partitions at once
+   * would block this node and its Raft followers long enough to miss quorum heartbeats.
+   */
+  #electMissing(draft: Draft): void {
+    // Keep the flag set if any leader was elected: more partitions may be waiting, or appending these
+    // elections to the metadata log may fail. The next tick then searches again.
+    this.#mayLackLeaders = electMissingLeaders(draft, ELECTIONS_MAX) > 0;
+  }
+
+  /**
+   * Elects leaders for the next batch of leaderless partitions. Unfencing a broker elects at most
+   * `ELECTIONS_MAX` leaders, so the periodic tick calls this method to elect the rest.
+   */
+  electMissing(image: MetadataImage): Draft {
+    const draft = new Draft(image);
+    if (this.#mayLackLeaders) this.#electMissing(draft);
+    return draft;
+  }
+
+  /** Fences brokers whose sessions have expired. Every tick retries until the change is appended. */
+  fenceExpired(image: MetadataImage): Draft {
+    const draft = new Draft(image);
+    const silent = image
+      .sortedBrokers()
+      .filter((broker) => !broker.fenced && !this.#sessions.isLive(broker.id));
+    if (silent.length === 0) return draft;
+    this.#fence(draft, silent, 'no heartbeats');
+    this.#degraded.onExpired(silent.map(({ id }) => id));
+    return draft;
+  }
+
+  /**
+   * True if a session has expired and the heartbeats of all other brokers are missing too. The other voters still
+   * respond to this node's Raft requests, or it would have resigned. So the fault is that they cannot reach it.
+   */
+  isCutOff(image: MetadataImage, nodeId: number, voterIds: readonly number[]): boolean {
+    const others = image.sortedBrokers().filter(({ id, fenced }) => id !== nodeId && !fenced);
+    return (
+      others.some(({ id }) => !this.#sessions.isLive(id)) &&
+      others.every(({ id }) => this.#sessions.isOverdue(id) && !this.#restarting.has(id)) &&
+      voterIds.includes(nodeId) &&
+      others.filter(({ id }) => voterIds.includes(id)).length >= 2
+    );
+  }
+
+  /** Fences a broker whose process is known to be dead, without waiting for its session to expire. */
+  fenceUnreachable(image: MetadataImage, brokerId: number): Draft {
+    const draft = new Draft(image);
+    const broker = image.brokers.get(brokerId);
+    this.#sessions.end(brokerId);
+    if (broker && !broker.fenced) this.#fence(draft, [broker], 'unreachable');
+    return draft;
+  }
+
+  #fence(draft: Draft, brokers: readonly BrokerImage[], reason: string): void {
+    fence(draft, brokers, reason);
+    for (const broker of brokers) this.#requiredIndexes.set(broker.id, draft.base.index + 1);
+  }
+}
+
+/**
+ * Determines how much data a restarted broker has lost. A new directory id means that it lost all data. An
+ * unclean shutdown may have lost unsynced writes.
+ */
+function lossOf(before: BrokerImage, request: BrokerRegistrationRequest): Loss {
+  if (before.directoryId !== request.directoryId) return 'all';
+  if (request.lostJournal) return 'journaled';
+  return request.cleanShutdown ? 'none' : 'unsynced';
+}
+
+/**
+ * True if a heartbeat may unfence the broker. A broker in controlled shutdown must register again first, so
+ * that a late heartbeat cannot unfence it (KIP-841).
+ */
+function mayUnfence(broker: BrokerImage, { wantFence, wantShutDown }: BrokerHeartbeatRequest): boolean {
+  return broker.fenced && !broker.inControlledShutdown && !wantFence && !wantShutDown;
+}
+
+/** Stores changes to a broker's corrupt replicas. Every heartbeat carries the full list, usually unchanged. */
+function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: OfflineReplicas): void {
+  const { id: brokerId, epoch: brokerEpoch, offlineReplicas: before } = broker;
+  const replaced = without(before, replicas);
+  const isSame = replaced.length === 0 && without(replicas, before).length === 0;
+  if (isSame || draft.image.featureLevel < FEATURE_LEVEL.offlineReplicas) return;
+  draft.push({ type: 'OfflineReplicas', brokerId, brokerEpoch, replicas });
+  // The broker has replaced these corrupt replicas with empty ones, but Fetch requests that it sent earlier
+  // may still be in flight. Bump the leader and partition epochs, so that the leader does not conclude from
+  // those requests that an empty replica is in sync.
+  const followed = replaced.flatMap(
+    ({ topicId, partition }) => draft.image.partition(topicId, partition) ?? [],
+  );
+  draft.pushAll(followed.map(fenceFetches));
+  removeCorruptReplicas(draft, brokerId);
+  draft.note(
+    { brokerId, brokerEpoch, replicas, before },
+    'A broker reported a change in its corrupt replicas',
+  );
+}
+
+function without(replicas: OfflineReplicas, others: OfflineReplicas): OfflineReplicas {
+  const names = namesOf(others);
+  return replicas.filter(({ topicId, partition }) => !names.has(`${topicId}-${partition}`));
+}
+
+function registered(brokerEpoch: number): BrokerRegistrationResponse {
+  return { throttleTimeMs: 0, errorCode: 0, errorMessage: null, brokerEpoch };
+}
