@@ -119,14 +119,14 @@ export { type Partitioner, type PartitionerInput, roundRobin } from './producer/
 export { Producer, type SendOptions } from './producer/producer.ts';
 export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/record.ts';
 export { type Transaction, TransactionalProducer } from './producer/transactional-producer.ts';
-export * from './queue/add-types.ts';
-export { type DeadJob, DeadLetters } from './queue/dead-letters.ts';
-export type * from './queue/flow-types.ts';
-export type * from './queue/job-record-types.ts';
-export type * from './queue/job-status.ts';
+export * from './queue/adding/add-types.ts';
+export { type DeadJob, DeadLetters } from './queue/dead-letters/dead-letters.ts';
 export { Queue } from './queue/queue.ts';
+export type * from './queue/tracking/flow-types.ts';
+export type * from './queue/tracking/job-record-types.ts';
+export type * from './queue/tracking/job-status.ts';
 export type * from './queue/types.ts';
-export { Worker } from './queue/worker.ts';
+export { Worker } from './queue/workers/worker.ts';
 export {
   bytes,
   type Deserializer,

@@ -13,7 +13,7 @@ import {
   type RoleName,
 } from '../../client/admin/roles.ts';
 import type { AclEntry, Admin } from '../../client/node.ts';
-import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName, parseQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { shellWord } from '../../platform/text/shell-word.ts';
 import { WILDCARD } from '../../protocol/access/access.ts';

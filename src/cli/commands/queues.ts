@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import type { JobPriority, QueueDescription } from '../../client/node.ts';
-import { displayQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { describeNewTopic, withConnection } from '../connection.ts';

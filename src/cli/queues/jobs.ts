@@ -1,8 +1,8 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
-import { displayQueueName } from '../../client/queue/bullmq-names.ts';
-import { lastStackOf, nameOf, withoutLog } from '../../client/queue/job-details.ts';
+import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
+import { lastStackOf, nameOf, withoutLog } from '../../client/queue/tracking/job-details.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
 import { printJson } from '../../values/json.ts';
 import { type CommonOptions, example } from '../options.ts';

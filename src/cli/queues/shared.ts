@@ -3,7 +3,7 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { Admin, JobRecord, Odradek } from '../../client/node.ts';
-import { displayQueueName, parseQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName, parseQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { bytes } from '../../client/serde.ts';
 import { EDITION } from '../../platform/editions.ts';
 import { parseDuration } from '../../platform/time/duration.ts';

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { JobRecord, JobState } from '../../client/node.ts';
-import { displayQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { printableJson } from '../../platform/text/printable.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { type CommonOptions, example } from '../options.ts';

@@ -30,7 +30,7 @@ export { ClientError, DeliveryError } from '../errors.ts';
 export type { JsonOptions } from '../json-options.ts';
 export type { TokenResult } from '../options.ts';
 export type { RecordMetadata } from '../producer/record.ts';
-export type { JobState, JobStatus } from '../queue/job-status.ts';
+export type { JobState, JobStatus } from '../queue/tracking/job-status.ts';
 export { bytes, type Deserializer, json, type Serializer, string } from '../serde.ts';
 export type { CallOptions } from '../waiting.ts';
 export type { CurrentRecord, LookupOptions } from './lookups.ts';

@@ -8,19 +8,19 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import { type Abortable, abortable, atMostUntil, bounded, type CallOptions } from '../waiting.ts';
 import { type WriteDeadline, within } from '../write-deadline.ts';
-import type { QueueAddOptions } from './add-types.ts';
-import { JobAdder } from './adder.ts';
+import type { QueueAddOptions } from './adding/add-types.ts';
+import { JobAdder } from './adding/adder.ts';
+import { checkOptions, checkValue, invalidJob, needsTracking } from './adding/job-options.ts';
 import { QueueContext } from './context.ts';
-import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
-import { FlowAdder } from './flows.ts';
-import { checkOptions, checkValue, invalidJob, needsTracking } from './job-options.ts';
-import { JobRecords } from './job-records.ts';
-import { JobRunner, type WorkerSpec } from './job-runner.ts';
 import { checkQueueName } from './names.ts';
 import { REQUEST_TIMEOUT_MS, Requester } from './replies.ts';
 import { reconfigureQueue } from './settings.ts';
-import { type Subscribe, TrackedJobs } from './tracked-jobs.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './tracking/flow-types.ts';
+import { FlowAdder } from './tracking/flows.ts';
+import { JobRecords } from './tracking/job-records.ts';
+import { type Subscribe, TrackedJobs } from './tracking/tracked-jobs.ts';
 import type { QueueOptions, QueueSettings, RequestOptions, WaitForJobOptions } from './types.ts';
+import { JobRunner, type WorkerSpec } from './workers/job-runner.ts';
 
 export { SharePoller } from '../share/share-poller.ts';
 

@@ -13,7 +13,7 @@ import {
   type Rules,
   withMethods,
 } from '../option-rules.ts';
-import { bullMqHint } from './bullmq-options.ts';
+import { bullMqHint } from './bullmq/bullmq-options.ts';
 import type { QueueOptions, QueueSettings, RequestOptions, WorkerOptions } from './types.ts';
 
 const DAY_MS = 86_400_000;

@@ -19,11 +19,13 @@ import type {
   QueueAddOptions,
   QueueWriteOptions,
   ScheduleOptions,
-} from './add-types.ts';
-import { DeadLetters } from './dead-letters.ts';
-import type { DelayPages } from './delayed-jobs.ts';
+} from './adding/add-types.ts';
+import type { DelayPages } from './adding/delayed-jobs.ts';
+import { DeadLetters } from './dead-letters/dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
-import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
+import { checkQueueName } from './names.ts';
+import { checkOptions } from './options.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './tracking/flow-types.ts';
 import type {
   CleanedJobs,
   CleanJobsOptions,
@@ -34,12 +36,10 @@ import type {
   JobRecordPage,
   JobStateCounts,
   ListJobRecordsOptions,
-} from './job-record-types.ts';
-import type { JobStatus } from './job-status.ts';
-import { checkQueueName } from './names.ts';
-import { checkOptions } from './options.ts';
-import type { StoredStatus } from './status-topic.ts';
-import type { Subscribe } from './tracked-jobs.ts';
+} from './tracking/job-record-types.ts';
+import type { JobStatus } from './tracking/job-status.ts';
+import type { StoredStatus } from './tracking/status-topic.ts';
+import type { Subscribe } from './tracking/tracked-jobs.ts';
 import type {
   JobContext,
   JobHandler,
@@ -52,7 +52,7 @@ import type {
   WorkerJobContext,
   WorkerOptions,
 } from './types.ts';
-import { Worker } from './worker.ts';
+import { Worker } from './workers/worker.ts';
 
 /** The time for pending writes if running jobs have used up the `timeoutMs` of `close`. */
 const FLUSH_MS_MIN = 1_000;

@@ -5,7 +5,7 @@ import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
 import type { Abortable, CallOptions } from '../waiting.ts';
-import type { JobStatus } from './job-status.ts';
+import type { JobStatus } from './tracking/job-status.ts';
 import type { Omissible } from './unchecked-types.ts';
 
 /** The priority of a job. A worker starts waiting jobs of a higher priority first. */

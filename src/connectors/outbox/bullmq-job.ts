@@ -1,7 +1,7 @@
 /** Validates and builds a job as BullMQ's `Queue.add` does, without that package. */
 
 import { between, knownOptions, object, ofType, orNull, type Rule, rule } from '../../client/option-rules.ts';
-import { trackedId } from '../../client/queue/job-options.ts';
+import { trackedId } from '../../client/queue/adding/job-options.ts';
 import { newJobOf, numberOf } from '../../integrations/bullmq/jobs.ts';
 import { queueNameOf } from '../../integrations/bullmq/names.ts';
 import { utf8Bytes } from '../../protocol/bytes/utf8.ts';

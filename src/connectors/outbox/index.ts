@@ -9,8 +9,8 @@ import { type JsonOptions, jsonOptions, lossHandler } from '../../client/json-op
 import { check, editionRule, knownOptions, ofType } from '../../client/option-rules.ts';
 import type { HeadersInput } from '../../client/producer/record.ts';
 import { headersOf } from '../../client/producer/record-serializer.ts';
-import type { JobOptions } from '../../client/queue/add-types.ts';
-import { deduplicationOf } from '../../client/queue/job-options.ts';
+import type { JobOptions } from '../../client/queue/adding/add-types.ts';
+import { deduplicationOf } from '../../client/queue/adding/job-options.ts';
 import type { JobPriority } from '../../client/queue/types.ts';
 import { string, tagOf, text } from '../../client/serde.ts';
 import type { Tracing } from '../../client/tracing.ts';

@@ -1,6 +1,6 @@
 /** Parses an outbox message. Any database role can write one, so nothing in it is trusted. */
 
-import type { JobOptions } from '../../client/queue/add-types.ts';
+import type { JobOptions } from '../../client/queue/adding/add-types.ts';
 import {
   checkOptions,
   checkTracked,
@@ -9,7 +9,7 @@ import {
   placeOf,
   timingOf,
   trackedId,
-} from '../../client/queue/job-options.ts';
+} from '../../client/queue/adding/job-options.ts';
 import { string } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { NewJob } from '../../protocol/queues/job-calls.ts';

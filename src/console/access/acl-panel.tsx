@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { listAccess, revokeRole } from '../../client/admin/role-changes.ts';
 import { type Grant, grantIn, revocationOf } from '../../client/admin/roles.ts';
 import type { AclEntry, KafkaError } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { may } from '../permissions.ts';

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { JobPriority } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { PRIORITIES } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';

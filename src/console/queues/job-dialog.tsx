@@ -1,8 +1,8 @@
 import { useMemo, useState } from 'preact/hooks';
 import { parsePosition } from '../../client/admin/queues/dead-letter-records.ts';
 import type { DeadLetter, FoundJob, JobRecord, JobState } from '../../client/index.ts';
-import { lastStackOf, nameOf, withoutLog } from '../../client/queue/job-details.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
+import { lastStackOf, nameOf, withoutLog } from '../../client/queue/tracking/job-details.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { RecordDialog } from '../records/record-dialog.tsx';

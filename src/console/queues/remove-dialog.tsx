@@ -1,6 +1,6 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { DeadLetter, QueueDescription } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq-names.ts';
+import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { theClient } from '../session.ts';
 import { count, counted } from '../text/format.ts';

@@ -5,7 +5,7 @@ import { AdminCalls } from '../../client/admin/calls.ts';
 import { setQueuePaused } from '../../client/admin/queues/job-control.ts';
 import { QUEUE_LIMITS, removeOtherLimits } from '../../client/admin/queues/limits.ts';
 import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
-import { StatusTopic } from '../../client/queue/status-topic.ts';
+import { StatusTopic } from '../../client/queue/tracking/status-topic.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
 import type { QueueEvent } from '../../protocol/queues/job-calls.ts';
 import { jobKeyOf, parseJobKey } from '../../protocol/queues/job-tracking.ts';

@@ -3,7 +3,7 @@
 import { AdminCalls } from '../../client/admin/calls.ts';
 import { isUnknownTopic } from '../../client/admin/retry.ts';
 import { hasCode } from '../../client/fitted-send.ts';
-import { StatusTopic } from '../../client/queue/status-topic.ts';
+import { StatusTopic } from '../../client/queue/tracking/status-topic.ts';
 import type { QueueScope } from './scope.ts';
 
 const USES = [

@@ -12,7 +12,7 @@ import {
   type Queue,
 } from '../../client/node.ts';
 import { check, knownOptions, ofType } from '../../client/option-rules.ts';
-import { errorWithCauses } from '../../client/queue/error-report.ts';
+import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
 import { forClient } from '../../client/serde.ts';
 import { errorText } from '../../client/share/delivery.ts';
 import { asError } from '../../platform/as-error.ts';

@@ -3,8 +3,8 @@
 import { ensureTopic } from '../../client/ensure-topic.ts';
 import { sendFitted } from '../../client/fitted-send.ts';
 import { ClientError, type Deserializer, type Producer } from '../../client/node.ts';
-import { errorWithCauses, errorWithStack } from '../../client/queue/error-report.ts';
 import { lenientText } from '../../client/queue/replies.ts';
+import { errorWithCauses, errorWithStack } from '../../client/queue/workers/error-report.ts';
 import { asError } from '../../platform/as-error.ts';
 import { captureContext } from '../../platform/process/async-context.ts';
 import { atMost, backoffMs } from '../../platform/time/retry.ts';

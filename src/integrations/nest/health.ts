@@ -2,7 +2,7 @@
 
 import { withLimits } from '../../client/limits.ts';
 import type { OdradekClient } from '../../client/node.ts';
-import { errorWithCauses } from '../../client/queue/error-report.ts';
+import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
 import { asError } from '../../platform/as-error.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';

@@ -12,10 +12,10 @@ import {
   type Worker,
   type WorkerOptions,
 } from '../../client/node.ts';
-import { errorWithCauses } from '../../client/queue/error-report.ts';
 import { checkQueueName, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { checkOptions } from '../../client/queue/options.ts';
 import { headerText } from '../../client/queue/replies.ts';
+import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
 import { captureContext } from '../../platform/process/async-context.ts';
 import { murmur2 } from '../../protocol/keys/murmur2.ts';
 import {

@@ -13,7 +13,7 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import { errorWithCauses } from '../../client/queue/error-report.ts';
+import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 
 /** The SDK's default limit. It would drop further links, so the client does not build them. */

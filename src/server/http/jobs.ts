@@ -1,12 +1,12 @@
 /** Adds jobs to a queue, as the records that `queue.add` would write. */
 
-import type { JobOptions } from '../../client/queue/add-types.ts';
+import type { JobOptions } from '../../client/queue/adding/add-types.ts';
 import {
   checkHeaders,
   checkOptions,
   delayedContent,
   jobInstructions,
-} from '../../client/queue/job-options.ts';
+} from '../../client/queue/adding/job-options.ts';
 import {
   checkQueueName,
   type QueueTopicNames,

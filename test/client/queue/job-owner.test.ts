@@ -2,8 +2,8 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
-import { TrackedRun } from '../../../src/client/queue/tracked-run.ts';
+import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
+import { TrackedRun } from '../../../src/client/queue/workers/tracked-run.ts';
 import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';

@@ -2,7 +2,7 @@
 import type { Job, JobType } from 'bullmq';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { PlainJobs } from '../../../src/client/admin/queues/plain-jobs.ts';
-import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
+import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
 import { fill, ORIGINS, type Scene, type State, sceneOn, soon, type Value } from './origins.ts';
 import { HOUR_MS, useCluster } from './support.ts';
 

@@ -2,8 +2,8 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { PlainJobs } from '../../../src/client/admin/queues/plain-jobs.ts';
 import { UnrecoverableError } from '../../../src/client/node.ts';
-import { LetterRetries } from '../../../src/client/queue/letter-retries.ts';
-import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
+import { LetterRetries } from '../../../src/client/queue/dead-letters/letter-retries.ts';
+import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { fill, type Scene, sceneOn, soon } from './origins.ts';
 import { bullMqOn, HOUR_MS, useCluster } from './support.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { json } from '../../../src/client/index.ts';
-import type { AddManyError } from '../../../src/client/queue/add-types.ts';
+import type { AddManyError } from '../../../src/client/queue/adding/add-types.ts';
 import { DELAY_HEADER as H } from '../../../src/protocol/queues/delay-headers.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { all, DELAYED, simulated } from './support.ts';

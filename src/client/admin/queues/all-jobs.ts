@@ -3,8 +3,8 @@
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
 import { check } from '../../option-rules.ts';
-import { lastStackOf } from '../../queue/job-details.ts';
-import { isClaimable, type StoredStatus } from '../../queue/status-topic.ts';
+import { lastStackOf } from '../../queue/tracking/job-details.ts';
+import { isClaimable, type StoredStatus } from '../../queue/tracking/status-topic.ts';
 import { unsupported } from '../../queue/unsupported.ts';
 import { abortedError } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';

@@ -1,6 +1,6 @@
 /** The public types of finding a job and of draining a queue. */
 
-import type { JobState, JobStatus } from '../../queue/job-status.ts';
+import type { JobState, JobStatus } from '../../queue/tracking/job-status.ts';
 import type { CallOptions } from '../../waiting.ts';
 import type { ListedJob } from './job-types.ts';
 import type { DeadLetter } from './types.ts';

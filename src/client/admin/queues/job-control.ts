@@ -16,7 +16,7 @@ import { type JobContent, trackingOf, trackingText } from '../../../protocol/que
 import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { check, object, ofType } from '../../option-rules.ts';
 import { Producer } from '../../producer/producer.ts';
-import { lookupId, withoutTracking } from '../../queue/job-options.ts';
+import { lookupId, withoutTracking } from '../../queue/adding/job-options.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
 import {
@@ -25,7 +25,7 @@ import {
   isFinal,
   StatusTopic,
   type StoredStatus,
-} from '../../queue/status-topic.ts';
+} from '../../queue/tracking/status-topic.ts';
 import { explainUnknownConfig } from '../../queue/unsupported.ts';
 import { CALL_RULES } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';

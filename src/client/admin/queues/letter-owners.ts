@@ -10,8 +10,8 @@ import {
   trackingText,
 } from '../../../protocol/queues/job-tracking.ts';
 import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';
-import { withoutTracking } from '../../queue/job-options.ts';
-import { hasStatusTopic, StatusTopic } from '../../queue/status-topic.ts';
+import { withoutTracking } from '../../queue/adding/job-options.ts';
+import { hasStatusTopic, StatusTopic } from '../../queue/tracking/status-topic.ts';
 import type { AdminCalls } from '../calls.ts';
 import type { DeadLetter } from './types.ts';
 

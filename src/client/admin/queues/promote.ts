@@ -3,7 +3,7 @@
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { PromoteDelayedRecords } from '../../../protocol/messages/promote-delayed-records.ts';
-import { lookupId } from '../../queue/job-options.ts';
+import { lookupId } from '../../queue/adding/job-options.ts';
 import { checkQueueName, queueTopicNames } from '../../queue/names.ts';
 import { checkOwner } from '../../queue/ownership.ts';
 import { unsupported } from '../../queue/unsupported.ts';

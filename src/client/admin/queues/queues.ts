@@ -11,7 +11,7 @@ import {
   REPLY_RETENTION_MS,
 } from '../../queue/names.ts';
 import { ForeignTopicError, isForeign } from '../../queue/ownership.ts';
-import { StatusTopic } from '../../queue/status-topic.ts';
+import { StatusTopic } from '../../queue/tracking/status-topic.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../calls.ts';
 import { alterConfigs, describeConfigs, TOPIC_RESOURCE } from '../configs.ts';
 import { deleteGroup } from '../groups.ts';

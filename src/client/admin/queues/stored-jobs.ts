@@ -2,14 +2,14 @@
 
 import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
 import type { JobContent } from '../../../protocol/queues/job-tracking.ts';
-import type { JobState } from '../../queue/job-status.ts';
+import type { JobState } from '../../queue/tracking/job-status.ts';
 import {
   hasStatusTopic,
   isClaimable,
   StatusTopic,
   type StoredStatus,
   type TopicCounts,
-} from '../../queue/status-topic.ts';
+} from '../../queue/tracking/status-topic.ts';
 import type { AdminCalls } from '../calls.ts';
 import { batchesOf, type Pages } from './pages.ts';
 

@@ -3,8 +3,8 @@
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { FLOW_LIMITS } from '../../../protocol/messages/update-jobs.ts';
 import { trackingOf } from '../../../protocol/queues/job-tracking.ts';
-import type { JobState } from '../../queue/job-status.ts';
-import { isFinal, type StoredStatus } from '../../queue/status-topic.ts';
+import type { JobState } from '../../queue/tracking/job-status.ts';
+import { isFinal, type StoredStatus } from '../../queue/tracking/status-topic.ts';
 import { unsupported } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
 import { listDeadLetters, removeDeadLetters } from './dead-letters.ts';

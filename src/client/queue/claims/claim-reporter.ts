@@ -5,6 +5,12 @@ import type { ChangeArgs, ClaimableJobView } from '../../../protocol/queues/job-
 import { STACKS_HEADER, textBytes } from '../../../protocol/queues/job-tracking.ts';
 import { ClientError, isRetriable, UnrecoverableError } from '../../errors.ts';
 import { errorText } from '../../share/delivery.ts';
+import type { QueueContext } from '../context.ts';
+import { lenientText } from '../replies.ts';
+import { decodeValue, withValue } from '../tracking/job-content.ts';
+import type { JobStatus } from '../tracking/job-status.ts';
+import type { TrackedJobs } from '../tracking/tracked-jobs.ts';
+import type { Job, JobHandler } from '../types.ts';
 import {
   Attempt,
   type AttemptHost,
@@ -14,14 +20,8 @@ import {
   type Outcome,
   type Postponement,
   type Reporter,
-} from '../attempt.ts';
-import type { QueueContext } from '../context.ts';
-import { errorWithCauses } from '../error-report.ts';
-import { decodeValue, withValue } from '../job-content.ts';
-import type { JobStatus } from '../job-status.ts';
-import { lenientText } from '../replies.ts';
-import type { TrackedJobs } from '../tracked-jobs.ts';
-import type { Job, JobHandler } from '../types.ts';
+} from '../workers/attempt.ts';
+import { errorWithCauses } from '../workers/error-report.ts';
 import { JobConflictError } from './call-lane.ts';
 import type { ClaimSession } from './claim-client.ts';
 import { childStatusesOf, logLineOf } from './job-feeds.ts';

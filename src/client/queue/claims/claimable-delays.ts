@@ -7,9 +7,9 @@ import { mapped, NO_JOBS, type Pages } from '../../admin/queues/pages.ts';
 import { StoredJobs } from '../../admin/queues/stored-jobs.ts';
 import { ClientError } from '../../errors.ts';
 import { throwIfAborted } from '../../waiting.ts';
-import type { DelayedJob, JobSchedule, QueueWriteOptions } from '../add-types.ts';
+import type { DelayedJob, JobSchedule, QueueWriteOptions } from '../adding/add-types.ts';
 import type { QueueContext } from '../context.ts';
-import { decodeValue } from '../job-content.ts';
+import { decodeValue } from '../tracking/job-content.ts';
 import { ClaimClient, type ClaimSession } from './claim-client.ts';
 
 export class ClaimableDelays<V> {

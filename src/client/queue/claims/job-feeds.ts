@@ -9,10 +9,10 @@ import { isUnknownTopic } from '../../admin/retry.ts';
 import { ClientError, isRetriable } from '../../errors.ts';
 import { check, checkedLater, integer, object, shown } from '../../option-rules.ts';
 import { abortable, abortedError } from '../../waiting.ts';
-import { lookupId } from '../job-options.ts';
-import type { JobEvent, JobEventsOptions } from '../job-record-types.ts';
-import type { JobState, JobStatus } from '../job-status.ts';
-import type { StatusTopic, StoredStatus } from '../status-topic.ts';
+import { lookupId } from '../adding/job-options.ts';
+import type { JobEvent, JobEventsOptions } from '../tracking/job-record-types.ts';
+import type { JobState, JobStatus } from '../tracking/job-status.ts';
+import type { StatusTopic, StoredStatus } from '../tracking/status-topic.ts';
 import type { ClaimSession } from './claim-client.ts';
 
 const EVENTS = object({

@@ -16,7 +16,7 @@ import { isRetriable } from '../../errors.ts';
 import { idleBackoffFactor } from '../../share/crowd.ts';
 import { bounded, throwIfAborted } from '../../waiting.ts';
 import { QueueContext, withRoleAdvice } from '../context.ts';
-import { toLeader } from '../status-topic.ts';
+import { toLeader } from '../tracking/status-topic.ts';
 import { unsupported } from '../unsupported.ts';
 
 /**

@@ -4,28 +4,33 @@
  * tracked job goes to the leader of the status topic.
  */
 
-import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
-import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../protocol/queues/delay-headers.ts';
-import { AdminCalls } from '../admin/calls.ts';
-import { cancelUntracked } from '../admin/queues/job-control.ts';
-import { SCANNED_JOBS_MAX } from '../admin/queues/plain-jobs.ts';
-import { findRetries, removeRetries } from '../admin/queues/retries.ts';
-import { isUnknownTopic } from '../admin/retry.ts';
-import type { CloseOptions } from '../close-limit.ts';
-import { ClientError } from '../errors.ts';
-import { Producer } from '../producer/producer.ts';
-import type { RecordMetadata } from '../producer/record.ts';
+import { asError } from '../../../platform/as-error.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { JOB_COMMAND } from '../../../protocol/messages/update-jobs.ts';
+import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../../protocol/queues/delay-headers.ts';
+import { AdminCalls } from '../../admin/calls.ts';
+import { cancelUntracked } from '../../admin/queues/job-control.ts';
+import { SCANNED_JOBS_MAX } from '../../admin/queues/plain-jobs.ts';
+import { findRetries, removeRetries } from '../../admin/queues/retries.ts';
+import { isUnknownTopic } from '../../admin/retry.ts';
+import type { CloseOptions } from '../../close-limit.ts';
+import { ClientError } from '../../errors.ts';
+import { Producer } from '../../producer/producer.ts';
+import type { RecordMetadata } from '../../producer/record.ts';
 import {
   copied,
   type IdCheck,
   RecordSerializer,
   type SerializedRecord,
-} from '../producer/record-serializer.ts';
-import { string } from '../serde.ts';
-import { abortable, atMostUntil, throwIfAborted } from '../waiting.ts';
-import { type WriteDeadline, within } from '../write-deadline.ts';
+} from '../../producer/record-serializer.ts';
+import { string } from '../../serde.ts';
+import { abortable, atMostUntil, throwIfAborted } from '../../waiting.ts';
+import { type WriteDeadline, within } from '../../write-deadline.ts';
+import { ClaimableDelays } from '../claims/claimable-delays.ts';
+import type { QueueContext } from '../context.ts';
+import { PRIORITIES } from '../names.ts';
+import { tracedAdd } from '../tracking/traced-add.ts';
+import type { Holder, TrackedJobs } from '../tracking/tracked-jobs.ts';
 import {
   type AddedJob,
   AddManyError,
@@ -38,8 +43,6 @@ import {
   type QueueWriteOptions,
   type ScheduleOptions,
 } from './add-types.ts';
-import { ClaimableDelays } from './claims/claimable-delays.ts';
-import type { QueueContext } from './context.ts';
 import { DelayPages, listDelayed, listSchedules } from './delayed-jobs.ts';
 import {
   checkHeaders,
@@ -62,10 +65,7 @@ import {
   withName,
   withoutTracking,
 } from './job-options.ts';
-import { PRIORITIES } from './names.ts';
 import { ReplacedRetries } from './replaced-retries.ts';
-import { tracedAdd } from './traced-add.ts';
-import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 
 /** The leader reads a whole batch to move one of its records, so batches of delayed jobs are small. */
 const DELAY_BATCH_BYTES = 16_384;

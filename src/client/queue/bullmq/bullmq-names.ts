@@ -1,7 +1,7 @@
 /** Maps the names of BullMQ's queues, which can have any character, to ours and back. No two get the same name. */
 
-import { fromBase64, toBase64 } from '../../protocol/access/scram.ts';
-import { checkQueueName } from './names.ts';
+import { fromBase64, toBase64 } from '../../../protocol/access/scram.ts';
+import { checkQueueName } from '../names.ts';
 
 export const DEFAULT_PREFIX = 'bull';
 /** What a topic's name cannot contain, what would read as an escape, and what would name another queue's topic. */

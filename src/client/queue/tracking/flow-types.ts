@@ -1,7 +1,7 @@
 /** The public types of flows. */
 
-import type { JobOptions, QueueAddOptions } from './add-types.ts';
-import type { UncheckedPriority } from './unchecked-types.ts';
+import type { JobOptions, QueueAddOptions } from '../adding/add-types.ts';
+import type { UncheckedPriority } from '../unchecked-types.ts';
 
 /** The options of a parent in a flow. They require feature level 18. */
 export interface FlowOptions {

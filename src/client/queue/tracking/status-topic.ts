@@ -1,22 +1,22 @@
 /** Sends commands to the leader of a status topic, and reads the statuses that it stores. */
 
-import { warnOfDefault } from '../../platform/editions.ts';
-import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { uuidFrom, ZERO_UUID } from '../../protocol/bytes/uuid.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/keys/key-lookup.ts';
+import { warnOfDefault } from '../../../platform/editions.ts';
+import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
+import { uuidFrom, ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../../protocol/keys/key-lookup.ts';
 import {
   CLAIMABLE_TOKEN_PREFIX,
   FAILURE_MARK,
   JOB_CALL_LIMITS,
   QueryJobs,
   RunJobCalls,
-} from '../../protocol/messages/job-calls.ts';
-import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
-import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
-import { Metadata } from '../../protocol/messages/metadata.ts';
+} from '../../../protocol/messages/job-calls.ts';
+import { DescribeJobs, JOB_STATES, ListJobs } from '../../../protocol/messages/list-jobs.ts';
+import { LookupKeys } from '../../../protocol/messages/lookup-keys.ts';
+import { Metadata } from '../../../protocol/messages/metadata.ts';
 import {
   contentBytesOf,
   JOB_COMMAND,
@@ -26,15 +26,15 @@ import {
   type JobResult,
   ONE_JOB,
   UpdateJobs,
-} from '../../protocol/messages/update-jobs.ts';
+} from '../../../protocol/messages/update-jobs.ts';
 import type {
   CallFailure,
   ChangeArgs,
   JobChange,
   JobChangeResults,
   JobQueryResults,
-} from '../../protocol/queues/job-calls.ts';
-import { type Receipt, receiptIn } from '../../protocol/queues/job-receipts.ts';
+} from '../../../protocol/queues/job-calls.ts';
+import { type Receipt, receiptIn } from '../../../protocol/queues/job-receipts.ts';
 import {
   ASIDE_KEY_PREFIX,
   CONTENT_KEY_PREFIX,
@@ -44,19 +44,19 @@ import {
   type StoredJobOptions,
   statusTopicOf,
   textBytes,
-} from '../../protocol/queues/job-tracking.ts';
-import { AdminCalls } from '../admin/calls.ts';
-import { isUnknownTopic } from '../admin/retry.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import { hasLongInteger, parseExact } from '../exact-json.ts';
-import type { JsonContext } from '../json-options.ts';
-import { BATCH_KEYS_MAX, haveLeft, LookupBatches, type LookupCall } from '../live/lookup-batches.ts';
-import type { IdCheck } from '../producer/record-serializer.ts';
-import { abortedError } from '../waiting.ts';
-import type { WriteDeadline } from '../write-deadline.ts';
+} from '../../../protocol/queues/job-tracking.ts';
+import { AdminCalls } from '../../admin/calls.ts';
+import { isUnknownTopic } from '../../admin/retry.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { hasLongInteger, parseExact } from '../../exact-json.ts';
+import type { JsonContext } from '../../json-options.ts';
+import { BATCH_KEYS_MAX, haveLeft, LookupBatches, type LookupCall } from '../../live/lookup-batches.ts';
+import type { IdCheck } from '../../producer/record-serializer.ts';
+import { abortedError } from '../../waiting.ts';
+import type { WriteDeadline } from '../../write-deadline.ts';
+import { unsupported } from '../unsupported.ts';
 import type { JobStateCounts } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
-import { unsupported } from './unsupported.ts';
 
 const LIST_TRIES_MAX = 3;
 const REQUEST_BYTES = 2 ** 20;

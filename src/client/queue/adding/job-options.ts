@@ -1,7 +1,7 @@
 /** Validates the options of jobs and schedules, and translates them to the headers of a delay topic. */
 
-import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
+import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
+import { POSTPONE_MS_MAX } from '../../../protocol/messages/share-acknowledge.ts';
 import {
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
@@ -9,15 +9,15 @@ import {
   DELAY_MS_MAX,
   EVERY_MS,
   JOB_ID_HEADER,
-} from '../../protocol/queues/delay-headers.ts';
+} from '../../../protocol/queues/delay-headers.ts';
 import {
   JOB_NAME_HEADER,
   TRACKING_HEADER,
   textBytes,
   trackingOf,
-} from '../../protocol/queues/job-tracking.ts';
-import type { RecordHeader, RecordInput } from '../../protocol/records/record-batch-builder.ts';
-import { ClientError } from '../errors.ts';
+} from '../../../protocol/queues/job-tracking.ts';
+import type { RecordHeader, RecordInput } from '../../../protocol/records/record-batch-builder.ts';
+import { ClientError } from '../../errors.ts';
 import {
   check,
   checkedLater,
@@ -29,15 +29,15 @@ import {
   rule,
   shown,
   type TableStyle,
-} from '../option-rules.ts';
-import { string } from '../serde.ts';
+} from '../../option-rules.ts';
+import { string } from '../../serde.ts';
+import { bullMqHint } from '../bullmq/bullmq-options.ts';
+import { PRIORITIES } from '../names.ts';
+import { attempts, backoff } from '../options.ts';
+import type { FlowChild, FlowOptions } from '../tracking/flow-types.ts';
+import type { JobChanges } from '../tracking/job-record-types.ts';
+import type { JobPriority } from '../types.ts';
 import type { Deduplication, JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
-import { bullMqHint } from './bullmq-options.ts';
-import type { FlowChild, FlowOptions } from './flow-types.ts';
-import type { JobChanges } from './job-record-types.ts';
-import { PRIORITIES } from './names.ts';
-import { attempts, backoff } from './options.ts';
-import type { JobPriority } from './types.ts';
 
 /** Header values by name. */
 export type Instructions = Record<string, string>;

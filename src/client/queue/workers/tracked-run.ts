@@ -1,38 +1,38 @@
 /** What a worker exchanges with the owner of a tracked job during one attempt. */
 
-import { asError } from '../../platform/as-error.ts';
-import type { Timer } from '../../platform/ports.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
+import { asError } from '../../../platform/as-error.ts';
+import type { Timer } from '../../../platform/ports.ts';
+import { sleep } from '../../../platform/time/retry.ts';
+import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { POSTPONE_MS_MAX } from '../../../protocol/messages/share-acknowledge.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommandInput,
   type JobResult,
-} from '../../protocol/messages/update-jobs.ts';
-import { JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+} from '../../../protocol/messages/update-jobs.ts';
+import { JOB_ID_HEADER } from '../../../protocol/queues/delay-headers.ts';
 import {
   TRACKING_HEADER,
   type Tracking,
   trackingOf,
   trackingText,
-} from '../../protocol/queues/job-tracking.ts';
-import { isUnknownTopic } from '../admin/retry.ts';
-import type { Time } from '../cluster/rpc.ts';
-import { ClientError, isRetriable } from '../errors.ts';
-import { type Delivery, errorText } from '../share/delivery.ts';
-import { JobConflictError } from './claims/call-lane.ts';
-import type { QueueContext } from './context.ts';
+} from '../../../protocol/queues/job-tracking.ts';
+import { isUnknownTopic } from '../../admin/retry.ts';
+import type { Time } from '../../cluster/rpc.ts';
+import { ClientError, isRetriable } from '../../errors.ts';
+import { type Delivery, errorText } from '../../share/delivery.ts';
+import { withoutTracking } from '../adding/job-options.ts';
+import { JobConflictError } from '../claims/call-lane.ts';
+import type { QueueContext } from '../context.ts';
+import { headerText } from '../replies.ts';
+import { withValue } from '../tracking/job-content.ts';
+import type { JobStatus } from '../tracking/job-status.ts';
+import type { StatusTopic } from '../tracking/status-topic.ts';
+import type { TrackedJobs } from '../tracking/tracked-jobs.ts';
+import { unsupported } from '../unsupported.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
-import { withValue } from './job-content.ts';
-import { withoutTracking } from './job-options.ts';
-import type { JobStatus } from './job-status.ts';
-import { headerText } from './replies.ts';
-import type { StatusTopic } from './status-topic.ts';
-import type { TrackedJobs } from './tracked-jobs.ts';
-import { unsupported } from './unsupported.ts';
 
 /** The lease is renewed at this interval, so a running job learns of its cancellation within that time. */
 const RENEWAL_MS = 500;

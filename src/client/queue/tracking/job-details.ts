@@ -1,8 +1,8 @@
 /** What the CLI and the console show of a job beyond its status. */
 
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { JOB_NAME_HEADER, STACKS_HEADER } from '../../protocol/queues/job-tracking.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { JOB_NAME_HEADER, STACKS_HEADER } from '../../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import type { JobStatus } from './job-status.ts';
 
 const textOf = (headers: readonly RecordHeader[], name: string): string | undefined => {

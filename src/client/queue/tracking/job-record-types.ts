@@ -1,11 +1,11 @@
 /** The public types for reading, listing, changing and cleaning tracked jobs. */
 
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
-import type { CallOptions } from '../waiting.ts';
-import type { JobOptions } from './add-types.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import type { CallOptions } from '../../waiting.ts';
+import type { JobOptions } from '../adding/add-types.ts';
+import type { JobPriority } from '../types.ts';
 import type { FlowOptions } from './flow-types.ts';
 import type { JobState, JobStatus } from './job-status.ts';
-import type { JobPriority } from './types.ts';
 
 /** The options that stay with a job. */
 export interface JobRecordOptions

@@ -1,7 +1,7 @@
 /** The dead letters of one queue, with deserialized values. The work is done in `admin/queues/`. */
 
-import { jsonSafe } from '../../platform/text/json-safe.ts';
-import type { Admin } from '../admin/admin.ts';
+import { jsonSafe } from '../../../platform/text/json-safe.ts';
+import type { Admin } from '../../admin/admin.ts';
 import type {
   DeadLetter,
   DeadLetterPage,
@@ -9,9 +9,9 @@ import type {
   ListDeadLettersOptions,
   RemoveDeadLettersOptions,
   RemovedDeadLetters,
-} from '../admin/queues/types.ts';
-import type { Deserializer } from '../serde.ts';
-import { bounded, type Caller } from '../waiting.ts';
+} from '../../admin/queues/types.ts';
+import type { Deserializer } from '../../serde.ts';
+import { bounded, type Caller } from '../../waiting.ts';
 
 /** A dead letter with a deserialized key and value. */
 export interface DeadJob<V> extends Omit<DeadLetter, 'key' | 'value'> {

@@ -1,27 +1,38 @@
 /** Reads, lists, changes and cleans the records of a queue's tracked jobs, and with `allJobs` its plain ones. */
 
-import { asError } from '../../platform/as-error.ts';
-import { editionAdvice } from '../../platform/editions.ts';
-import { jsonSafe } from '../../platform/text/json-safe.ts';
-import { atMost, sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
-import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/messages/update-jobs.ts';
-import { JOB_NAME_HEADER, type JobContent } from '../../protocol/queues/job-tracking.ts';
-import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
-import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
-import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
-import { joined, mapped, NO_JOBS } from '../admin/queues/pages.ts';
-import { awaitPendingLetters } from '../admin/queues/pending-letters.ts';
-import { isDenied, type PlainJob, PlainJobs } from '../admin/queues/plain-jobs.ts';
-import { promoteDelayed } from '../admin/queues/promote.ts';
-import { TrackedRemoval } from '../admin/queues/tracked-removal.ts';
-import { ClientError } from '../errors.ts';
-import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
-import { CALL_RULES } from '../waiting.ts';
-import type { QueueContext } from './context.ts';
+import { asError } from '../../../platform/as-error.ts';
+import { editionAdvice } from '../../../platform/editions.ts';
+import { jsonSafe } from '../../../platform/text/json-safe.ts';
+import { atMost, sleep } from '../../../platform/time/retry.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { JOB_STATES, JOBS_LISTED_MAX } from '../../../protocol/messages/list-jobs.ts';
+import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../../protocol/messages/update-jobs.ts';
+import { JOB_NAME_HEADER, type JobContent } from '../../../protocol/queues/job-tracking.ts';
+import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../../admin/calls.ts';
+import { removeDeadLetters } from '../../admin/queues/dead-letters.ts';
+import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../../admin/queues/job-control.ts';
+import { joined, mapped, NO_JOBS } from '../../admin/queues/pages.ts';
+import { awaitPendingLetters } from '../../admin/queues/pending-letters.ts';
+import { isDenied, type PlainJob, PlainJobs } from '../../admin/queues/plain-jobs.ts';
+import { promoteDelayed } from '../../admin/queues/promote.ts';
+import { TrackedRemoval } from '../../admin/queues/tracked-removal.ts';
+import { ClientError } from '../../errors.ts';
+import { check, integer, object, ofType, oneOf } from '../../option-rules.ts';
+import { CALL_RULES } from '../../waiting.ts';
+import {
+  checkOptions,
+  invalidJob,
+  isChildToken,
+  lookupId,
+  placeOf,
+  timingOf,
+} from '../adding/job-options.ts';
+import type { QueueContext } from '../context.ts';
+import { LetterRetries } from '../dead-letters/letter-retries.ts';
+import { PRIORITIES, queueTopicNames } from '../names.ts';
+import { ForeignTopicError } from '../ownership.ts';
+import { headerText, lenientText } from '../replies.ts';
 import { decodeValue, withValue } from './job-content.ts';
-import { checkOptions, invalidJob, isChildToken, lookupId, placeOf, timingOf } from './job-options.ts';
 import type {
   CleanedJobs,
   CleanJobsOptions,
@@ -32,10 +43,6 @@ import type {
   ListJobRecordsOptions,
 } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
-import { LetterRetries } from './letter-retries.ts';
-import { PRIORITIES, queueTopicNames } from './names.ts';
-import { ForeignTopicError } from './ownership.ts';
-import { headerText, lenientText } from './replies.ts';
 import { isClaimable, type StatusTopic, type StoredContent, type StoredStatus } from './status-topic.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
 

@@ -1,12 +1,12 @@
 /** Reads and replaces the value in the content of a tracked job, which may belong to another queue of its flow. */
 
-import { asError } from '../../platform/as-error.ts';
-import type { JobContent } from '../../protocol/queues/job-tracking.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
-import { ClientError } from '../errors.ts';
-import { copied, RecordSerializer } from '../producer/record-serializer.ts';
-import { bytes, forClient, json, type Serde } from '../serde.ts';
-import type { QueueContext } from './context.ts';
+import { asError } from '../../../platform/as-error.ts';
+import type { JobContent } from '../../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import { ClientError } from '../../errors.ts';
+import { copied, RecordSerializer } from '../../producer/record-serializer.ts';
+import { bytes, forClient, json, type Serde } from '../../serde.ts';
+import type { QueueContext } from '../context.ts';
 
 /** Marks a job whose value another queue's own serde has written. The queue that tracks the job sees it as bytes. */
 export const SERDE_HEADER = 'odradek.job.serde';

@@ -1,8 +1,8 @@
 /** Describes the error of a failed attempt for its dead letter and its status. */
 
-import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../protocol/messages/share-acknowledge.ts';
-import { STACK_SEPARATOR } from '../../protocol/queues/dead-letter-headers.ts';
-import { errorText } from '../share/delivery.ts';
+import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../../protocol/messages/share-acknowledge.ts';
+import { STACK_SEPARATOR } from '../../../protocol/queues/dead-letter-headers.ts';
+import { errorText } from '../../share/delivery.ts';
 
 const CAUSES_MAX = 8;
 

@@ -1,13 +1,13 @@
 /** The options and results of adding, delaying and scheduling jobs. */
 
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
-import { ClientError, isRetriable } from '../errors.ts';
-import type { HeadersInput } from '../producer/record.ts';
-import type { Transaction } from '../producer/transactional-producer.ts';
-import type { Abortable } from '../waiting.ts';
-import type { WriteTimeout } from '../write-deadline.ts';
-import type { Backoff, JobPriority } from './types.ts';
-import type { UncheckedPriority } from './unchecked-types.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import { ClientError, isRetriable } from '../../errors.ts';
+import type { HeadersInput } from '../../producer/record.ts';
+import type { Transaction } from '../../producer/transactional-producer.ts';
+import type { Abortable } from '../../waiting.ts';
+import type { WriteTimeout } from '../../write-deadline.ts';
+import type { Backoff, JobPriority } from '../types.ts';
+import type { UncheckedPriority } from '../unchecked-types.ts';
 
 /** The option `deduplication` of a job. */
 export interface Deduplication {

@@ -1,16 +1,26 @@
 /** Reports an attempt at a record: to the owner of a tracked job or the caller of a request, and then to its partition. */
 
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { keyHashOf } from '../../protocol/keys/key-hash.ts';
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
-import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
-import { JOB_NAME_HEADER, trackingOf } from '../../protocol/queues/job-tracking.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
-import { ClientError } from '../errors.ts';
-import { ENLIST, type Transaction, type TransactionParticipant } from '../producer/transactional-producer.ts';
-import type { Delivery } from '../share/delivery.ts';
-import type { ProcessSpan } from '../tracing.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { keyHashOf } from '../../../protocol/keys/key-hash.ts';
+import { ACKNOWLEDGE_TYPE } from '../../../protocol/messages/share-acknowledge.ts';
+import { JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
+import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../../protocol/queues/delay-headers.ts';
+import { JOB_NAME_HEADER, trackingOf } from '../../../protocol/queues/job-tracking.ts';
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import { ClientError } from '../../errors.ts';
+import {
+  ENLIST,
+  type Transaction,
+  type TransactionParticipant,
+} from '../../producer/transactional-producer.ts';
+import type { Delivery } from '../../share/delivery.ts';
+import type { ProcessSpan } from '../../tracing.ts';
+import { logLineOf } from '../claims/job-feeds.ts';
+import { PRIORITIES } from '../names.ts';
+import { headerText, lenientText, type Reply } from '../replies.ts';
+import type { JobStatus } from '../tracking/job-status.ts';
+import type { Job, JobHandler, JobPriority } from '../types.ts';
+import { unsupported } from '../unsupported.ts';
 import {
   Attempt,
   type AttemptHost,
@@ -21,15 +31,9 @@ import {
   type Postponement,
   type Reporter,
 } from './attempt.ts';
-import { logLineOf } from './claims/job-feeds.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
-import type { JobStatus } from './job-status.ts';
-import { PRIORITIES } from './names.ts';
-import { headerText, lenientText, type Reply } from './replies.ts';
 import type { TrackedRun, Verdict } from './tracked-run.ts';
 import type { TransactionPool } from './transaction-pool.ts';
-import type { Job, JobHandler, JobPriority } from './types.ts';
-import { unsupported } from './unsupported.ts';
 
 export interface DeliveryHost<V, R> extends AttemptHost<V, R> {
   readonly transactions: TransactionPool;

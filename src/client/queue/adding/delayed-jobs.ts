@@ -1,8 +1,12 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
-import { jsonSafe } from '../../platform/text/json-safe.ts';
-import { DELAY_HEADER, DELAY_HEADER_PREFIX, SCHEDULE_PREFIX } from '../../protocol/queues/delay-headers.ts';
-import { AdminCalls } from '../admin/calls.ts';
+import { jsonSafe } from '../../../platform/text/json-safe.ts';
+import {
+  DELAY_HEADER,
+  DELAY_HEADER_PREFIX,
+  SCHEDULE_PREFIX,
+} from '../../../protocol/queues/delay-headers.ts';
+import { AdminCalls } from '../../admin/calls.ts';
 import {
   contentOf,
   type DelayEntry,
@@ -11,12 +15,12 @@ import {
   delayPage,
   targetOf,
   textOf,
-} from '../admin/queues/delay-entries.ts';
-import { batchesOf, joined, type Page, type Pages } from '../admin/queues/pages.ts';
+} from '../../admin/queues/delay-entries.ts';
+import { batchesOf, joined, type Page, type Pages } from '../../admin/queues/pages.ts';
+import { ClaimableDelays } from '../claims/claimable-delays.ts';
+import type { QueueContext } from '../context.ts';
+import { PRIORITIES } from '../names.ts';
 import type { DelayedJob, JobSchedule } from './add-types.ts';
-import { ClaimableDelays } from './claims/claimable-delays.ts';
-import type { QueueContext } from './context.ts';
-import { PRIORITIES } from './names.ts';
 
 export function listDelayed<V>(
   context: QueueContext<V>,

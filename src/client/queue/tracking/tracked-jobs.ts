@@ -1,40 +1,41 @@
 /** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
 
-import { jsonSafe } from '../../platform/text/json-safe.ts';
-import { backoffMs, sleep } from '../../platform/time/retry.ts';
-import { fromBase64, toBase64 } from '../../protocol/access/scram.ts';
-import { readUtf8, utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import { uuidFrom } from '../../protocol/bytes/uuid.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
+import { jsonSafe } from '../../../platform/text/json-safe.ts';
+import { backoffMs, sleep } from '../../../platform/time/retry.ts';
+import { fromBase64, toBase64 } from '../../../protocol/access/scram.ts';
+import { readUtf8, utf8Bytes } from '../../../protocol/bytes/utf8.ts';
+import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { IncrementalAlterConfigs } from '../../../protocol/messages/incremental-alter-configs.ts';
 import {
   JOB_COMMAND,
   JOB_RESULT_BYTES_MAX,
   JOB_VERDICT,
   type JobCommandInput,
-} from '../../protocol/messages/update-jobs.ts';
-import type { NewJob } from '../../protocol/queues/job-calls.ts';
-import { isReceiptKey } from '../../protocol/queues/job-receipts.ts';
-import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../protocol/queues/job-tracking.ts';
-import { AdminCalls } from '../admin/calls.ts';
-import { TOPIC_RESOURCE } from '../admin/configs.ts';
-import { check, isUnknownTopic, only } from '../admin/retry.ts';
-import { ClientError, closedError } from '../errors.ts';
-import type { SubscribeOptions } from '../live/options.ts';
-import type { Subscription } from '../live/subscription.ts';
-import { bytes } from '../serde.ts';
-import { errorText } from '../share/delivery.ts';
-import { type Abortable, abortable, abortedError, onAbort } from '../waiting.ts';
-import type { WriteDeadline } from '../write-deadline.ts';
-import type { QueueAddOptions, QueueWriteOptions } from './add-types.ts';
-import { ClaimClient, type ClaimSession } from './claims/claim-client.ts';
-import { followEvents, readLog } from './claims/job-feeds.ts';
-import { QueueContext } from './context.ts';
-import { lookupId } from './job-options.ts';
+} from '../../../protocol/messages/update-jobs.ts';
+import type { NewJob } from '../../../protocol/queues/job-calls.ts';
+import { isReceiptKey } from '../../../protocol/queues/job-receipts.ts';
+import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../../protocol/queues/job-tracking.ts';
+import { AdminCalls } from '../../admin/calls.ts';
+import { TOPIC_RESOURCE } from '../../admin/configs.ts';
+import { check, isUnknownTopic, only } from '../../admin/retry.ts';
+import { ClientError, closedError } from '../../errors.ts';
+import type { SubscribeOptions } from '../../live/options.ts';
+import type { Subscription } from '../../live/subscription.ts';
+import { bytes } from '../../serde.ts';
+import { errorText } from '../../share/delivery.ts';
+import { type Abortable, abortable, abortedError, onAbort } from '../../waiting.ts';
+import type { WriteDeadline } from '../../write-deadline.ts';
+import type { QueueAddOptions, QueueWriteOptions } from '../adding/add-types.ts';
+import { lookupId } from '../adding/job-options.ts';
+import { ClaimClient, type ClaimSession } from '../claims/claim-client.ts';
+import { followEvents, readLog } from '../claims/job-feeds.ts';
+import { QueueContext } from '../context.ts';
+import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from '../names.ts';
+import { unsupported } from '../unsupported.ts';
 import type { JobEvent, JobEventsOptions } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
-import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from './names.ts';
 import {
   type CommandResult,
   type FoundStatus,
@@ -45,7 +46,6 @@ import {
   StatusTopic,
   type StoredStatus,
 } from './status-topic.ts';
-import { unsupported } from './unsupported.ts';
 
 const APPEND_CONFIG = 2;
 /** The time for which a job may be on its way, as after the commit of an outbox, and the pauses between lookups. */

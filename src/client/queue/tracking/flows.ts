@@ -1,22 +1,19 @@
 /** Turns a tree of jobs into the one command that adds them all, as a flow or to one. */
 
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../../platform/as-error.ts';
 import {
   contentBytesOf,
   FLOW_LIMITS,
   JOB_COMMAND,
   type JobCommandInput,
-} from '../../protocol/messages/update-jobs.ts';
-import { childIdOf } from '../../protocol/queues/job-tracking.ts';
-import { ClientError } from '../errors.ts';
-import { copied, type IdCheck, RecordSerializer } from '../producer/record-serializer.ts';
-import { string } from '../serde.ts';
-import { bounded, throwIfAborted } from '../waiting.ts';
-import type { WriteDeadline } from '../write-deadline.ts';
-import type { QueueAddOptions } from './add-types.ts';
-import type { QueueContext } from './context.ts';
-import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
-import { SERDE_HEADER } from './job-content.ts';
+} from '../../../protocol/messages/update-jobs.ts';
+import { childIdOf } from '../../../protocol/queues/job-tracking.ts';
+import { ClientError } from '../../errors.ts';
+import { copied, type IdCheck, RecordSerializer } from '../../producer/record-serializer.ts';
+import { string } from '../../serde.ts';
+import { bounded, throwIfAborted } from '../../waiting.ts';
+import type { WriteDeadline } from '../../write-deadline.ts';
+import type { QueueAddOptions } from '../adding/add-types.ts';
 import {
   checkHeaders,
   checkOptions,
@@ -29,7 +26,10 @@ import {
   trackedId,
   withName,
   withoutTracking,
-} from './job-options.ts';
+} from '../adding/job-options.ts';
+import type { QueueContext } from '../context.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
+import { SERDE_HEADER } from './job-content.ts';
 import { tracedAdd } from './traced-add.ts';
 import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 

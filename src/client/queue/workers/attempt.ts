@@ -3,20 +3,20 @@
  * `Reporter` stores what the attempt does: `delivery-reporter.ts` for a record, `claims/claim-reporter.ts` for a claim.
  */
 
-import type { Isolate, Timer } from '../../platform/ports.ts';
-import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import { JOB_PROGRESS_BYTES_MAX } from '../../protocol/messages/update-jobs.ts';
-import type { Time } from '../cluster/rpc.ts';
-import type { Emitter } from '../emitter.ts';
-import { ClientError, UnrecoverableError } from '../errors.ts';
-import { type OnLoss, stringifyExact } from '../exact-json.ts';
-import { shown } from '../option-rules.ts';
-import { errorText } from '../share/delivery.ts';
-import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
-import { type Abortable, abortable, bounded, type CallOptions, throwIfAborted } from '../waiting.ts';
-import { checkValue } from './job-options.ts';
-import type { JobStatus } from './job-status.ts';
-import { checkOptions } from './options.ts';
+import type { Isolate, Timer } from '../../../platform/ports.ts';
+import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
+import { JOB_PROGRESS_BYTES_MAX } from '../../../protocol/messages/update-jobs.ts';
+import type { Time } from '../../cluster/rpc.ts';
+import type { Emitter } from '../../emitter.ts';
+import { ClientError, UnrecoverableError } from '../../errors.ts';
+import { type OnLoss, stringifyExact } from '../../exact-json.ts';
+import { shown } from '../../option-rules.ts';
+import { errorText } from '../../share/delivery.ts';
+import type { ConsumerTracer, ProcessSpan } from '../../tracing.ts';
+import { type Abortable, abortable, bounded, type CallOptions, throwIfAborted } from '../../waiting.ts';
+import { checkValue } from '../adding/job-options.ts';
+import { checkOptions } from '../options.ts';
+import type { JobStatus } from '../tracking/job-status.ts';
 import type {
   Job,
   JobContext,
@@ -24,7 +24,7 @@ import type {
   PostponeOptions,
   WorkerEvents,
   WorkerJobContext,
-} from './types.ts';
+} from '../types.ts';
 
 export interface AttemptHost<V, R> {
   readonly time: Time;

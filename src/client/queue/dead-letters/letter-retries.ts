@@ -3,10 +3,10 @@
  * fence each other. The calls that arrive during one redrive therefore share the next.
  */
 
-import { trackingOf } from '../../protocol/queues/job-tracking.ts';
-import type { AdminCalls } from '../admin/calls.ts';
-import { listDeadLetters, removeDeadLetters } from '../admin/queues/dead-letters.ts';
-import type { DeadLetter } from '../admin/queues/types.ts';
+import { trackingOf } from '../../../protocol/queues/job-tracking.ts';
+import type { AdminCalls } from '../../admin/calls.ts';
+import { listDeadLetters, removeDeadLetters } from '../../admin/queues/dead-letters.ts';
+import type { DeadLetter } from '../../admin/queues/types.ts';
 
 /** `skipped` means that the dead letter stays, because it has no payload, is too large, or is of a later failure. */
 export type RetryOutcome = 'redriven' | 'skipped' | 'missing';

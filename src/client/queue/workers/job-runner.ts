@@ -1,35 +1,35 @@
 /** The implementation of `Worker`. It prepares the queue, and starts an attempt whenever a slot and a job are available. */
 
-import { asError } from '../../platform/as-error.ts';
-import type { Isolate } from '../../platform/ports.ts';
-import { atMost, sleep } from '../../platform/time/retry.ts';
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
-import { REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
-import { warnUnconfirmed } from '../close-limit.ts';
-import type { Time } from '../cluster/rpc.ts';
-import type { Emitter } from '../emitter.ts';
-import { closedError, isRetriable } from '../errors.ts';
-import type { OnLoss } from '../exact-json.ts';
-import { lossHandler } from '../json-options.ts';
-import type { Delivery } from '../share/delivery.ts';
-import { ShareMember } from '../share/member.ts';
-import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
-import { Alarm, ChangeSignal, untilAborted } from '../waiting.ts';
+import { asError } from '../../../platform/as-error.ts';
+import type { Isolate } from '../../../platform/ports.ts';
+import { atMost, sleep } from '../../../platform/time/retry.ts';
+import { ACKNOWLEDGE_TYPE } from '../../../protocol/messages/share-acknowledge.ts';
+import { JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
+import { REPLY_ID_HEADER } from '../../../protocol/queues/delay-headers.ts';
+import { warnUnconfirmed } from '../../close-limit.ts';
+import type { Time } from '../../cluster/rpc.ts';
+import type { Emitter } from '../../emitter.ts';
+import { closedError, isRetriable } from '../../errors.ts';
+import type { OnLoss } from '../../exact-json.ts';
+import { lossHandler } from '../../json-options.ts';
+import type { Delivery } from '../../share/delivery.ts';
+import { ShareMember } from '../../share/member.ts';
+import type { ConsumerTracer, ProcessSpan } from '../../tracing.ts';
+import { Alarm, ChangeSignal, untilAborted } from '../../waiting.ts';
+import { Claimer, type ClaimerHost } from '../claims/claimer.ts';
+import type { QueueContext } from '../context.ts';
+import { PRIORITIES } from '../names.ts';
+import { headerText, type Reply, sendReply } from '../replies.ts';
+import { configureQueue, readAttempts } from '../settings.ts';
+import type { TrackedJobs } from '../tracking/tracked-jobs.ts';
+import type { JobHandler, WorkerEvents, WorkerOptions } from '../types.ts';
 import { startJobSpan } from './attempt.ts';
-import { Claimer, type ClaimerHost } from './claims/claimer.ts';
-import type { QueueContext } from './context.ts';
 import { AcquiredJob, type DeliveryHost, DeliveryReporter } from './delivery-reporter.ts';
 import { errorWithCauses } from './error-report.ts';
-import { PRIORITIES } from './names.ts';
 import { Prefetch } from './prefetch.ts';
-import { headerText, type Reply, sendReply } from './replies.ts';
-import { configureQueue, readAttempts } from './settings.ts';
 import { StartTurns } from './start-turns.ts';
-import type { TrackedJobs } from './tracked-jobs.ts';
 import { TrackedRun, type TrackedRunHost, type Verdict } from './tracked-run.ts';
 import { TransactionPool } from './transaction-pool.ts';
-import type { JobHandler, WorkerEvents, WorkerOptions } from './types.ts';
 
 /** What the public `Worker` passes to its runner. */
 export interface WorkerSpec<V, R> {

@@ -1,9 +1,9 @@
 /** The transactional producers of a worker. A producer runs one transaction at a time, but jobs run concurrently. */
 
-import { uuidFrom } from '../../protocol/bytes/uuid.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import { ClientError, closedError } from '../errors.ts';
-import { type Transaction, TransactionalProducer } from '../producer/transactional-producer.ts';
+import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { ClientError, closedError } from '../../errors.ts';
+import { type Transaction, TransactionalProducer } from '../../producer/transactional-producer.ts';
 
 /** Every transactional id takes space in the cluster's metadata until it expires. */
 const PRODUCERS_MAX = 16;

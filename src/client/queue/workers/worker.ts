@@ -1,15 +1,15 @@
 /** The public face of a worker. `job-runner.ts` implements it. */
 
-import { asError } from '../../platform/as-error.ts';
-import { closeWithin } from '../close-limit.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import { Emitter } from '../emitter.ts';
-import { closedError } from '../errors.ts';
-import { bounded, type CallOptions } from '../waiting.ts';
-import type { QueueEngine } from './engine.ts';
+import { asError } from '../../../platform/as-error.ts';
+import { closeWithin } from '../../close-limit.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { Emitter } from '../../emitter.ts';
+import { closedError } from '../../errors.ts';
+import { bounded, type CallOptions } from '../../waiting.ts';
+import type { QueueEngine } from '../engine.ts';
+import { checkConcurrency, checkOptions } from '../options.ts';
+import type { JobHandler, WorkerCloseOptions, WorkerEvents, WorkerOptions } from '../types.ts';
 import type { JobRunner } from './job-runner.ts';
-import { checkConcurrency, checkOptions } from './options.ts';
-import type { JobHandler, WorkerCloseOptions, WorkerEvents, WorkerOptions } from './types.ts';
 
 /** Runs the jobs of a queue until it is closed. Create one with `queue.work()`. */
 export class Worker<V = unknown, R = unknown> {

@@ -1,8 +1,8 @@
 /** Tracked jobs bypass the producer, so this gives them the `send` span and the trace context that it would. */
 
-import { asError } from '../../platform/as-error.ts';
-import type { JobCommandInput } from '../../protocol/messages/update-jobs.ts';
-import type { ClientRuntime } from '../cluster/rpc.ts';
+import { asError } from '../../../platform/as-error.ts';
+import type { JobCommandInput } from '../../../protocol/messages/update-jobs.ts';
+import type { ClientRuntime } from '../../cluster/rpc.ts';
 
 const NO_DELIVERY = { delivered() {}, failed() {} };
 
