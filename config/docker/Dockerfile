@@ -21,10 +21,10 @@ RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 COPY esbuild.config.mjs ./
 COPY src ./src
 # npm prune would remove the sinks' client libraries, which are optional peers. Making them dependencies keeps their locked versions.
-# React and NestJS are for applications, which the image does not run.
+# React, NestJS and tsx are for applications, which the image does not run.
 RUN node esbuild.config.mjs node console \
  && node -e "const p = require('./package.json'); \
-      for (const name of Object.keys(p.peerDependencies).filter((name) => !/^(react|@nestjs)/.test(name))) { \
+      for (const name of Object.keys(p.peerDependencies).filter((name) => !/^(react|@nestjs|tsx)/.test(name))) { \
         p.dependencies[name] = p.devDependencies[name]; delete p.devDependencies[name]; } \
       fs.writeFileSync('package.json', JSON.stringify({ ...p, peerDependencies: {}, peerDependenciesMeta: {} }));" \
  && npm prune --omit=dev --ignore-scripts --no-audit --no-fund

@@ -65,7 +65,7 @@ export const imageEnvironment = (): Record<string, string> =>
   environmentIn(readConfigFile('docker/Dockerfile').replace(/^#.*$/gm, ''));
 
 /** The optional peers that the Docker image omits. */
-export const FRAMEWORKS = ['@nestjs/common', '@nestjs/microservices', 'react'];
+export const FRAMEWORKS = ['@nestjs/common', '@nestjs/microservices', 'react', 'tsx'];
 
 /** Runs the HEALTHCHECK of the Docker image against these ports. */
 export function runHealthCheck(ports: { node: number; connector: number }): Promise<unknown> {
