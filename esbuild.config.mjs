@@ -18,6 +18,7 @@ import { build, transform } from 'esbuild';
 
 /** The files in dist/ that package.json exports, and their sources. The files keep their paths if a source moves. */
 const EXPORTS = {
+  'app/index': 'app/index',
   'bullmq/index': 'integrations/bullmq/index',
   'bullmq/register': 'integrations/bullmq/register',
   'client/node': 'client/node',

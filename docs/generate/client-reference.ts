@@ -30,6 +30,7 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
     'connectors/sources/index',
     'connectors/outbox/index',
     'streams/index',
+    'app/index',
     'integrations/otel/index',
     'testing/index',
   ].map((name) => `dist/declarations/${name}.d.ts`),

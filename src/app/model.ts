@@ -1,6 +1,6 @@
 /** A declaration as plain data, without functions or secrets. `apply` plans from it. */
 
-import type { ScheduleOptions } from '../client/queue/add-types.ts';
+import type { ScheduleOptions } from '../client/queue/adding/add-types.ts';
 import type { JobPriority, QueueSettings } from '../client/queue/types.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 

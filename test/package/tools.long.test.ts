@@ -162,7 +162,18 @@ describe.skipIf(!nest)('TypeScript 5', () => {
   });
 
   test('checks the declarations under node10, without esModuleInterop or skipLibCheck', async () => {
-    const entries = ['live', 'otel', 'outbox', 'react', 'schema', 'sinks', 'sources', 'streams', 'testing'];
+    const entries = [
+      'app',
+      'live',
+      'otel',
+      'outbox',
+      'react',
+      'schema',
+      'sinks',
+      'sources',
+      'streams',
+      'testing',
+    ];
     const source = `
       export * from 'odradek';
       ${entries.map((entry) => `export * as ${entry} from 'odradek/${entry}';`).join('\n')}

@@ -41,7 +41,7 @@ export const backoff = table(
   },
   ['type', 'delayMs'],
 );
-const SETTINGS: Rules<QueueSettings> = {
+export const SETTINGS: Rules<QueueSettings> = {
   attempts,
   backoff,
   orderBy: oneOf('key', 'none'),
@@ -54,7 +54,7 @@ const SETTINGS: Rules<QueueSettings> = {
   statusRetentionMs: integer(1_000),
   deadLetterRetentionMs: orNull(integer(1_000)),
 };
-const WORKER: Rules<WorkerOptions> = {
+export const WORKER: Rules<WorkerOptions> = {
   ...SETTINGS,
   concurrency: integer(1, 10_000),
   tracePerRun: ofType('boolean'),

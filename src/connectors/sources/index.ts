@@ -38,6 +38,10 @@ export interface SourceOptions {
   readonly logger?: Logger;
   /** Receives the source's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
   readonly meter?: Meter;
+  /** @internal Called when the source becomes active or a standby, and without a state when it is interrupted. */
+  readonly onState?: ((state: 'running' | 'standby' | undefined, problem?: string) => void) | undefined;
+  /** @internal Decides on an outbox target that the config does not list. */
+  readonly isOutboxTarget?: ((kind: 'topic' | 'queue', name: string) => Promise<boolean>) | undefined;
 }
 
 /**
@@ -119,13 +123,20 @@ export async function removeSource(config: SourceConfig): Promise<void> {
 function contextOf(
   client: Odradek,
   config: SourceConfig,
-  { logger = client.internalCluster().runtime.warnings, meter = ownMeter() }: SourceOptions,
+  {
+    logger = client.internalCluster().runtime.warnings,
+    meter = ownMeter(),
+    onState,
+    isOutboxTarget,
+  }: SourceOptions,
 ): SourceContext {
   return {
     client,
     settings: settingsOf({ ...config, edition: config?.edition ?? client.edition }),
     logger,
     meter,
+    onState,
+    isOutboxTarget,
   };
 }
 

@@ -55,11 +55,11 @@ export class OutboxRelay {
     try {
       const message = parseMessage(content);
       if ('queue' in message) {
-        if (!this.#targets?.queues?.includes(message.queue))
+        if (!this.#targets?.queues?.includes(message.queue) && !(await writer.admit('queue', message.queue)))
           return `the queue ${excerpt(message.queue)} is not in outbox.queues`;
         await writer.addJob(message, content.length);
       } else {
-        if (!this.#targets?.topics?.includes(message.topic))
+        if (!this.#targets?.topics?.includes(message.topic) && !(await writer.admit('topic', message.topic)))
           return `the topic ${excerpt(message.topic)} is not in outbox.topics`;
         const record = { ...message, headers: headersOf(message.headers) };
         writer.check(record);

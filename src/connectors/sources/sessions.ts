@@ -25,7 +25,7 @@ export interface Sessions {
 
 /** @throws SourceError */
 export async function runSessions(
-  { settings, logger, meter }: SourceContext,
+  { settings, logger, meter, onState }: SourceContext,
   { signal, outbox, hasStarted, runSession }: Sessions,
 ): Promise<void> {
   const deadlineMs = nodeClock.monotonicMs() + settings.startTimeoutMs;
@@ -44,6 +44,7 @@ export async function runSessions(
     const waitMs = isOfMessage ? 0 : backoffMs(failures, FIRST_WAIT_MS, WAIT_MS_MAX);
     meter.counter(SOURCE_METRICS.retries, settings.name).add();
     logger.warn({ error, waitMs }, 'The source was interrupted, and resumes from its stored position');
+    onState?.(undefined, error.message);
     await sleep(nodeTimers, waitMs, signal);
   }
 }

@@ -33,6 +33,8 @@ export interface SourceContext {
   readonly meter: Meter;
   /** Returns what the status says about the outbox table, if the source has one. */
   readonly outboxStatus?: () => OutboxStatus;
+  readonly onState?: ((state: 'running' | 'standby' | undefined, problem?: string) => void) | undefined;
+  readonly isOutboxTarget?: ((kind: 'topic' | 'queue', name: string) => Promise<boolean>) | undefined;
 }
 
 export type SourceRecord = ProducerRecord<TextOrBytes, TextOrBytes>;
@@ -88,7 +90,9 @@ const isAbsentTopic = (error: unknown): boolean =>
 export class Writer {
   readonly #context: SourceContext;
   readonly #producer: TransactionalProducer;
-  readonly #queues: ReadonlyMap<string, OutboxQueue>;
+  readonly #queues: Map<string, OutboxQueue>;
+  /** The outbox topics that `admit` has added. */
+  readonly #admitted = new Set<string>();
   readonly #limits = new Map<string, { readonly bytesMax: number; readonly isCompacted: boolean }>();
   /** The number of records in the open transaction, by topic. */
   readonly #counts = new Map<string, number>();
@@ -164,6 +168,19 @@ export class Writer {
     await this.#create(deadLetterTopic, 1, { ...ROOMY, 'cleanup.policy': 'delete', 'retention.ms': -1 });
     const described = await this.#context.client.admin().describeTopics([...this.#limits.keys()]);
     for (const { name, topicId } of described) this.#topicIds.set(name, topicId);
+  }
+
+  /** Returns whether the outbox may write a target that its settings do not list, and prepares that target. */
+  async admit(kind: 'topic' | 'queue', name: string): Promise<boolean> {
+    const { client, settings, isOutboxTarget } = this.#context;
+    if ((kind === 'queue' ? this.#queues : this.#admitted).has(name)) return true;
+    if (!(await isOutboxTarget?.(kind, name))) return false;
+    if (kind === 'queue') this.#queues.set(name, new OutboxQueue(client, name));
+    else {
+      await this.#create(name, settings.partitions, {});
+      this.#admitted.add(name);
+    }
+    return true;
   }
 
   /** Gives the records of the tables their commit times, and adds their progress to each commit. */

@@ -10,7 +10,7 @@ import { hasCode } from '../../client/fitted-send.ts';
 import type { Queue } from '../../client/queue/queue.ts';
 import { headerText } from '../../client/queue/replies.ts';
 import type { Job, JobContext } from '../../client/queue/types.ts';
-import { unclaimingHandlers } from '../../client/queue/workers/job-runner.ts';
+import { handlersWithoutSettings, unclaimingHandlers } from '../../client/queue/workers/job-runner.ts';
 import type { Worker } from '../../client/queue/workers/worker.ts';
 import { applicationTimeMs } from '../../platform/time/clock.ts';
 import type { ChangeArgs, Claimed, ClaimRequest, QueueEvent } from '../../protocol/queues/job-calls.ts';
@@ -51,6 +51,7 @@ export class TicketBridge {
     this.#queue = link.client.queue(queue);
     const handler = (job: Job, context: JobContext) => this.#hold(job, context);
     unclaimingHandlers.add(handler);
+    handlersWithoutSettings.add(handler);
     this.#worker = this.#queue.work(handler, {
       concurrency: slotsFor(concurrency),
     });

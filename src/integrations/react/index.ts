@@ -2,6 +2,7 @@
 
 'use client';
 
+export { type AppHooks, hooksOf } from './app-hooks.ts';
 export {
   type JobView,
   type SubscriptionView,

@@ -8,7 +8,7 @@ import { viewNameOf } from '../topology/graph.ts';
 import type { Lineage, StoreSpec, Topology } from '../topology/types.ts';
 import { type CommitMetadata, hashOf, withoutStores } from './commit-metadata.ts';
 import { type Context, READER_OPTIONS } from './context.ts';
-import { RestartError, resetAdvice, StreamsError } from './failures.ts';
+import { OverlapError, RestartError, resetAdvice, StreamsError } from './failures.ts';
 import { inputTopicsOf } from './takeover.ts';
 
 /** A committed offset of the application's group. */
@@ -245,7 +245,7 @@ export async function checkRunningInstances(
     const conflict = members.map(({ memberId }) => conflicts.get(memberId)).find(Boolean);
     if (!conflict) return hasWaited;
     if (clock.monotonicMs() >= deadlineMs)
-      throw new StreamsError('INCOMPATIBLE_CHANGE', `a running instance of another version ${conflict}`);
+      throw new OverlapError(`a running instance of another version ${conflict}`);
     await new ChangeSignal(cluster.runtime).next(clock.monotonicMs() + PREDECESSOR_MS.lookup, signal);
     signal.throwIfAborted();
   }

@@ -26,6 +26,13 @@ export class StreamsError extends Error {
   }
 }
 
+/** Rejects a change that may be valid once the instances of another version have stopped. */
+export class OverlapError extends StreamsError {
+  constructor(message: string, options?: ErrorOptions) {
+    super('INCOMPATIBLE_CHANGE', message, options);
+  }
+}
+
 /** Makes the instance discard its uncommitted work and continue from its last commit. */
 export class RestartError extends Error {}
 

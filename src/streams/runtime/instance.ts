@@ -14,7 +14,14 @@ import {
 import type { QueryEndpoint } from '../queries/transport.ts';
 import { GROWN_TABLE_ADVICE } from './added-partitions.ts';
 import type { Context } from './context.ts';
-import { isRecoverable, RestartError, reasonOf, resetAdvice, StreamsError } from './failures.ts';
+import {
+  isRecoverable,
+  OverlapError,
+  RestartError,
+  reasonOf,
+  resetAdvice,
+  StreamsError,
+} from './failures.ts';
 import { Member } from './member.ts';
 import { Session } from './session.ts';
 import { checkStartup, omitNewWaitingTopics, wireTopologyOf } from './startup.ts';
@@ -183,7 +190,7 @@ export class Instance {
       onFatal: (cause) => {
         const isTopology = cause instanceof KafkaError && cause.code.startsWith('STREAMS_');
         const message = `the group rejected version ${settings.version} of the topology: ${cause.message}. To roll out a changed topology, add 1 to the option "version"`;
-        this.#fail(isTopology ? new StreamsError('INCOMPATIBLE_CHANGE', message, { cause }) : cause);
+        this.#fail(isTopology ? new OverlapError(message, { cause }) : cause);
       },
     });
   }

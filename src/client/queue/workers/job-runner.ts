@@ -63,6 +63,8 @@ const mayBePostponed = ({ source }: Delivery, isOverdue: boolean): boolean =>
 
 /** The workers of these handlers run no claimable jobs, because a BullMQ worker beside them does. */
 export const unclaimingHandlers = new WeakSet<object>();
+/** The workers of these handlers have no options with which to name the queue's settings, so they do not warn of them. */
+export const handlersWithoutSettings = new WeakSet<object>();
 
 export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, ClaimerHost<V, R> {
   readonly time: Time;
@@ -274,8 +276,7 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   async #configure(): Promise<void> {
     if (this.#closing !== undefined) return;
     const { options, handler } = this.#spec;
-    // A BullMQ worker has no options with which it could name the settings.
-    this.attemptsMax = await configureQueue(this.queue, options, !unclaimingHandlers.has(handler));
+    this.attemptsMax = await configureQueue(this.queue, options, !handlersWithoutSettings.has(handler));
     if (this.#closing !== undefined) return;
     this.#isConfigured = true;
     this.#member.start();

@@ -91,6 +91,7 @@ export class PostgresSource {
       const session = await abortable(this.#open(writer, ending.signal, onStarted), this.#stopping.signal);
       this.#session = session;
       logger.info({ slot: settings.slot, lsn: session.store.position?.lsn }, 'The source is active');
+      this.#context.onState?.('running');
       onStarted();
       return await abortable(new Pipeline(session, this.#outbox).run(), this.#stopping.signal);
     } catch (error) {
@@ -129,6 +130,7 @@ export class PostgresSource {
       if (polls === 0)
         logger.info({ slot: settings.slot }, 'Another instance is active, so this one waits as a standby');
       this.#status.clear();
+      if (polls === 0) this.#context.onState?.('standby');
       if ((await readSlot(database, settings))?.confirmed) onStarted();
       await sleep(nodeTimers, STANDBY_POLL_MS, signal);
     }

@@ -183,6 +183,7 @@ export class TableOutboxSource {
         // Two sources that start at the same moment can both pass the first claim.
         await rows.claim(settings.name).catch(retriedOnceStarted);
         logger.info({ table }, 'Another instance delivers the outbox table, so this one waits as a standby');
+        this.#context.onState?.('standby');
       }
       // This instance may be the one that runs the stream, and so reports the status.
       if (this.#stream) await this.#status.measure(rows);
@@ -202,6 +203,7 @@ export class TableOutboxSource {
     const state = await recover(this.#context, session);
     await database.rows(`SET idle_session_timeout = ${settings.sessionTimeoutMs}`);
     this.#isActive = true;
+    this.#context.onState?.('running');
     logger.info({ table, readsSlot: this.#stream !== null }, 'The outbox table is active');
     this.#started();
     return deliver(session, state);

@@ -1,0 +1,81 @@
+/** Derives the plain model of a declaration. */
+
+import { SETTINGS } from '../client/queue/options.ts';
+import { outboxModelOf, sinkConfigOf, sourceConfigOf } from './connector-configs.ts';
+import { type Declaration, isKeyed, picked, RESOURCE, type Step, stepsOf } from './declaration.ts';
+import type { AppModel, ScheduleModel, SinkModel, TopicModel, ViewModel } from './model.ts';
+import { parsed, throughJson } from './schema.ts';
+
+/** The limit that a source gives the topics that it creates itself. */
+const ROW_BYTES_MAX = 32 * 2 ** 20;
+
+export async function modelOf(declaration: Declaration): Promise<AppModel> {
+  const outbox = outboxModelOf(declaration);
+  const source = sourceConfigOf(declaration)?.name;
+  const workers = stepsOf(declaration, 'worker').map(({ name }) => name);
+  return {
+    name: declaration.options.name,
+    edition: declaration.options.edition,
+    topics: stepsOf(declaration, 'topic').map(topicOf),
+    queues: stepsOf(declaration, 'queue').map(({ name, options }) => ({
+      name,
+      ...picked(options, RESOURCE),
+      settings: picked(options, SETTINGS),
+      track: options.track ?? false,
+      hasWorker: workers.includes(name),
+    })),
+    schedules: stepsOf(declaration, 'schedule').map((step) => scheduleOf(declaration, step)),
+    tables: stepsOf(declaration, 'table').map((step) => ({
+      ...topicOf(step),
+      table: step.options.table ?? step.name,
+    })),
+    views: await Promise.all(stepsOf(declaration, 'view').map((step) => viewOf(declaration, step))),
+    sinks: stepsOf(declaration, 'sink').map((step) => sinkOf(declaration, step)),
+    ...(outbox && { outbox }),
+    ...(source && { source }),
+  };
+}
+
+function topicOf(step: Step<'topic' | 'table' | 'view'>): TopicModel {
+  const configs = {
+    ...(isKeyed(step) && { 'cleanup.policy': 'compact', 'key.index.enable': true }),
+    ...(step.kind === 'table' && { 'max.message.bytes': ROW_BYTES_MAX }),
+    ...step.options.configs,
+  };
+  return {
+    name: step.name,
+    ...picked(step.options, RESOURCE),
+    configs: Object.fromEntries(Object.entries(configs).map(([key, value]) => [key, String(value)])),
+  };
+}
+
+function scheduleOf(declaration: Declaration, { name, options }: Step<'schedule'>): ScheduleModel {
+  const { queue, value, ...timing } = options;
+  const [{ options: declared }] = stepsOf(declaration, 'queue').filter((step) => step.name === queue);
+  return {
+    name,
+    queue,
+    value: throughJson(parsed(declared.value, value, `the value of the schedule ${name}`)),
+    options: { ...(declared.track && { track: true }), ...timing },
+  };
+}
+
+async function viewOf(declaration: Declaration, step: Step<'view'>): Promise<ViewModel> {
+  const { applicationIdOf, inputsOf } = await import('./view-topology.ts');
+  return {
+    ...topicOf(step),
+    applicationId: applicationIdOf(declaration, step),
+    inputs: inputsOf(declaration, step),
+  };
+}
+
+function sinkOf(declaration: Declaration, step: Step<'sink'>): SinkModel {
+  const { kind, group, deadLetterTopic } = sinkConfigOf(declaration, step);
+  return {
+    name: step.name,
+    kind,
+    from: step.options.from,
+    group,
+    ...(deadLetterTopic && { deadLetterTopic }),
+  };
+}

@@ -1,0 +1,125 @@
+/** Binds the client's objects and the outbox to the names and schemas of a declaration. */
+
+import { clientOptionsOf } from '../client/environment.ts';
+import { ClientError, Odradek, type Producer, string } from '../client/node.ts';
+import { shown } from '../client/option-rules.ts';
+import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
+import { asError } from '../platform/as-error.ts';
+import { outboxModelOf } from './connector-configs.ts';
+import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
+import type { Declared } from './declared.ts';
+import { AppError } from './errors.ts';
+import type { ConnectOptions } from './options.ts';
+import { serdeOf, storable, UNCHECKED } from './schema.ts';
+import type { Handles, Reader, TopicHandle } from './types.ts';
+
+export function clientOf({ options, testId }: Declaration, overrides?: ConnectOptions): Odradek<2027> {
+  const { name: clientId, client, edition } = options;
+  const defined = (given = {}) =>
+    Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  return new Odradek({
+    clientId,
+    ...clientOptionsOf(testId ? {} : process.env),
+    ...defined(client),
+    ...defined(overrides),
+    edition,
+  });
+}
+
+export function handlesOf<D extends Declared>(declaration: Declaration, client: Odradek<2027>): Handles<D> {
+  const producer = client.producer();
+  const byName = <S extends Step>(steps: S[], handleOf: (step: S) => unknown) =>
+    Object.fromEntries(steps.map((step) => [step.name, handleOf(step)])) as never;
+  return {
+    client,
+    topics: byName(stepsOf(declaration, 'topic'), (step) => ({
+      ...readerOf(client, step),
+      send: senderOf(producer, step),
+    })),
+    // Results have no serde, because pages could then not read them. The worker checks them.
+    queues: byName(stepsOf(declaration, 'queue'), ({ name, options }) =>
+      client.queue(name, {
+        ...picked(options, { track: true, partitions: true, replicationFactor: true }),
+        ...(options.value !== UNCHECKED && { value: serdeOf(options.value, `a job of ${name}`) }),
+      }),
+    ),
+    tables: byName(stepsOf(declaration, 'table'), (step) => readerOf(client, step)),
+    views: byName(stepsOf(declaration, 'view'), (step) => readerOf(client, step)),
+    outboxOf: (transaction) => outboxOf(declaration, transaction),
+  };
+}
+
+function readerOf(
+  client: Odradek<2027>,
+  { kind, name, options }: Step<'topic' | 'table' | 'view'>,
+): Reader<unknown> {
+  const value = serdeOf(kind === 'view' ? UNCHECKED : options.value, `a record of ${name}`);
+  return {
+    get: (key, given) => client.get<string, unknown>(name, key, { ...given, key: string, value }),
+    table: (given) => client.table(name, { ...given, value }),
+    subscribe: (given) => client.subscribe(name, { ...given, value }),
+    consumer(given) {
+      const consumer = client.consumer({ ...given, key: string, value });
+      consumer.subscribe(name);
+      return consumer;
+    },
+  };
+}
+
+function senderOf(producer: Producer, { name: topic, options }: Step<'topic'>): TopicHandle<unknown>['send'] {
+  const serde = serdeOf(options.value, `a record of ${topic}`);
+  const encoded = (value: unknown): Uint8Array | null => {
+    try {
+      return value === null ? null : serde.serialize(value, topic);
+    } catch (cause) {
+      throw new ClientError('SERIALIZATION_FAILED', asError(cause).message, { cause });
+    }
+  };
+  return async (record, { transaction, ...limits } = {}) =>
+    (transaction ?? producer).send({ ...record, topic, value: encoded(record.value) }, limits);
+}
+
+export function outboxOf(
+  declaration: Declaration,
+  transaction: OutboxTransaction,
+): Omit<TransactionOutbox, 'bullmq'> {
+  const { edition, client } = declaration.options;
+  const model = outboxModelOf(declaration);
+  if (!model)
+    throw new AppError(
+      'INVALID_CONFIG',
+      'outboxOf: declare an outbox first, with outbox({ topics, queues })',
+    );
+  const messages = outbox(transaction, {
+    edition,
+    table: model.table,
+    ...(client?.tracing && { tracing: client.tracing }),
+  });
+  const target = <K extends 'topic' | 'queue'>(kind: K, name: string): Step<K> => {
+    const step = stepsOf(declaration, kind).find((each) => each.name === name);
+    if (step && model[`${kind}s`].includes(name)) return step;
+    throw new AppError('INVALID_CONFIG', `outbox: the ${kind} ${shown(name)} is not in outbox({ ${kind}s })`);
+  };
+  const job = (queue: string, value: unknown) =>
+    storable(target('queue', queue).options.value, value, `a job of ${queue}`);
+  return {
+    async send(record) {
+      const { topic, key = null, value } = record;
+      const step = target('topic', topic);
+      // The source would notice only after the commit.
+      if (key === null && isKeyed(step))
+        throw new AppError('INVALID_VALUE', `the compacted topic ${topic} requires a key`);
+      await messages.send({
+        ...record,
+        value: value === null ? null : storable(step.options.value, value, `a record of ${topic}`),
+      });
+    },
+    async add(queue, value, options) {
+      const hasId = (options?.jobId ?? options?.deduplication ?? options?.id) !== undefined;
+      const mustTrack = target('queue', queue).options.track && !hasId;
+      await messages[mustTrack ? 'addWithReceipt' : 'add'](queue, job(queue, value), options);
+    },
+    addWithReceipt: async (queue, value, options) =>
+      messages.addWithReceipt(queue, job(queue, value), options),
+  };
+}

@@ -1,0 +1,134 @@
+/** The options of a declaration and of its steps. */
+
+import type { OdradekOptions } from '../client/node.ts';
+import type { QueueSettings, WorkerOptions } from '../client/queue/types.ts';
+import type { SinkConfig } from '../connectors/sinks/config.ts';
+import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { StreamsOptions } from '../streams/runtime/options.ts';
+import type { EndUsers, ResourceModel, ScheduleTiming } from './model.ts';
+import type { Schema } from './schema.ts';
+
+/** Client options. They override `ODRADEK_BOOTSTRAP`, `ODRADEK_ONE_ADDRESS`, `ODRADEK_USER` and `ODRADEK_PASSWORD`. */
+export type ConnectOptions = Partial<Omit<OdradekOptions, 'edition' | 'json'>>;
+
+/** The keys of a source that a declaration does not derive. */
+export type DatabaseOptions = Partial<
+  Pick<
+    SourceConfig,
+    | 'url'
+    | 'password'
+    | 'passwordFile'
+    | 'guard'
+    | 'onSlotLost'
+    | 'standbyMirror'
+    | 'walRetentionMs'
+    | 'startTimeoutMs'
+  >
+>;
+
+/** The options of `defineApp`. */
+export interface AppOptions {
+  /** Up to 40 lowercase letters, digits and underscores. It names the application's groups and its source. */
+  readonly name: string;
+  /** The edition of all of its parts. */
+  readonly edition: 2027;
+  /** The PostgreSQL database of its tables and its outbox. The URL defaults to `DATABASE_URL`. */
+  readonly database?: string | DatabaseOptions | undefined;
+  /** The options of its clients. `tracing` also applies to the outbox. */
+  readonly client?: ConnectOptions;
+}
+
+/** The options that topics, queues, tables and views share. */
+export interface ResourceOptions<Users = EndUsers> extends Omit<ResourceModel, 'name' | 'endUsers'> {
+  /** What end users may read. By default, they may read nothing. */
+  readonly endUsers?: Users;
+}
+
+/** The options of a resource that is one topic. */
+export interface StoredOptions<Users = EndUsers> extends ResourceOptions<Users> {
+  /** Topic configs, such as `retention.ms`. `cleanup.policy` follows from the declaration. */
+  readonly configs?: Readonly<Record<string, string | number | boolean>>;
+}
+
+/** The options of `app.topic`. */
+export interface TopicDeclaration<V = unknown, Users = EndUsers, Compact = boolean>
+  extends StoredOptions<Users> {
+  /** The schema of the values. */
+  readonly value: Schema<V>;
+  /** Keeps the newest value of each key, without a time limit. Views and sinks then read it as a table. Default false. */
+  readonly compact?: Compact;
+}
+
+/** The options of `app.queue`. A setting that is omitted has its default. */
+export interface QueueDeclaration<V = unknown, R = unknown, P = unknown, Users = EndUsers>
+  extends ResourceOptions<Users>,
+    QueueSettings {
+  /** The schema of a job's value. */
+  readonly value: Schema<V>;
+  /** The schema of the worker's results. */
+  readonly result?: Schema<R>;
+  /** The schema of the worker's progress. */
+  readonly progress?: Schema<P>;
+  /** Also tracks the jobs without a `jobId`, including those of the outbox and of schedules. Default false. */
+  readonly track?: boolean;
+}
+
+/** The options of `app.schedule`. It requires either `cron` or `everyMs`. */
+export interface ScheduleDeclaration<Queue = string, V = unknown> extends ScheduleTiming {
+  /** The queue of the jobs. */
+  readonly queue: Queue;
+  /** The value of each job. */
+  readonly value: V;
+}
+
+/** The table keys of a source that a declaration does not derive. `table` defaults to the declared name. */
+export type CaptureOptions = Partial<
+  Omit<Exclude<NonNullable<SourceConfig['tables']>[number], string>, 'topic' | 'format'>
+>;
+
+/** The options of `app.table`. */
+export interface TableDeclaration<V = unknown, Users = EndUsers>
+  extends StoredOptions<Users>,
+    CaptureOptions {
+  /** The schema of a row, in which times and `numeric` columns are text. It does not limit the captured `columns`. */
+  readonly value: Schema<V>;
+}
+
+/** The options of `app.outbox`. */
+export interface OutboxDeclaration<Topic = string, Queue = string> {
+  /** The topics that it may write. */
+  readonly topics?: readonly Topic[];
+  /** The queues that it may add jobs to. */
+  readonly queues?: readonly Queue[];
+  /** Its table in the database. Defaults to `odradek.NAME_outbox`. */
+  readonly table?: string;
+}
+
+/** The options of `app.view`. */
+export interface ViewDeclaration<Users = EndUsers>
+  extends StoredOptions<Users>,
+    Pick<StreamsOptions, 'consistent' | 'codeVersion' | 'acceptChanges' | 'standbyReplicas' | 'storage'> {
+  /** The handling of a record that its schema rejects, or that makes a function throw. Default `stop`. */
+  readonly onError?: 'stop' | 'skip';
+}
+
+/** The keys of a sink that a declaration derives. */
+export type DerivedSinkKey = 'kind' | 'edition' | 'topics' | 'group' | 'deadLetterTopic';
+
+/** The stores of a sink, with the keys of their config files. PostgreSQL defaults to the application's database. */
+export type SinkStores = {
+  readonly [Config in SinkConfig as Config['kind']]?: Config['kind'] extends 'postgres'
+    ? Partial<Omit<Config, DerivedSinkKey>>
+    : Omit<Config, DerivedSinkKey>;
+};
+
+/** The options of `app.sink`. It requires exactly one store. */
+export interface SinkDeclaration<From = string, Topic = string> extends SinkStores {
+  /** The topic, table or view to copy. */
+  readonly from: From;
+  /** A declared topic for the records that the store rejects. Without one, such a record stops the sink. */
+  readonly deadLetterTopic?: Topic;
+}
+
+/** The options of `app.worker`. The settings of the whole queue belong to `app.queue`. */
+export type WorkerDeclaration = Omit<WorkerOptions, keyof QueueSettings>;

@@ -1,0 +1,46 @@
+/** Checks that `apply` has prepared the cluster for a declaration. */
+
+import { KafkaError, type Odradek, string } from '../../client/node.ts';
+import type { Abortable } from '../../client/waiting.ts';
+import { MARKS_TOPIC, type Mark, parseMark } from '../apply/mark.ts';
+import { type Declaration, stepsOf } from '../declaration.ts';
+import { AppError } from '../errors.ts';
+
+export async function readMark(
+  client: Odradek,
+  name: string,
+  options?: Abortable,
+): Promise<Mark | undefined> {
+  const record = await client.get(MARKS_TOPIC, name, { ...options, value: string });
+  return record && parseMark(record.value);
+}
+
+/** Accepts retired parts and other settings, because an old version must be able to restart during a deployment. */
+export async function checkApplied(
+  declaration: Declaration,
+  client: Odradek,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { name } = declaration.options;
+  const notApplied = (problem: string, options?: ErrorOptions) =>
+    new AppError('NOT_APPLIED', `${problem}; run "odradek apply FILE" first`, options);
+  // Unlike a lookup, a description does not make a development node create the topic.
+  const mark = await client
+    .admin()
+    .describeTopics([MARKS_TOPIC], { signal })
+    .then(() => readMark(client, name, { signal }))
+    .catch((cause: unknown) => {
+      const code = cause instanceof KafkaError && cause.code;
+      if (code === 'UNKNOWN_TOPIC_OR_PARTITION') return undefined;
+      if (code !== 'TOPIC_AUTHORIZATION_FAILED') throw cause;
+      throw notApplied(`the principal of ODRADEK_USER lacks the grants of the application ${name}`, {
+        cause,
+      });
+    });
+  if (!mark) throw notApplied(`the cluster does not have the application ${name}`);
+  const applied = new Set(mark.parts.map((part) => `${part.kind} ${part.name}`));
+  const missing = stepsOf(declaration, 'topic', 'queue', 'table', 'view', 'sink')
+    .map((step) => `${step.kind} ${step.name}`)
+    .filter((id) => !applied.has(id));
+  if (missing.length > 0) throw notApplied(`the cluster lacks these parts of ${name}: ${missing.join(', ')}`);
+}

@@ -1,0 +1,103 @@
+/** Checks values with any validator that implements Standard Schema (https://standardschema.dev). */
+
+import { isDeepStrictEqual } from 'node:util';
+import { json, type Serde } from '../client/serde.ts';
+import type { Json } from './declared.ts';
+import { AppError } from './errors.ts';
+
+/** A problem that a schema has found. */
+export interface SchemaIssue {
+  /** The description of the problem. */
+  readonly message: string;
+  /** The keys that lead to the invalid part of the value. */
+  readonly path?: readonly (PropertyKey | Readonly<Record<'key', PropertyKey>>)[] | undefined;
+}
+
+/** The result of a validation. */
+export interface SchemaResult {
+  /** The output, if there are no issues. */
+  readonly value?: unknown;
+  /** The problems, if the value is invalid. */
+  readonly issues?: readonly SchemaIssue[] | undefined;
+}
+
+/** A Standard Schema whose output is `T`, such as one of zod or Valibot, or `typed<T>()`. */
+export interface Schema<T = unknown> {
+  /** The properties of the standard. */
+  readonly '~standard': {
+    /** Validates a value. An application rejects a schema that returns a promise. */
+    readonly validate: (value: unknown) => SchemaResult | Promise<SchemaResult>;
+    /** Carries the type of the output. */
+    readonly types?: Readonly<Record<'output', T>> | undefined;
+  };
+}
+
+const ISSUES_SHOWN = 5;
+const ISSUE_LENGTH_MAX = 200;
+const exactJson = json({ numbers: 'exact', onLoss: 'throw' });
+
+export const UNCHECKED: Schema<never> = { '~standard': { validate: (value) => ({ value }) } };
+
+/** Declares a type without a check at run time. Nothing revives a `Date` in it, so such a field becomes a string. */
+export function typed<T>(): Schema<Json<T>> {
+  return UNCHECKED;
+}
+
+function validate(schema: Schema, value: unknown, what: string): SchemaResult {
+  const result = schema['~standard'].validate(value);
+  if (!('then' in result)) return result;
+  result.catch(() => {});
+  throw new AppError(
+    'INVALID_SCHEMA',
+    `the schema for ${what} is asynchronous, or one of its functions has thrown. Records are checked as they are decoded, so make such checks in your own code`,
+  );
+}
+
+function textOf(issues: readonly SchemaIssue[]): string {
+  const shown = issues.slice(0, ISSUES_SHOWN).map(({ path = [], message }) => {
+    const keys = Array.from(path, (step) => String(typeof step === 'object' ? step.key : step));
+    // A message can quote the value, with any length and any control characters.
+    return `${keys.join('.') || 'value'}: ${message}`.slice(0, ISSUE_LENGTH_MAX).replace(/\p{Cc}/gu, ' ');
+  });
+  return (
+    shown.join('; ') + (issues.length > shown.length ? `; and ${issues.length - shown.length} more` : '')
+  );
+}
+
+/** Returns the schema's output. `what` is worded like "a job of invoices". @throws AppError */
+export function parsed(schema: Schema, value: unknown, what: string): unknown {
+  const { issues, value: output } = validate(schema, value, what);
+  if (!issues) return output;
+  throw new AppError('INVALID_VALUE', `${what} does not match its schema: ${textOf(issues)}`, {
+    cause: issues,
+  });
+}
+
+export const throughJson = (value: unknown): unknown =>
+  value === undefined ? value : exactJson.deserialize(exactJson.serialize(value, ''), '');
+
+/**
+ * Returns what to store for a value: the schema's output, so that pages and sinks, which have no schema, see its
+ * defaults and never a stripped key. Readers apply the schema again, so that must leave the output unchanged.
+ */
+export function storable(schema: Schema, value: unknown, what: string): unknown {
+  if (schema === UNCHECKED) return value;
+  const output = parsed(schema, value, what);
+  const stored = throughJson(output);
+  const { issues, value: read } = validate(schema, stored, what);
+  if (!issues && isDeepStrictEqual(throughJson(read), stored)) return output;
+  throw new AppError(
+    'INVALID_SCHEMA',
+    `${what} could not be read back, because its schema ${issues ? `rejects the JSON of its own output (${textOf(issues)})` : 'changes its own output'}. ` +
+      'Let it accept the JSON form, as z.coerce.date() does, and transform values before you write them',
+  );
+}
+
+/** Returns a JSON serde that checks each value in both directions. */
+export function serdeOf(schema: Schema, what: string): Serde<unknown> {
+  if (schema === UNCHECKED) return exactJson;
+  return {
+    serialize: (value, topic) => exactJson.serialize(storable(schema, value, what), topic),
+    deserialize: (bytes, topic) => parsed(schema, exactJson.deserialize(bytes, topic), what),
+  };
+}

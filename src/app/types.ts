@@ -1,0 +1,188 @@
+/** The types of the handles, and of a running application. */
+
+import type { CloseOptions } from '../client/close-limit.ts';
+import type { Consumer } from '../client/consumer/consumer.ts';
+import type {
+  ConsumerOptions,
+  CurrentRecord,
+  LookupOptions,
+  Odradek,
+  ProducerRecord,
+  RecordMetadata,
+  SendOptions,
+  SubscribeOptions,
+  Subscription,
+  Table,
+  TableOptions,
+} from '../client/node.ts';
+import type { Transaction } from '../client/producer/transactional-producer.ts';
+import type { JobOptions } from '../client/queue/adding/add-types.ts';
+import type { Queue } from '../client/queue/queue.ts';
+import type { Job, JobPriority, WorkerJobContext } from '../client/queue/types.ts';
+import type { CallOptions } from '../client/waiting.ts';
+import type { OutboxRecord, OutboxTransaction } from '../connectors/outbox/index.ts';
+import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { Meter } from '../platform/ports.ts';
+import type { Stream, Table as StreamTable } from '../streams/dsl/api.ts';
+import type { Declared, Json, Named, NameOf, OfKind } from './declared.ts';
+import type { AppModel } from './model.ts';
+import type { ConnectOptions } from './options.ts';
+
+/** Reads a topic, table or view with the client's own objects. Keys are text. */
+export interface Reader<V> {
+  /** Returns the newest record of a key, as `client.get` does. */
+  get(
+    key: string,
+    options?: Omit<LookupOptions<string, V>, 'key' | 'value'>,
+  ): Promise<CurrentRecord<string, V> | undefined>;
+  /** Returns a live map of the newest value of each key, as `client.table` does. */
+  table(options?: Omit<TableOptions<V>, 'value'>): Table<V>;
+  /** Follows the records, as `client.subscribe` does. */
+  subscribe(options?: Omit<SubscribeOptions<string, V>, 'key' | 'value'>): Subscription<string, V>;
+  /** Returns a consumer that has subscribed as a member of `group`. With ACLs, that group requires its own grant. */
+  consumer(
+    options: Omit<ConsumerOptions<string, V>, 'key' | 'value'> & Record<'group', string>,
+  ): Consumer<string, V>;
+}
+
+/** The options of a topic's `send`. */
+export interface TopicSendOptions extends SendOptions {
+  /** Sends the record in this transaction, such as that of a job. */
+  readonly transaction?: Transaction;
+}
+
+/** Reads and writes a topic. */
+export interface TopicHandle<V> extends Reader<V> {
+  /** Sends a record, as `producer.send` does. An invalid value is rejected with `SERIALIZATION_FAILED`. */
+  send(record: Omit<ProducerRecord<string, V>, 'topic'>, options?: TopicSendOptions): Promise<RecordMetadata>;
+}
+
+/** The outbox of one database transaction. Its calls reject an invalid value with `INVALID_VALUE`. */
+export interface AppOutbox<D extends Declared> {
+  /** Sends a record if the transaction commits. */
+  send<N extends NameOf<D, 'outbox topic'>>(
+    record: Omit<OutboxRecord, 'topic' | 'value'> &
+      Record<'topic', N> &
+      Record<'value', Named<D, N>['value'] | null>,
+  ): Promise<void>;
+  /** Adds a job if the transaction commits. */
+  add<N extends NameOf<D, 'outbox queue'>>(
+    queue: N,
+    value: Named<D, N>['value'],
+    options?: JobOptions<JobPriority | number>,
+  ): Promise<void>;
+  /** Like `add`, but tracks the job, and returns a receipt for `queue.waitForJob`. */
+  addWithReceipt<N extends NameOf<D, 'outbox queue'>>(
+    queue: N,
+    value: Named<D, N>['value'],
+    options?: Omit<JobOptions<JobPriority | number>, 'deduplication' | 'id' | 'deduplicationMs'>,
+  ): Promise<string>;
+}
+
+/** The resources of an application, on one client. */
+export interface Handles<D extends Declared> {
+  /** The client, for everything that is not declared. */
+  readonly client: Odradek<2027>;
+  /** The topics, by name. */
+  readonly topics: { readonly [R in OfKind<D, 'topic' | 'compacted'> as R['name']]: TopicHandle<R['value']> };
+  /** The queues, by name. */
+  readonly queues: { readonly [R in OfKind<D, 'queue'> as R['name']]: Queue<R['value'], Json<R['result']>> };
+  /** The captured tables, by name. */
+  readonly tables: { readonly [R in OfKind<D, 'table'> as R['name']]: Reader<R['value']> };
+  /** The views, by name. */
+  readonly views: { readonly [R in OfKind<D, 'view'> as R['name']]: Reader<R['value']> };
+  /** Returns the outbox of an open database transaction. */
+  outboxOf(transaction: OutboxTransaction): AppOutbox<D>;
+}
+
+/** The result of `app.connect()`. */
+export interface ConnectedApp<D extends Declared = never> extends Handles<D> {
+  /** Shuts down gracefully, and closes the client. `timeoutMs` limits the whole shutdown. */
+  close(options?: CloseOptions): Promise<void>;
+  /** Shuts down at the end of an `await using` scope. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** What a view can read: each earlier topic as a stream, and each compacted topic, table and view as a table. */
+export type ViewInputs<D extends Declared> = {
+  readonly [R in OfKind<D, 'topic' | 'compacted' | 'table' | 'view'> as R['name']]: R['kind'] extends 'topic'
+    ? Stream<R['value']>
+    : StreamTable<R['value'], R['key']>;
+};
+
+/** The second argument of a declared worker's handler. */
+export interface AppJobContext<D extends Declared, V, P>
+  extends Omit<WorkerJobContext, 'progress' | 'update'> {
+  /** The handles of the application. */
+  readonly app: Handles<D>;
+  /** Stores the progress of a tracked job. An invalid value throws at once, so the call need not be awaited. */
+  readonly progress: (value: P, options?: CallOptions) => Promise<void>;
+  /** Replaces the value of a tracked job for its later attempts. */
+  readonly update: (value: V, options?: CallOptions) => Promise<void>;
+}
+
+/** The handler of the queue `Q` among the resources `D`. */
+export type Handler<D extends Declared, Q extends Declared> = (
+  job: Job<Q['value']>,
+  context: AppJobContext<D, Q['value'], Q['progress']>,
+) => Q['result'] | Promise<Q['result']>;
+
+/** The type of a handler in a file of its own: `HandlerOf<typeof resources, 'invoices'>`. */
+export type HandlerOf<
+  A extends Record<'declared', Declared>,
+  N extends NameOf<A['declared'], 'queue'>,
+> = Handler<A['declared'], Named<A['declared'], N>>;
+
+/** The options of `app.run`. */
+export interface RunOptions<Name = string> {
+  /** The parts to run, by kind or by the name of their queue, view or sink. By default, all run. */
+  readonly only?: readonly ('workers' | 'source' | 'views' | 'sinks' | Name)[] | undefined;
+  /** Starts a graceful shutdown. During the start, it makes `run` reject with `ABORTED`. */
+  readonly signal?: AbortSignal | undefined;
+  /** Overrides the declared client options. All parts log to its `logger`. */
+  readonly client?: ConnectOptions | undefined;
+  /** Receives the metrics of the source and the sinks. */
+  readonly meter?: Meter | undefined;
+}
+
+/** The state of one part in this process. */
+export interface PartHealth {
+  /** The kind of part. */
+  readonly kind: 'worker' | 'source' | 'view' | 'sink';
+  /** The name of its queue, view or sink. The source has that of the application. */
+  readonly name: string;
+  /** A `standby` source waits for another instance to stop, and a `standby` view for those of another version. */
+  readonly state: 'starting' | 'running' | 'standby' | 'failed' | 'stopped';
+  /** The reason for which the part has failed, or is retrying. */
+  readonly problem?: string;
+}
+
+/** The result of `running.health()`. */
+export interface AppHealth {
+  /** True if the cluster is reachable, each part is running or a standby, and no shutdown has begun. */
+  readonly ok: boolean;
+  /** The state of the client. */
+  readonly connection: 'connecting' | 'ready' | 'unavailable' | 'closed';
+  /** The parts that this process runs. */
+  readonly parts: readonly PartHealth[];
+}
+
+/** The result of `app.run()`. */
+export interface RunningApp<D extends Declared = never> extends ConnectedApp<D> {
+  /** Resolves after a shutdown. Rejects with `PART_FAILED` once a part has failed; the others run until `close`. */
+  readonly done: Promise<void>;
+  /** Returns the state of all parts, without a request. */
+  health(): AppHealth;
+}
+
+/** An application with any resources, as a tool sees it. */
+export interface AnyApp {
+  /** The name of the application. */
+  readonly name: string;
+  /** See `App.describe`. */
+  describe(): Promise<AppModel>;
+  /** See `App.sourceConfig`. */
+  sourceConfig(): SourceConfig | undefined;
+  /** See `App.run`. */
+  run(options?: RunOptions): Promise<Pick<RunningApp, 'client' | 'done' | 'health' | 'close'>>;
+}
