@@ -15,6 +15,8 @@ import { UsageError } from '../run.ts';
 const OWN_MANIFEST = join(packageRoot, 'package.json');
 const TYPESCRIPT = /\.([cm]?ts|[jt]sx)$/;
 const FOREIGN_FRAME = /node_modules|\bnode:|\(<anonymous>\)|[\\/]dist[\\/](programs|chunks)[\\/]/;
+/** The application's own handlers of SIGTERM get this time, for example to export the last spans. */
+const EXIT_DELAY_MS = 1_000;
 
 const ADVICE = {
   NO_FILE: 'Specify the file that declares the application. "odradek init" creates one.',
@@ -68,6 +70,11 @@ export async function loadApp(file: string): Promise<AnyApp> {
   const app = [exported, defaultOf(exported)].find(isApp);
   if (!app) throw new LoadError('NO_APPLICATION', `the default export of ${file} is not an application`);
   return app;
+}
+
+/** Ends a finished command even if the application's file has opened a pool or started a timer. */
+export function exitSoon(): void {
+  setTimeout(() => process.stdout.write('', () => process.exit()), EXIT_DELAY_MS).unref();
 }
 
 /** Returns the absolute path of an application's file. @throws LoadError */
