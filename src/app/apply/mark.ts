@@ -4,6 +4,7 @@
  */
 
 import type { Grant } from '../../client/admin/roles.ts';
+import type { AclEntry } from '../../client/admin/types.ts';
 
 /** The key of a record is the name of its application. */
 export const MARKS_TOPIC = '_applications';
@@ -39,11 +40,13 @@ export interface MarkedPart {
   readonly group?: string | undefined;
   /** The name of the source connector. */
   readonly source?: string | undefined;
-  /** The database table of an outbox. */
+  /** The database table of an outbox or a captured table. */
   readonly table?: string | undefined;
+  /** The declared topic to which a sink writes rejected records. */
+  readonly deadLetterTopic?: string | undefined;
   /** The queue of a schedule. */
   readonly queue?: string | undefined;
-  /** The hash of a schedule's declaration. Absent while the stored schedule may differ from it. */
+  /** The hash of a schedule's options. Absent while the stored schedule may differ from them. */
   readonly digest?: string | undefined;
   /** Set if the part is no longer declared. It stays for old instances until it is pruned. */
   readonly retired?: true | undefined;
@@ -51,8 +54,10 @@ export interface MarkedPart {
 
 export interface MarkedGrant extends Grant {
   readonly principal: string;
-  /** For a grant to end users, the part that it exposes, as `kind:name`. */
+  /** In a grant to end users, the name of the part that they may read. */
   readonly exposes?: string;
+  /** The permissions that the part needs beyond its role. */
+  readonly also?: readonly Pick<AclEntry, 'operation' | 'resource' | 'name' | 'pattern'>[];
 }
 
 export interface Mark {

@@ -142,7 +142,7 @@ const attemptsIn = (configs: readonly ConfigDescription[]): number =>
   Number(configs.find(({ name }) => name === ATTEMPTS)?.value);
 
 /** Null resets a config, and undefined keeps it. */
-function configsOf(settings: QueueSettings): Record<string, string | number | null | undefined> {
+export function configsOf(settings: QueueSettings): Record<string, string | number | null | undefined> {
   const { backoff, rateLimit, keyRateLimit } = settings;
   return {
     [ATTEMPTS]: settings.attempts,

@@ -1,0 +1,84 @@
+/** Brings a cluster to the declaration of an application: observes, plans and executes. */
+
+import type { Odradek } from '../../client/node.ts';
+import type { SourceConfig } from '../../connectors/sources/config.ts';
+import type { AppModel } from '../model.ts';
+import { declaredOf } from './declared.ts';
+import { execute } from './execute.ts';
+import { MarkLock } from './mark-store.ts';
+import { catchUp, observe } from './observe.ts';
+import { perform } from './perform.ts';
+import { planOf } from './plan.ts';
+import { ApplyError, type Consent, type Plan, type Step } from './types.ts';
+
+const STEPS_PER_REPORT = 100;
+
+export interface ApplyOptions extends Consent {
+  /** Stops the run after the steps that have started. */
+  readonly signal?: AbortSignal | undefined;
+  /** The principal that runs the application. Defaults to that of the last run, or else to `User:NAME`. */
+  readonly principal?: string | undefined;
+  /** The issuer of the end users' tokens. Defaults to that of the last run. */
+  readonly issuer?: string | undefined;
+  /** The connection to the database. It is used only to drop the slot of deleted tables. */
+  readonly database?: Pick<SourceConfig, 'url'> | undefined;
+  /** Receives the plan once, before any change, and also if it has problems. */
+  readonly onPlan?: (plan: Plan) => void;
+  /** Receives a line when the run waits, and regularly during a long plan. */
+  readonly onProgress?: (text: string) => void;
+}
+
+/** Returns what `applyApp` would do, and changes nothing. */
+export async function planApp(client: Odradek, model: AppModel, options: ApplyOptions = {}): Promise<Plan> {
+  const observed = await observe(client, model, options.signal);
+  const last = observed.marks.find(({ name }) => name === model.name);
+  const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;
+  const plan = planOf(declaredOf(model, principal, issuer), observed, options);
+  if (!options.database?.url && plan.steps.some(({ type }) => type === 'dropSlot'))
+    plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
+  return plan;
+}
+
+/** @throws ApplyError `BLOCKED` if the plan has problems */
+function checkPlan({ problems, claim }: Plan): void {
+  if (problems.length > 0)
+    throw new ApplyError(
+      'BLOCKED',
+      [`${claim.name} cannot be applied, and nothing was changed:`, ...problems].join('\n- '),
+    );
+}
+
+/** Applies a declaration, and returns the executed plan. @throws ApplyError */
+export async function applyApp(client: Odradek, model: AppModel, options: ApplyOptions = {}): Promise<Plan> {
+  const { onPlan, onProgress, signal } = options;
+  const preview = await planApp(client, model, options);
+  if (preview.steps.length + preview.problems.length === 0) {
+    onPlan?.(preview);
+    return preview;
+  }
+  const lock = new MarkLock(client);
+  await lock.acquire(onProgress, signal);
+  try {
+    // The preview may have seen the middle of another run, and is outdated if one has finished since.
+    const plan = await planApp(client, model, options);
+    onPlan?.(plan);
+    checkPlan(plan);
+    if (plan.steps.length === 0) return plan;
+    let done = 0;
+    await execute(plan, {
+      store: (mark) => lock.write({ [model.name]: mark ? JSON.stringify(mark) : null }),
+      async perform(step: Step) {
+        await lock.check();
+        signal?.throwIfAborted();
+        // A step that has started ends before the lock is released, or it could undo the work of the next run.
+        const id = await perform(client, step, options.database, lock.signal);
+        if (++done % STEPS_PER_REPORT === 0) onProgress?.(`${done} of ${plan.steps.length} steps are done.`);
+        return id;
+      },
+    });
+    await catchUp(client, signal);
+    return plan;
+  } finally {
+    await lock.release();
+  }
+}

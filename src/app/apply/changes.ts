@@ -1,0 +1,193 @@
+/** Compares one declared topic, queue or schedule with the cluster, and decides which differences lose data. Pure. */
+
+import { PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
+import { configsOf } from '../../client/queue/settings.ts';
+import {
+  canonicalTopicConfig,
+  TOPIC_CONFIGS,
+  topicConfigProblem,
+} from '../../cluster/metadata/topic-config.ts';
+import type { QueueModel, ScheduleTiming } from '../model.ts';
+import type { MarkedPart } from './mark.ts';
+import type { Change, Consent, DeclaredPart, Findings, Observed, ObservedConfigs } from './types.ts';
+
+/** The cluster and the tools for reassignments set these, so they stay although they are not declared. */
+const OPERATIONAL = /^keep\.tombstones$|\.throttled\.replicas$/;
+const STATUS_RETENTION = 'job.status.retention.ms';
+const NONE: ObservedConfigs = new Map();
+
+interface Subject {
+  readonly declared: DeclaredPart;
+  readonly earlier: MarkedPart | undefined;
+  /** Names the parts and applications that read it. */
+  readonly readers: readonly string[];
+}
+
+/** Returns a text that is the same for a declared schedule and for its stored form. */
+export const scheduleText = (
+  json: string | undefined,
+  timing: { readonly [Key in keyof ScheduleTiming]?: ScheduleTiming[Key] | null | undefined },
+): string =>
+  JSON.stringify([
+    json,
+    timing.cron ?? '',
+    timing.everyMs,
+    timing.timeZone ?? 'UTC',
+    timing.key,
+    timing.priority ?? 'normal',
+  ]);
+
+/** Adds the steps and problems of one part to `found`. */
+export function changesOf(subject: Subject, observed: Observed, consent: Consent, found: Findings): void {
+  const { part, topic, queue, schedule } = subject.declared;
+  const { steps, problems } = found;
+  const title = `The ${part.kind} ${part.name}`;
+  if (schedule) {
+    const stored = observed.schedules.get(schedule.queue)?.get(schedule.name);
+    const isSame = stored === scheduleText(JSON.stringify(schedule.value), schedule.options);
+    if (!isSame || subject.earlier?.digest !== part.digest) steps.push({ type: 'schedule', part, schedule });
+  }
+  if (!topic && !queue) return;
+  const existing = observed.topics.get(part.name);
+  const invalid = Object.entries(topic?.configs ?? {}).flatMap(
+    ([name, value]) => topicConfigProblem(name, value) ?? [],
+  );
+  const misfits = [...invalid, ...misfitsOf(part, observed)];
+  problems.push(...misfits.map((misfit) => `${title} cannot be applied: ${misfit}.`));
+  if (misfits.length > 0) return;
+
+  planLayout(subject, observed, consent, found);
+  const losses: string[] = [];
+  if (queue) losses.push(...planQueue(part, queue, observed, found));
+  else if (topic && existing) {
+    const { configs = NONE } = existing;
+    const unset = [...configs.keys()].filter((name) => !OPERATIONAL.test(name)).map((name) => [name, null]);
+    const set = Object.entries(topic.configs).map(([name, value]) => [
+      name,
+      canonicalTopicConfig(name, value),
+    ]);
+    const changes = differences(configs, Object.fromEntries([...unset, ...set]));
+    if (changes.length > 0) steps.push({ type: 'alter', part, changes });
+    losses.push(...lossesOf(configs, changes));
+  }
+  for (const loss of losses)
+    if (consent.deleteData) found.notes.push(`${title} loses data: ${loss}.`);
+    else problems.push(`${title} would lose data: ${loss}. Declare the current value, or use --delete-data.`);
+}
+
+/** A queue cannot use a plain topic, and the topic of a queue deletes the records that its workers finish. */
+function misfitsOf({ kind, name }: MarkedPart, { topics }: Observed): string[] {
+  const owner = topics.get(name)?.queue;
+  if (kind !== 'queue') return owner ? [`its topic belongs to the queue ${owner}; choose another name`] : [];
+  return Object.values(queueTopicNames(name))
+    .filter((topic) => topics.has(topic) && topics.get(topic)?.queue !== name)
+    .map(
+      (topic) =>
+        `the topic ${topic} was not created for it; choose another name, or see "odradek queues adopt --help"`,
+    );
+}
+
+function planLayout(
+  { declared, earlier, readers }: Subject,
+  { topics }: Observed,
+  consent: Consent,
+  found: Findings,
+): void {
+  const { part, topic, queue } = declared;
+  const { name } = part;
+  const { partitions, replicationFactor } = topic ?? queue ?? {};
+  const title = `The ${part.kind} ${name}`;
+  const existing = topics.get(name);
+  if (!existing) {
+    const configs = topic?.configs ?? queueTopicConfigs(name, 'normal');
+    const layout = { partitions: partitions ?? (queue ? 1 : -1), replicationFactor: replicationFactor ?? -1 };
+    found.steps.push({ type: 'create', part, topic: { name, ...layout, configs } });
+    if (earlier?.topicId !== undefined)
+      found.notes.push(`${title} was deleted since it was applied, and starts empty.`);
+    return;
+  }
+  // A restore into a smaller cluster lowers the factor, and that must not prevent a deployment.
+  if (replicationFactor !== undefined && replicationFactor !== existing.replicationFactor)
+    found.notes.push(
+      `${title} keeps its replication factor of ${existing.replicationFactor}, not ${replicationFactor}. Change it with "odradek reassignments".`,
+    );
+  if (partitions === undefined) return;
+  if (partitions < existing.partitions)
+    found.problems.push(
+      `${title} has ${existing.partitions} partitions, which cannot be reduced to ${partitions}. Declare ${existing.partitions}, or choose a new name.`,
+    );
+  if (partitions > existing.partitions && !consent.moveKeys)
+    found.problems.push(
+      `${title} would get more partitions, which moves keys and breaks their order${readers.length > 0 ? ` for ${readers.join(', ')}` : ''}. Choose a new name, or use --move-keys.`,
+    );
+  for (const each of queue ? PRIORITIES.map((priority) => queueTopicNames(name)[priority]) : [name]) {
+    const from = topics.get(each)?.partitions ?? partitions;
+    if (from < partitions) found.steps.push({ type: 'grow', part, topic: each, from, to: partitions });
+  }
+}
+
+/** Returns the losses. */
+function planQueue(part: MarkedPart, queue: QueueModel, observed: Observed, { steps }: Findings): string[] {
+  const { normal, delayed, dead, status } = queueTopicNames(queue.name);
+  const {
+    statusRetentionMs = Number(TOPIC_CONFIGS.get(STATUS_RETENTION)?.default),
+    deadLetterRetentionMs = null,
+  } = queue.settings;
+  const stored = observed.settings.get(queue.name) ?? NONE;
+  const retention = (name: string, topic: string, config: string, value: number): Change[] => {
+    const configs = observed.topics.get(topic)?.configs;
+    return configs ? differences(configs, { [config]: value }).map((change) => ({ ...change, name })) : [];
+  };
+  const retentions = [
+    ...retention('statusRetentionMs', status, STATUS_RETENTION, statusRetentionMs),
+    ...retention('deadLetterRetentionMs', dead, 'retention.ms', deadLetterRetentionMs ?? -1),
+  ];
+  const changes = [...differences(stored, configsOf(queue.settings)), ...retentions];
+  const isPrepared =
+    [normal, delayed, dead, status].every((topic) => observed.topics.has(topic)) &&
+    stored.get('errors.deadletterqueue.topic.name')?.fallback !== undefined;
+  const settings = { ...queue.settings, statusRetentionMs, deadLetterRetentionMs };
+  if (changes.length > 0 || !isPrepared)
+    steps.push({ type: 'configure', part, queue: { ...queue, settings }, changes });
+  return retentions.flatMap(({ name, from, to }) => fall(name, from, to));
+}
+
+/** A config that is null or undefined in `wanted` is reset. */
+function differences(
+  stored: ObservedConfigs,
+  wanted: Readonly<Record<string, string | number | null | undefined>>,
+): Change[] {
+  return Object.entries(wanted).flatMap(([name, value]): Change[] => {
+    const { value: from, fallback } = stored.get(name) ?? {};
+    if (value === null || value === undefined)
+      return fallback === undefined ? [] : [{ name, from, to: fallback, isReset: true }];
+    const isSame = typeof value === 'number' ? Number(from) === value : from === value;
+    return isSame ? [] : [{ name, from, to: String(value), isReset: false }];
+  });
+}
+
+/** Describes a limit that becomes lower. A negative one is no limit. */
+function fall(name: string, from = '-1', to = '-1'): string[] {
+  const isLower = Number(to) >= 0 && (Number(from) < 0 || Number(to) < Number(from));
+  return isLower ? [`${name} falls from ${Number(from) < 0 ? 'unlimited' : from} to ${to}`] : [];
+}
+
+function lossesOf(configs: ObservedConfigs, changes: readonly Change[]): string[] {
+  const before = (name: string) => configs.get(name)?.value;
+  const after = (name: string) => changes.find((change) => change.name === name)?.to ?? before(name);
+  const has = (at: typeof before, policy: string) => at('cleanup.policy')?.includes(policy) ?? false;
+  const ends = (name: string) => before(name) === 'true' && after(name) !== 'true';
+  const losses: string[] = [];
+  if (has(after, 'delete'))
+    for (const name of ['retention.ms', 'retention.bytes'])
+      losses.push(...fall(name, has(before, 'delete') ? before(name) : '-1', after(name)));
+  if (has(after, 'compact') && !has(before, 'compact'))
+    losses.push('compaction keeps only the last record of each key');
+  else if (has(after, 'compact')) {
+    for (const name of ['delete.retention.ms', 'min.compaction.lag.ms'])
+      losses.push(...fall(name, before(name), after(name)));
+    if (ends('keep.tombstones')) losses.push('its tombstones expire');
+  }
+  if (ends('remote.storage.enable')) losses.push('its records in tiered storage are deleted');
+  return losses;
+}
