@@ -2,6 +2,7 @@ import type { Argv } from 'yargs';
 import { EDITION } from '../platform/editions.ts';
 import { packageVersion } from '../platform/process/package.ts';
 import { aclsCommand } from './commands/acls.ts';
+import { applyCommand } from './commands/apply.ts';
 import { backupCommand } from './commands/backup.ts';
 import { clusterCommand } from './commands/cluster.ts';
 import { completionCommand } from './commands/completion.ts';
@@ -59,9 +60,10 @@ export function odradekCommandLine(args: Argv): Argv {
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, sessions, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: dev, apply, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, sessions, quotas, cluster, quorum, log, metadata, config or completion',
     );
   devCommand(cli);
+  applyCommand(cli);
   startCommand(cli);
   for (const add of [
     topicsCommand,
