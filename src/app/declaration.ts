@@ -49,6 +49,8 @@ export const stepsOf = <K extends Kind>({ steps }: Declaration, ...kinds: K[]): 
 export const isKeyed = (step: Step<'topic' | 'table' | 'view'>): boolean =>
   step.kind !== 'topic' || step.options.compact === true;
 
+export const isExternal = (step: Step): boolean => step.kind === 'topic' && step.options.external === true;
+
 const isTexts = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((each) => typeof each === 'string' && each !== '');
 const names = rule('a list of names', isTexts);
@@ -94,7 +96,7 @@ const STORES: Rules<O.SinkStores> = {
   hdfs: anObject,
 };
 const RULES: { [K in Kind]: Rules<StepOptions[K]> } = {
-  topic: { ...STORED, value: schema, compact: ofType('boolean') },
+  topic: { ...STORED, value: schema, compact: ofType('boolean'), external: ofType('boolean') },
   queue: {
     ...RESOURCE,
     ...SETTINGS,
@@ -198,7 +200,15 @@ function referenceProblem(declaration: Declaration, { kind, name, options }: Ste
       )
       .at(0);
   };
+  const unwritable = (wanted: readonly string[]): string | undefined => {
+    const external = declaration.steps.find((step) => isExternal(step) && wanted.includes(step.name));
+    return external ? `the external topic ${external.name} can only be read` : missing(wanted, 'topic');
+  };
   switch (kind) {
+    case 'topic': {
+      const [owned] = options.external ? Object.keys(picked(options, STORED)) : [];
+      return owned && `${owned} of an external topic is set by its owner`;
+    }
     case 'worker':
       return missing([name], 'queue');
     case 'schedule': {
@@ -218,14 +228,13 @@ function referenceProblem(declaration: Declaration, { kind, name, options }: Ste
       if (topics.length + queues.length === 0) return 'set topics or queues';
       if (table && stepsOf(declaration, 'outbox').some((step) => (step.options.table ?? table) !== table))
         return 'an application has only one outbox table';
-      return missing(topics, 'topic') ?? missing(queues, 'queue');
+      return unwritable(topics) ?? missing(queues, 'queue');
     }
     case 'sink': {
       const { from, deadLetterTopic } = options;
       if (storesOf(options).length !== 1) return `set exactly one of ${Object.keys(STORES).join(', ')}`;
       return (
-        missing([from], 'topic', 'table', 'view') ??
-        missing(deadLetterTopic ? [deadLetterTopic] : [], 'topic')
+        missing([from], 'topic', 'table', 'view') ?? unwritable(deadLetterTopic ? [deadLetterTopic] : [])
       );
     }
     default:

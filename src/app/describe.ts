@@ -2,7 +2,15 @@
 
 import { SETTINGS } from '../client/queue/options.ts';
 import { outboxModelOf, sinkConfigOf, sourceConfigOf } from './connector-configs.ts';
-import { type Declaration, isKeyed, picked, RESOURCE, type Step, stepsOf } from './declaration.ts';
+import {
+  type Declaration,
+  isExternal,
+  isKeyed,
+  picked,
+  RESOURCE,
+  type Step,
+  stepsOf,
+} from './declaration.ts';
 import type { AppModel, ScheduleModel, SinkModel, TopicModel, ViewModel } from './model.ts';
 import { parsed, throughJson } from './schema.ts';
 
@@ -16,7 +24,10 @@ export async function modelOf(declaration: Declaration): Promise<AppModel> {
   return {
     name: declaration.options.name,
     edition: declaration.options.edition,
-    topics: stepsOf(declaration, 'topic').map(topicOf),
+    topics: stepsOf(declaration, 'topic')
+      .filter((step) => !isExternal(step))
+      .map(topicOf),
+    externalTopics: declaration.steps.filter(isExternal).map(({ name }) => name),
     queues: stepsOf(declaration, 'queue').map(({ name, options }) => ({
       name,
       ...picked(options, RESOURCE),

@@ -99,6 +99,8 @@ export interface AppModel {
   readonly edition: number;
   /** The topics, without those of tables and views. */
   readonly topics: readonly TopicModel[];
+  /** The topics of other applications that this one reads. */
+  readonly externalTopics?: readonly string[];
   /** The queues. */
   readonly queues: readonly QueueModel[];
   /** The schedules. */

@@ -39,7 +39,7 @@ export interface Reader<V> {
   table(options?: Omit<TableOptions<V>, 'value'>): Table<V>;
   /** Follows the records, as `client.subscribe` does. */
   subscribe(options?: Omit<SubscribeOptions<string, V>, 'key' | 'value'>): Subscription<string, V>;
-  /** Returns a consumer that has subscribed as a member of `group`. With ACLs, that group requires its own grant. */
+  /** Returns a consumer that has subscribed as a member of `group`. `apply` grants the groups `APPLICATION.*`. */
   consumer(
     options: Omit<ConsumerOptions<string, V>, 'key' | 'value'> & Record<'group', string>,
   ): Consumer<string, V>;

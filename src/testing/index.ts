@@ -1,7 +1,7 @@
 /**
  * `odradek/testing` runs a real cluster inside a test process, using the nodes of `server/` and real sockets.
  * Each node runs in a `VirtualProcess`, so it can be killed or paused independently. This directory may
- * import `client/`, `server/`, `transport/`, `cluster/metadata/`, `protocol/`, `platform/` and Node.js modules.
+ * import `app/`, `connectors/sources/`, `client/`, `server/`, `transport/`, `cluster/metadata/`, `protocol/`, `platform/` and Node.js modules.
  *
  * Start reading at `start-cluster.ts`. Tests use the classes in `cluster.ts` and `cluster-node.ts`.
  */
@@ -9,4 +9,5 @@
 export type { TestCluster } from './cluster.ts';
 export type { ClusterNode, KillOptions, NodeState } from './cluster-node.ts';
 export type { ClusterOptions } from './cluster-options.ts';
+export { startApp, type TestApp, type TestAppOptions } from './start-app.ts';
 export { startCluster } from './start-cluster.ts';

@@ -3,7 +3,7 @@
 import { KafkaError, type Odradek, string } from '../../client/node.ts';
 import type { Abortable } from '../../client/waiting.ts';
 import { MARKS_TOPIC, type Mark, parseMark } from '../apply/mark.ts';
-import { type Declaration, stepsOf } from '../declaration.ts';
+import { type Declaration, isExternal, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 
 export async function readMark(
@@ -40,7 +40,7 @@ export async function checkApplied(
   if (!mark) throw notApplied(`the cluster does not have the application ${name}`);
   const applied = new Set(mark.parts.map((part) => `${part.kind} ${part.name}`));
   const missing = stepsOf(declaration, 'topic', 'queue', 'table', 'view', 'sink')
-    .map((step) => `${step.kind} ${step.name}`)
+    .map((step) => `${isExternal(step) ? 'external' : step.kind} ${step.name}`)
     .filter((id) => !applied.has(id));
   if (missing.length > 0) throw notApplied(`the cluster lacks these parts of ${name}: ${missing.join(', ')}`);
 }

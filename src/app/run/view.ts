@@ -25,8 +25,10 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
     try {
       return await app.run({ signal });
     } catch (error) {
-      if (!(error instanceof StreamsError && ['INCOMPATIBLE_CHANGE', 'STATE_LOST'].includes(error.code)))
-        throw error;
+      if (!(error instanceof StreamsError)) throw error;
+      // The reset of a slower instance can delete the state that this one has just begun.
+      const isOfReset = error.code === 'STATE_LOST' && (isWaiting || resets > 0);
+      if (error.code !== 'INCOMPATIBLE_CHANGE' && !isOfReset) throw error;
       const fields = { view: view.name, reason: error.message };
       if (!(error instanceof OverlapError)) {
         if (resets === RESETS_MAX) throw error;

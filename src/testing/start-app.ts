@@ -1,0 +1,114 @@
+/** Starts a declared application on a test cluster. */
+
+import { randomBytes } from 'node:crypto';
+import type { App } from '../app/app.ts';
+import { databaseOf, sourceConfigOf } from '../app/connector-configs.ts';
+import type { Declaration } from '../app/declaration.ts';
+import type { Declared, NameOf } from '../app/declared.ts';
+import type { RunningApp, RunOptions } from '../app/types.ts';
+import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { TestCluster } from './cluster.ts';
+import type { ClusterOptions } from './cluster-options.ts';
+import { startCluster } from './start-cluster.ts';
+
+/** The options of `startApp`, in addition to those of `startCluster`. */
+export interface TestAppOptions<Name = string>
+  extends Omit<ClusterOptions, 'edition' | 'dataDir'>,
+    Pick<RunOptions<Name>, 'only' | 'client'> {
+  /** The URL of the test's database, instead of the declared one. */
+  readonly database?: string | undefined;
+}
+
+/** An application that runs on its own cluster. */
+export interface TestApp<D extends Declared> extends RunningApp<D> {
+  /** The cluster, whose nodes the test can kill, and whose time it can advance. */
+  readonly cluster: TestCluster<2027>;
+  /**
+   * Stops the application and the cluster, and drops the test's replication slot, publication and outbox table. The
+   * end of an `await using` scope does the same. Rejects if a part has failed, so that the test fails too.
+   */
+  stop(): Promise<void>;
+}
+
+const STOP_TIMEOUT_MS = 5_000;
+
+/**
+ * Starts a cluster, applies the declaration and runs it. The source and the outbox table get unique names, so tests can
+ * share a database with each other and with `odradek dev`. Until `stop`, `app.connect` and `app.outboxOf` lead to this test.
+ *
+ * ```ts
+ * await using shop = await startApp(app, { nodes: 3 });
+ * ```
+ * @throws AppError if a part cannot start; all resources are then released
+ */
+export async function startApp<D extends Declared>(
+  app: App<D>,
+  {
+    only,
+    client: clientOptions,
+    database,
+    ...clusterOptions
+  }: TestAppOptions<NameOf<D, 'queue' | 'view' | 'sink'>> = {},
+): Promise<TestApp<D>> {
+  const [{ partsOf, runApp }, { modelOf }, { applyApp }] = await Promise.all([
+    import('../app/run/run.ts'),
+    import('../app/describe.ts'),
+    import('../app/apply/apply.ts'),
+  ]);
+  const { options, steps } = app.declaration;
+  const hasSource = partsOf(app.declaration, { only }).some(({ kind }) => kind === 'source');
+  const cluster = await startCluster({ ...clusterOptions, edition: options.edition });
+  // The credentials and addresses of production do not apply to this cluster.
+  const { sasl: _sasl, tls: _tls, clusterId: _clusterId, ...declared } = options.client ?? {};
+  const client = { ...declared, ...clientOptions, bootstrap: cluster.bootstrap, oneAddress: false };
+  const declaration: Declaration = {
+    steps,
+    testId: `test_${randomBytes(6).toString('hex')}`,
+    // A guard would require a superuser, and would watch the migrations of other tests.
+    options: {
+      ...options,
+      client,
+      database: { ...(database ? { url: database } : databaseOf(app.declaration)), guard: false },
+    },
+  };
+  const source = hasSource ? sourceConfigOf(declaration) : undefined;
+  const release = async (): Promise<void> => {
+    app.tests.delete(declaration);
+    await cluster.stop().finally(() => source?.url && dropSource(source));
+  };
+  try {
+    app.tests.add(declaration);
+    const model = await modelOf(declaration);
+    const own = cluster.client(client);
+    for (const name of model.externalTopics ?? []) await own.admin().createTopic({ name, ifNotExists: true });
+    const [issuer] = Object.keys(clusterOptions.config?.security?.issuers ?? {});
+    await applyApp(own, model, { adopt: true, issuer });
+    if (source?.url) await (await import('../app/apply/database.ts')).prepareDatabase(model, source);
+    const running = await runApp<D>(declaration, own, { only });
+    let stopping: Promise<void> | undefined;
+    const stop = (): Promise<void> => {
+      stopping ??= running
+        .close({ timeoutMs: STOP_TIMEOUT_MS })
+        .finally(release)
+        .then(() => running.done);
+      return stopping;
+    };
+    return { ...running, cluster, stop, [Symbol.asyncDispose]: stop };
+  } catch (error) {
+    // An unreachable database also fails the cleanup, but the first error explains more.
+    await release().catch(() => {});
+    throw error;
+  }
+}
+
+async function dropSource(config: SourceConfig): Promise<void> {
+  const [{ removeSource }, { settingsOf }, { withDatabase }] = await Promise.all([
+    import('../connectors/sources/index.ts'),
+    import('../connectors/sources/settings.ts'),
+    import('../connectors/sources/postgres/connection.ts'),
+  ]);
+  if (config.tables) await removeSource(config);
+  await withDatabase(settingsOf(config), (database) =>
+    database.rows(`DROP SCHEMA IF EXISTS ${config.name} CASCADE`),
+  );
+}
