@@ -1,6 +1,6 @@
 /**
- * The defaults of each edition. The edge of the API turns them into options, so cores never see an edition. A released
- * edition is frozen.
+ * The defaults of each edition. The edge of the API turns them into options, so cores never see an edition. Edition 2027
+ * is frozen: a new default requires a new edition.
  */
 
 import { warnOnce } from './logging/console-logger.ts';
