@@ -73,6 +73,7 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     'tests',
     'tracked-jobs',
     'types',
+    'versions',
   ].map((name) => ({
     file: `test/releases/${name}.long.test.ts`,
     name: '',

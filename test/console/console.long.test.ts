@@ -7,6 +7,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { withSql } from '../../src/connectors/sources/postgres/table-problems.ts';
+import { packageVersion } from '../../src/platform/process/package.ts';
 import { avro, protobuf, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
@@ -613,7 +614,10 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
       await typed.send({ topic: 'lone', partition, value: 1234, key: 'k'.repeat(999) });
     await open();
     const rows = page.getByRole('table', { name: 'Nodes' }).locator('tbody tr');
-    await rows.nth(NODES - 1).waitFor();
+    await rows
+      .nth(NODES - 1)
+      .getByText(packageVersion())
+      .waitFor();
     await page.getByText('The cluster is healthy').waitFor();
     expect(pageErrors).toEqual([]);
     expect(await accessibilityViolations()).toEqual([]);

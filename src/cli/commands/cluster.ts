@@ -136,6 +136,7 @@ function brokerTable({ brokers, controllerId, partitions }: ClusterHealth, schem
       replicaCount,
       replicas.filter(({ inSync }) => !inSync).length,
       logBytes === null ? null : sizeText(logBytes),
+      node.version ?? null,
     ];
   });
   const titles = [
@@ -148,6 +149,7 @@ function brokerTable({ brokers, controllerId, partitions }: ClusterHealth, schem
     'replicas',
     'out of sync',
     'log size',
+    'version',
   ];
   const [head = '', ...lines] = table(titles, rows).split('\n');
   const isBad = (i: number) => !['active', 'drained'].includes(String(rows[i]?.[3]));

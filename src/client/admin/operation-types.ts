@@ -52,6 +52,8 @@ export interface PartitionHealth extends TopicPartition {
 
 /** A broker with its load and disk state. */
 export interface BrokerHealth extends BrokerDescription {
+  /** The version of Odradek that the broker runs. Absent if it did not respond, or without `describeConfigs` on the cluster. */
+  readonly version?: string;
   /** The number of partitions that the broker leads. */
   readonly leaderCount: number;
   /** The number of replicas assigned to the broker. */

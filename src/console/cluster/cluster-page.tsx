@@ -8,10 +8,10 @@ import { bytes, counted, rate, shortCount } from '../text/format.ts';
 import { Chart } from '../ui/chart.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { erasureCheck } from './erasure-check.ts';
 import { FailureImpacts } from './failure-impacts.tsx';
 import { nodeRate, rates, samples } from './history.ts';
 import { LastBackup } from './last-backup.tsx';
+import { erasureProblems, nodeConfigs, nodeVersion } from './node-configs.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
@@ -24,8 +24,8 @@ export function ClusterPage() {
   const hasQueues = topics.value.value?.some(({ queue }) => queue) === true;
   useFeeds(quorum);
   useEffect(() => (hasQueues ? queueCheck.watch() : undefined), [hasQueues]);
-  const mayCheckErasure = may('describeConfigs');
-  useEffect(() => (mayCheckErasure ? erasureCheck.watch() : undefined), [mayCheckErasure]);
+  const mayReadConfigs = may('describeConfigs');
+  useEffect(() => (mayReadConfigs ? nodeConfigs.watch() : undefined), [mayReadConfigs]);
   const cluster = nodes.value.value;
   if (!cluster || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
   const known = {
@@ -34,7 +34,7 @@ export function ClusterPage() {
     disks: logs.value.value?.brokers,
     topics: topics.value.value ?? [],
   };
-  const problems = [...problemsOf(known), ...(erasureCheck.value.value ?? [])];
+  const problems = [...problemsOf(known), ...erasureProblems()];
   return (
     <>
       <header class="page-head">
@@ -52,7 +52,7 @@ export function ClusterPage() {
       <section class="panel">
         <Table
           label="Nodes"
-          columns={may('describe') ? [...COLUMNS, ...MEASURED] : COLUMNS}
+          columns={[...COLUMNS, ...(may('describe') ? MEASURED : []), ...(mayReadConfigs ? [VERSION] : [])]}
           rows={nodeRows(known)}
           keyOf={({ id }) => id}
           linkOf={({ id }) => linkTo(['nodes', String(id)])}
@@ -199,6 +199,13 @@ const MEASURED: readonly Column<NodeRow>[] = [
     width: 1.9,
   },
 ];
+
+const VERSION: Column<NodeRow> = {
+  title: 'Version',
+  cell: ({ id }) => nodeVersion(id) ?? '–',
+  isExtra: true,
+  width: 1.3,
+};
 
 function Disk({ usedShare, freeBytes }: NonNullable<NodeRow['disk']>) {
   return (

@@ -65,6 +65,8 @@ export const DescribeConfigs = api({
 export type DescribeConfigsRequest = RequestOf<typeof DescribeConfigs>;
 export type DescribeConfigsResponse = ResponseOf<typeof DescribeConfigs>;
 
+/** A read-only broker config with the version of the broker's package. */
+export const BROKER_VERSION = 'odradek.version';
 /** A read-only broker config that lists the listeners which accept unauthenticated remote clients. */
 export const OPEN_LISTENERS = 'open.listeners';
 /** A read-only broker config with one line for each reason why the broker has missed its erasure deadline. */

@@ -2,7 +2,8 @@ import { brokerConfigIn, CONNECTION_LIMITS } from '../../cluster/metadata/broker
 import { connectionRateOf } from '../../cluster/metadata/client-quotas.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { minIsrForReplicas, TOPIC_CONFIGS } from '../../cluster/metadata/topic-config.ts';
-import { OPEN_LISTENERS } from '../../protocol/messages/describe-configs.ts';
+import { packageVersion } from '../../platform/process/package.ts';
+import { BROKER_VERSION, OPEN_LISTENERS } from '../../protocol/messages/describe-configs.ts';
 import type { ConnectionLimits } from '../../transport/limits/connection-limiter.ts';
 import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from '../apis/context.ts';
 import { METADATA_VERSION } from '../apis/features.ts';
@@ -66,7 +67,13 @@ function shownConfig(config: NodeConfig, logDir: string): ShownConfig[] {
       documentation: key?.description ?? null,
     };
   });
-  return [...shown, shownOpenListeners(config), shownTiering(config), ...kafkaNamed(shown, logDir)];
+  return [
+    ...shown,
+    shownOpenListeners(config),
+    shownVersion(),
+    shownTiering(config),
+    ...kafkaNamed(shown, logDir),
+  ];
 }
 
 function shownTiering({ tieredStorage: { url } }: NodeConfig): ShownConfig {
@@ -77,6 +84,11 @@ function shownTiering({ tieredStorage: { url } }: NodeConfig): ShownConfig {
     isDefault: url === undefined,
     documentation: 'Whether topics can use tiered storage. It is true if tieredStorage.url is set.',
   };
+}
+
+function shownVersion(): ShownConfig {
+  const documentation = 'The version of Odradek that this node runs.';
+  return { name: BROKER_VERSION, value: packageVersion(), type: 'string', isDefault: true, documentation };
 }
 
 function shownOpenListeners(config: NodeConfig): ShownConfig {

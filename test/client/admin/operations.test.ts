@@ -127,6 +127,7 @@ test('describeHealth reports a dead broker and lists its partitions first', asyn
   await victim.kill();
   const described = async () => (await admin.describeHealth()).brokers.find(({ id }) => id === victim.id);
   await expect.poll(described).toMatchObject({ isFenced: true, logBytes: null, leaderCount: 0 });
+  expect(await described()).not.toHaveProperty('version');
   const { partitions } = await admin.describeHealth();
   expect(partitions.map(({ state }) => state)).toEqual([...Array(4).fill('under-min-isr'), 'ok', 'ok']);
 });

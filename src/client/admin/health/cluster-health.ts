@@ -1,6 +1,10 @@
 /** Collects a health report from the brokers. A broker that does not respond leaves gaps but causes no error. */
 
-import { OPEN_LISTENERS, OVERDUE_ERASURES } from '../../../protocol/messages/describe-configs.ts';
+import {
+  BROKER_VERSION,
+  OPEN_LISTENERS,
+  OVERDUE_ERASURES,
+} from '../../../protocol/messages/describe-configs.ts';
 import type { TopicPartition } from '../../consumer/options.ts';
 import { partitionName } from '../../topic-partition.ts';
 import type { ClusterHealth } from '../operation-types.ts';
@@ -39,8 +43,10 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
     const dirs = logs.get(broker.id);
     const open = configs.get(broker.id)?.find(({ name }) => name === OPEN_LISTENERS)?.value;
     const overdue = configs.get(broker.id)?.find(({ name }) => name === OVERDUE_ERASURES)?.value;
+    const version = versionOf(configs.get(broker.id));
     return {
       ...broker,
+      ...(version && { version }),
       leaderCount: partitions.filter(({ leader }) => leader === broker.id).length,
       replicaCount: partitions.filter(({ replicas }) => replicas.some((each) => each.broker === broker.id))
         .length,
@@ -54,6 +60,13 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
   });
   const { clusterId, controllerId = null } = cluster;
   return { clusterId, controllerId, brokers, quorum, partitions, partitionCounts: countStates(partitions) };
+}
+
+/** Returns the version in a broker's configs, if it has responded. Every build that reports none is 0.1.0. */
+export function versionOf(
+  configs: readonly { name: string; value: string | null }[] | undefined,
+): string | undefined {
+  return configs && (configs.find(({ name }) => name === BROKER_VERSION)?.value ?? '0.1.0');
 }
 
 /** Sends a request to every unfenced broker, and returns the results of those that respond, by broker id. */

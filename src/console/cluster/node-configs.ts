@@ -1,0 +1,30 @@
+import { queryBrokers, versionOf } from '../../client/admin/health/cluster-health.ts';
+import { OVERDUE_ERASURES } from '../../protocol/messages/describe-configs.ts';
+import { Feed } from '../feed.ts';
+import { admin } from '../session.ts';
+import type { Problem } from './problems.ts';
+
+/** The broker configs of each node that responds. */
+export const nodeConfigs = new Feed(async () => {
+  const cluster = await admin().describeCluster();
+  return queryBrokers(admin(), cluster, (quick, broker) => quick.describeConfigs({ broker }));
+}, 15_000);
+
+/** Returns the version that a node runs, once it is known. */
+export const nodeVersion = (id: number): string | undefined => versionOf(nodeConfigs.value.value?.get(id));
+
+/** Lists the nodes that hold deleted data beyond `erasureDeadlineMs`. */
+export function erasureProblems(): Problem[] {
+  return [...(nodeConfigs.value.value ?? [])].flatMap(([id, own]) => {
+    const reasons = own.find(({ name }) => name === OVERDUE_ERASURES)?.value;
+    return reasons
+      ? [
+          {
+            level: 'warning',
+            what: `Node ${id} has missed its erasure deadline`,
+            next: reasons.replaceAll('\n', '. '),
+          },
+        ]
+      : [];
+  });
+}
