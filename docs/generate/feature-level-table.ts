@@ -6,11 +6,14 @@ import { markdownTable } from './markdown.ts';
 /** Lists what each feature level enables. The descriptions are docstrings, which keeps them out of the bundles. */
 export function featureLevelTable(): string {
   const source = readFileSync('src/protocol/feature-levels.ts', 'utf8');
-  const rows = Object.entries(FEATURE_LEVEL).map(([name, level]) => {
+  const byLevel = new Map([[OLDEST_PROTOCOL_VERSION, ['The oldest supported level.']]]);
+  for (const [name, level] of Object.entries(FEATURE_LEVEL)) {
     const description = new RegExp(`/\\*\\* (.*) \\*/\\n +${name}:`).exec(source)?.[1];
     if (description === undefined) throw new Error(`FEATURE_LEVEL.${name} needs a one-line docstring`);
-    return [String(level), description];
-  });
-  const baseline = [String(OLDEST_PROTOCOL_VERSION), 'The oldest level that this release supports.'];
-  return markdownTable(['level', 'enables'], [baseline, ...rows]);
+    byLevel.set(level, [...(byLevel.get(level) ?? []), description]);
+  }
+  const rows = [...byLevel]
+    .sort(([a], [b]) => a - b)
+    .map(([level, texts]) => [String(level), texts.join(' ')]);
+  return markdownTable(['level', 'enables'], rows);
 }

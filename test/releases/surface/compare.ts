@@ -37,7 +37,7 @@ export function report({ breaks, additions }: Changes): string {
     'Removed, changed or newly required, which can break released programs:',
     ...breaks,
     'Undo these changes. If every released program still works, or if a wrong result is corrected and',
-    'docs/reference/library-upgrades.md says so, record them with: make surface ACCEPT_BREAKS=1',
+    'docs/changelog.md says so, record them with: make surface ACCEPT_BREAKS=1',
   ];
   const added = [
     'Only added:',
