@@ -1,7 +1,7 @@
 # `make help` lists the main targets.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
-.PHONY: help build demo cluster live shop test test-all layer check format docs surface clean sim sim-long matrix chaos model table jobs fuzz planted \
+.PHONY: help build demo cluster live shop test test-all layer check format docs site surface release clean sim sim-long matrix chaos model table jobs fuzz planted \
 	compat bench compare figures failover profile
 
 # Bundles a TypeScript program that is not part of the package. The output is dist/$(1).js, or $(2) if given.
@@ -17,7 +17,7 @@ node_modules/.installed: package.json package-lock.json
 	npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 	@touch $@
 
-dist/.built: node_modules/.installed esbuild.config.mjs tsconfig.json tsconfig.build.json $(shell find src docs/examples -type f)
+dist/.built: node_modules/.installed esbuild.config.mjs tsconfig.json tsconfig.build.json $(shell find src config/release docs/examples -type f)
 	@rm -rf dist
 	npm run --silent build
 	@$(call bundle,docs/examples/flights/main,dist/docs/flights/main.js)
@@ -59,8 +59,21 @@ docs: build ## Regenerate the reference pages and tables in docs/
 	@$(call bundle,docs/generate/main,dist/docs/generate.js)
 	@node dist/docs/generate.js
 
+SITE ?= dist/site
+
+site: node_modules/.installed ## Build the manual as a site with navigation and search, in dist/site
+	@$(call bundle,docs/generate/site,dist/docs/site.js)
+	@node dist/docs/site.js '$(SITE)'
+	@echo "To read it: npx esbuild --servedir='$(SITE)' --serve=127.0.0.1:8000"
+
 surface: build ## Record additions to the public API in its snapshot (ACCEPT_BREAKS=1 also records removals and changes)
 	@UPDATE_SURFACE=1 npx --no-install vitest run test/releases/surface/
+
+# npm pack builds the package. An empty dist/ keeps the files of earlier builds out of it.
+release: node_modules/.installed ## Build the tarball, its SBOM, license notices and checksums in dist/release
+	@rm -rf dist && mkdir -p dist/release
+	npm pack --loglevel=error --pack-destination dist/release
+	@node config/release/main.mjs dist/release/*.tgz
 
 clean: ## Remove dist/ and node_modules/
 	rm -rf dist node_modules coverage

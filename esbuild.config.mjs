@@ -2,19 +2,12 @@
  * Bundles the package: `node esbuild.config.mjs [node] [browser] [workerd] [console] [types]`, by default all.
  * With a single target, `--outdir=DIR` and `--metafile=FILE` let a test inspect the bundle.
  */
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, join, posix, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build, transform } from 'esbuild';
+import { noticesText, packagesOf, recordBundle } from './config/release/bundled.mjs';
 
 /** The files in dist/ that package.json exports, and their sources. The files keep their paths if a source moves. */
 const EXPORTS = {
@@ -209,20 +202,6 @@ function write(file, text) {
   writeFileSync(file, text);
 }
 
-/** Collects the license texts of the bundled packages, which must be distributed with them. */
-function writeLicenses({ inputs }, file) {
-  const directories = Object.keys(inputs).map((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0]);
-  const licenses = [...new Set(directories)]
-    .filter(Boolean)
-    .sort()
-    .map((directory) => {
-      const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
-      const file = readdirSync(directory).find((each) => /^licen[cs]e/i.test(each));
-      return `${name} ${version} (${license})\n\n${file ? readFileSync(join(directory, file), 'utf8').trim() : ''}\n`;
-    });
-  writeFileSync(file, licenses.join(`\n${'-'.repeat(80)}\n\n`));
-}
-
 /**
  * Bundles the Node.js entry points, because loading a thousand small modules takes longer than starting a
  * node. Native packages and the sinks' optional peers stay external.
@@ -298,7 +277,7 @@ const programUrl = require('node:url').pathToFileURL(__filename).href;`,
     },
     footer: { js: '})' },
   });
-  await build({
+  const launcher = await build({
     ...options,
     entryPoints: { launch: 'src/cli/launch.ts', 'import-module': 'src/cli/app/import-module.ts' },
     outdir: join(outdir, 'programs'),
@@ -307,9 +286,8 @@ const programUrl = require('node:url').pathToFileURL(__filename).href;`,
     define: { 'import.meta.dirname': '__dirname' },
   });
 
-  const metafile = { inputs: { ...modules.metafile.inputs, ...programs.metafile.inputs } };
-  writeLicenses(metafile, join(outdir, 'licenses.txt'));
-  return metafile;
+  const builds = [modules, otel, react, programs, launcher];
+  return { inputs: Object.assign({}, ...builds.map(({ metafile }) => metafile.inputs)) };
 }
 
 const browserOptions = {
@@ -374,7 +352,7 @@ async function bundleConsole(outdir = 'dist/console') {
     jsxImportSource: 'preact',
   });
   copyFileSync('src/console/index.html', join(outdir, 'index.html'));
-  writeLicenses(metafile, join(outdir, 'licenses.txt'));
+  write(join(outdir, 'licenses.txt'), noticesText(packagesOf(metafile)));
   return metafile;
 }
 
@@ -429,5 +407,6 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(targets)) 
     for (const directory of name === 'node' ? ['chunks', 'cjs'] : [name])
       rmSync(join('dist', directory), { recursive: true, force: true });
   const metafile = await targets[name](values.outdir);
+  if (metafile && !values.outdir) recordBundle(name, metafile);
   if (values.metafile) writeFileSync(values.metafile, JSON.stringify(metafile));
 }

@@ -42,7 +42,7 @@ export async function packBuild(directory: string): Promise<string> {
   for (const name of ['LICENSE', 'README.md', 'bin', 'config', 'dist', 'docs', 'package.json'])
     cpSync(join(root, name), join(copy, name), {
       recursive: true,
-      filter: (path) => !/\.compiled/.test(path),
+      filter: (path) => !/\.compiled|\/dist\/(release|site)$/.test(path),
     });
   return join(copy, (await run(copy, 'npm', 'pack', '--ignore-scripts', '--silent')).trim());
 }
