@@ -13,12 +13,14 @@ import { devCommand } from './commands/dev.ts';
 import { logCommand, metadataCommand } from './commands/dump.ts';
 import { getCommand } from './commands/get.ts';
 import { groupsCommand } from './commands/groups.ts';
+import { initCommand } from './commands/init.ts';
 import { mirrorCommand } from './commands/mirror.ts';
 import { produceCommand } from './commands/produce.ts';
 import { queuesCommand } from './commands/queues.ts';
 import { quorumCommand } from './commands/quorum.ts';
 import { quotasCommand } from './commands/quotas.ts';
 import { restoreCommand } from './commands/restore.ts';
+import { runCommand } from './commands/run.ts';
 import { schemasCommand } from './commands/schemas.ts';
 import { sessionsCommand } from './commands/sessions.ts';
 import { sinkCommand } from './commands/sink.ts';
@@ -60,10 +62,12 @@ export function odradekCommandLine(args: Argv): Argv {
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Specify a command: dev, apply, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, sessions, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: init, dev, apply, run, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, sessions, quotas, cluster, quorum, log, metadata, config or completion',
     );
+  initCommand(cli);
   devCommand(cli);
   applyCommand(cli);
+  runCommand(cli);
   startCommand(cli);
   for (const add of [
     topicsCommand,

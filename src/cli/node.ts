@@ -33,7 +33,10 @@ export interface NodePorts {
   readonly registry: number | undefined;
 }
 
-export type NodeArguments = ConfigArguments & Pick<NodeConfig, 'isDevelopment'>;
+export interface NodeArguments extends ConfigArguments, Pick<NodeConfig, 'isDevelopment'> {
+  /** Runs at the start of a graceful shutdown, while the node still serves requests. */
+  readonly beforeStop?: () => Promise<void> | undefined;
+}
 
 /** Runs a node until SIGTERM or SIGINT. Calls `onReady` once the node has joined its cluster. */
 export function main(args: NodeArguments, onReady: (ports: NodePorts) => void): Promise<void> {
@@ -48,6 +51,7 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
   const stopped = stopOnSignals(async () => {
     // Exiting before the node exists is safe: it leads no partitions yet, and log recovery can be repeated.
     if (!node) return exitProcess(0);
+    await args.beforeStop?.();
     await stopInTime(node);
   });
   const [written, { createNode }, { serveRegistry }] = await Promise.all([

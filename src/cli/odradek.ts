@@ -15,6 +15,8 @@ const COMPLETION_OPTION = '--get-yargs-completions';
 export function main(args: string[]): Promise<void> {
   return run('odradek', async () => {
     if (args[0] === COMPLETION_OPTION) return (await import('./completion/complete.ts')).completeWords(args);
+    // `odradek dev FILE` forks this program for each version of its application.
+    if (args[0] === '--develop' && process.send) return (await import('./app/develop.ts')).develop(args);
     return odradekCommandLine(yargs(maskNames(args)).middleware(unmaskNames, true)).parseAsync();
   });
 }

@@ -19,7 +19,7 @@ import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
-import { nodeSince, npmProject } from '../compat/client-packages.ts';
+import { node22, nodeSince, npmProject } from '../compat/client-packages.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { outputOf, packBuild, projectWith, root, run } from './support.ts';
 
@@ -27,10 +27,6 @@ vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 
 const node = process.execPath;
 const node24 = nodeSince(24);
-/** `.ci/install` puts Node.js 22 beside the directory that has `node24`. */
-const node22 = process.env.PATH?.split(':')
-  .map((directory) => join(directory, '../node22/bin/node'))
-  .find(existsSync);
 
 const tools = npmProject('webpack@5.114.4', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5');
 // Nest 12 consists of ES modules, which Jest cannot load with its default settings.

@@ -1,11 +1,12 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import type { Argv } from 'yargs';
+import { DEFAULT_ISSUER } from '../../security/principal.ts';
 import { CLUSTER_NAME } from '../cluster-command.ts';
 import { interruption } from '../interrupt.ts';
-import { expandHome, integer, NUMERIC, oneText } from '../options.ts';
+import { expandHome, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
-import { usage } from '../run.ts';
+import { UsageError, usage } from '../run.ts';
 import { LocalCluster, NODES } from './local-cluster.ts';
 import type { NodeStatus } from './node-process.ts';
 import { BASE_PORT, KAFKA_PORT_OFFSET } from './ports.ts';
@@ -71,11 +72,19 @@ function addCommands(cli: Argv<Common>): Argv<Common> {
       'up',
       'Start the nodes and wait until the cluster is writable',
       (command: Argv<Common>) =>
-        command.option('secure', {
-          type: 'boolean',
-          default: false,
-          describe: 'Enable TLS, authentication and ACLs, and print how to connect',
-        }),
+        command
+          .option('secure', {
+            type: 'boolean',
+            default: false,
+            describe: 'Enable TLS, authentication and ACLs, and print how to connect',
+          })
+          .option('issuer', {
+            type: 'string',
+            nargs: 1,
+            coerce: optional('--issuer', issuerName),
+            describe:
+              'With --secure, accept end users of this issuer from local pages; client.env has its TOKEN_SECRET',
+          }),
       up,
     )
     .command('down', 'Stop every node gracefully', (command) => command, down)
@@ -101,14 +110,25 @@ function oneNode(command: Argv<Common>) {
   });
 }
 
+/** The nodes would reject an invalid name too, but only after the layout has stored it. */
+function issuerName(name: string): string {
+  if (/^[a-z][a-z\d]{0,31}$/.test(name) && name !== DEFAULT_ISSUER) return name;
+  throw new UsageError(
+    `--issuer must have up to 32 lowercase letters and digits, start with a letter, and not be ${DEFAULT_ISSUER}`,
+  );
+}
+
 const open = ({ dir, nodes, basePort, kafkaBasePort, machines }: Common) =>
   LocalCluster.open(dir, { nodes, basePort, kafkaBasePort, machines });
 
-async function up(options: Common & { readonly secure: boolean }): Promise<void> {
-  const { dir, nodes, basePort, kafkaBasePort, machines, json } = options;
+async function up(
+  options: Common & { readonly secure: boolean; readonly issuer: string | undefined },
+): Promise<void> {
+  const { dir, nodes, basePort, kafkaBasePort, machines, issuer, json } = options;
+  if (issuer && !options.secure) throw new UsageError('--issuer requires --secure');
   const secure = options.secure || undefined;
   const startedMs = Date.now();
-  const cluster = LocalCluster.create(dir, { nodes, basePort, kafkaBasePort, machines, secure });
+  const cluster = LocalCluster.create(dir, { nodes, basePort, kafkaBasePort, machines, secure, issuer });
   await cluster.up(interruption());
   const { security } = cluster;
   security?.addAdmin(cluster.bootstrap);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { UsageError } from '../run.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeProcess, type NodeStatus } from './node-process.ts';
-import { BASE_PORT, KAFKA_PORT_OFFSET, REGISTRY_PORT_OFFSET } from './ports.ts';
+import { BASE_PORT, KAFKA_PORT_OFFSET, LOCAL_ORIGINS, REGISTRY_PORT_OFFSET } from './ports.ts';
 import { ClusterSecurity } from './security.ts';
 
 export const NODES = 3;
@@ -25,6 +25,8 @@ interface Layout {
   readonly allowedOrigins?: readonly string[];
   /** Enables TLS, authentication and ACLs. */
   readonly secure?: boolean | undefined;
+  /** The name of a token issuer for end users, whose pages may have any local origin. Requires `secure`. */
+  readonly issuer?: string | undefined;
 }
 
 /** A cluster of node processes on this machine. Its layout is stored in `cluster.json` in its directory. */
@@ -39,10 +41,11 @@ export class LocalCluster {
       basePort = BASE_PORT,
       kafkaBasePort,
       machines,
-      allowedOrigins = [],
+      issuer,
+      allowedOrigins = issuer && !process.env.ODRADEK_ALLOWED_ORIGINS ? LOCAL_ORIGINS : [],
       secure,
     } = layout;
-    this.security = secure ? new ClusterSecurity(dir) : undefined;
+    this.security = secure ? new ClusterSecurity(dir, issuer) : undefined;
     const ids = Array.from({ length: nodes }, (_, index) => index + 1);
     const voters = ids.slice(0, VOTERS_MAX).map((id) => `${id}@127.0.0.1:${basePort + id}`);
     const replicas = Math.min(nodes, 3);
@@ -165,10 +168,11 @@ function checkSameLayout(dir: string, kept: Layout, requested: Layout): void {
     ['--base-port', basePort, requested.basePort],
     ['--kafka-base-port', kafkaBasePort, requested.kafkaBasePort],
     ['--machines', kept.machines, requested.machines],
+    ['--issuer', kept.issuer, requested.issuer],
   ] as const) {
     if (wanted === undefined || wanted === value) continue;
     throw new UsageError(
-      `the cluster in ${dir} was created with ${option} ${value}, not ${wanted}`,
+      `the cluster in ${dir} was created ${value === undefined ? `without ${option}` : `with ${option} ${value}, not ${wanted}`}`,
       `Omit ${option}, or create a new cluster in another directory with --dir.`,
     );
   }

@@ -5,3 +5,5 @@
 export const BASE_PORT = 7000;
 export const KAFKA_PORT_OFFSET = 2090;
 export const REGISTRY_PORT_OFFSET = 1080;
+/** Pages on any local port. `*` would let any website that the developer visits connect. */
+export const LOCAL_ORIGINS = ['http://localhost:*', 'http://127.0.0.1:*', 'http://[::1]:*'];

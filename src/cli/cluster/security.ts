@@ -13,6 +13,8 @@ const PRIVATE = { mode: 0o600 };
 interface Secrets {
   readonly clusterSecret: string;
   readonly adminPassword: string;
+  /** Signs the tokens of end users, if the cluster has an issuer. */
+  readonly tokenSecret?: string;
 }
 
 /** The certificate, secrets and admin user of a local cluster, stored in the cluster's directory. */
@@ -20,13 +22,15 @@ export class ClusterSecurity {
   readonly certFile: string;
   readonly #keyFile: string;
   readonly #dir: string;
+  readonly #issuer: string | undefined;
   readonly #secrets: Secrets;
 
   /**
    * Creates the certificate and secrets if they are missing.
    * @throws Error if `openssl` is not installed
    */
-  constructor(dir: string) {
+  constructor(dir: string, issuer?: string) {
+    this.#issuer = issuer;
     this.#dir = resolve(dir);
     const { certFile, keyFile } = makeCertificate(this.#dir);
     this.certFile = certFile;
@@ -34,7 +38,8 @@ export class ClusterSecurity {
     const file = join(this.#dir, 'secrets.json');
     if (!existsSync(file)) {
       const made = () => randomBytes(SECRET_BYTES).toString('base64url');
-      writeFileSync(file, JSON.stringify({ clusterSecret: made(), adminPassword: made() }), PRIVATE);
+      const secrets = { clusterSecret: made(), adminPassword: made(), tokenSecret: issuer && made() };
+      writeFileSync(file, JSON.stringify(secrets), PRIVATE);
     }
     this.#secrets = JSON.parse(readFileSync(file, 'utf8')) as Secrets;
   }
@@ -51,7 +56,16 @@ export class ClusterSecurity {
 
   /** Secrets are passed in the environment, because other local users can read a command line. */
   get env(): Readonly<Record<string, string>> {
-    return { ODRADEK_SECURITY_CLUSTER_SECRET: this.#secrets.clusterSecret };
+    const { clusterSecret, tokenSecret } = this.#secrets;
+    const issuer = `ODRADEK_SECURITY_ISSUERS_${this.#issuer?.toUpperCase()}`;
+    return {
+      ODRADEK_SECURITY_CLUSTER_SECRET: clusterSecret,
+      ...(tokenSecret && {
+        [`${issuer}_SECRET`]: tokenSecret,
+        [`${issuer}_EXPECTED_AUDIENCE`]: 'odradek',
+        [`${issuer}_END_USERS_ONLY`]: 'true',
+      }),
+    };
   }
 
   /** Creates the admin super user on the first start. Later starts do not change the user or its password. */
@@ -82,7 +96,7 @@ export class ClusterSecurity {
 
   /** Writes config files for the Odradek CLI, kcat and the Java tools, and returns usage instructions. */
   writeClientConfigs(bootstrap: string, kafkaBootstrap: string): string {
-    const { adminPassword } = this.#secrets;
+    const { adminPassword, tokenSecret } = this.#secrets;
     const write = (name: string, lines: readonly string[]) => {
       const file = join(this.#dir, name);
       writeFileSync(file, `${lines.join('\n')}\n`, PRIVATE);
@@ -91,6 +105,7 @@ export class ClusterSecurity {
     const ours = write('client.env', [
       `export ODRADEK_BOOTSTRAP='${bootstrap}' NODE_EXTRA_CA_CERTS='${this.certFile}'`,
       `export ODRADEK_USER='${ADMIN}' ODRADEK_PASSWORD='${adminPassword}'`,
+      ...(tokenSecret ? [`export TOKEN_SECRET='${tokenSecret}'`] : []),
     ]);
     const kcat = write('kcat.conf', [
       ...[`bootstrap.servers=${kafkaBootstrap}`, 'security.protocol=SASL_SSL'],

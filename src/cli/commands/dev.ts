@@ -1,15 +1,16 @@
-/** `odradek dev` runs a one-node cluster for local development. */
+/** `odradek dev` runs a one-node cluster for local development, and optionally an application on it. */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Argv } from 'yargs';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { addressText } from '../../platform/text/address.ts';
 import type { NodeConfig } from '../../server/config/config.ts';
+import { LOCAL_ORIGINS } from '../cluster/ports.ts';
 import type { NodePorts } from '../node.ts';
 import { type ConfigArguments, configOptions, loadConfig } from '../node-config.ts';
 import { example, oneText } from '../options.ts';
 import { say, sayJson } from '../output.ts';
-import { run } from '../run.ts';
+import { run, UsageError } from '../run.ts';
 import { startNode } from '../start-node.ts';
 import { runResync, runSource, withSourceConfig } from './source.ts';
 
@@ -22,8 +23,7 @@ const DEFAULTS = [
   'registry.port=8081',
   'topicDefaults.replicationFactor=1',
   'createTopicsOnUse=true',
-  // `*` would let any website that the developer visits read and write the data.
-  'allowedOrigins=http://localhost:*,http://127.0.0.1:*,http://[::1]:*',
+  `allowedOrigins=${LOCAL_ORIGINS.join(',')}`,
   'logLevel=warn',
   'auditLog=byLevel',
   'logPretty=true',
@@ -31,10 +31,18 @@ const DEFAULTS = [
 
 export function devCommand(cli: Argv): Argv {
   return cli.command(
-    'dev',
-    'Run one node for local development, without a config file',
+    'dev [file]',
+    'Run one node for local development, and the application in a file',
     (command) =>
       configOptions(command)
+        .positional('file', {
+          type: 'string',
+          describe: 'Application to apply and run; it reloads when a file that it imports changes',
+        })
+        .option('reset', {
+          type: 'boolean',
+          describe: "First delete the application's topics, queues, state and replication slot",
+        })
         .option('source', {
           type: 'string',
           nargs: 1,
@@ -47,27 +55,41 @@ export function devCommand(cli: Argv): Argv {
           describe: 'Accept a lost position of the source and take new snapshots, as after deleting the data',
         })
         .example(example('odradek dev', 'Keep data in .odradek, and listen on ports 7001, 9092 and 8081'))
+        .example(example('odradek dev app.ts', 'Also run an application'))
         .example(example('odradek dev --set port=7100 --set dataDir=data', 'Choose a port and a directory')),
-    ({ config, set, json, source, resync }) =>
-      runDev({ config, set, defaults: DEFAULTS }, json === true, source, resync === true),
+    ({ config, set, json, ...beside }) => runDev({ config, set, defaults: DEFAULTS }, json === true, beside),
   );
+}
+
+/** What runs beside the node. */
+interface Companions {
+  readonly file: string | undefined;
+  readonly reset: boolean | undefined;
+  readonly source: string | undefined;
+  readonly resync: boolean | undefined;
 }
 
 async function runDev(
   sources: ConfigArguments,
   asJson: boolean,
-  sourceFile: string | undefined,
-  resync: boolean,
+  { file, reset = false, source: sourceFile, resync = false }: Companions,
 ): Promise<void> {
+  if (reset && file === undefined) throw new UsageError('--reset requires the file of an application');
+  const { Reloader } = await import('../app/reloader.ts');
+  const app = file === undefined ? undefined : new Reloader(file, { json: asJson, reset });
   const { config } = await loadConfig(sources);
   const data = resolve(config.dataDir);
   const isNew = !existsSync(data);
-  await startNode({ ...sources, pretty: false, isDevelopment: true }, (ports) => {
-    if (isNew || config.dataDir === '.odradek') writeFileSync(join(data, '.gitignore'), '*\n');
-    const addresses = { ...addressesOf(config, ports), data };
-    if (sourceFile === undefined) announce(addresses, asJson);
-    else void runBesideNode(sourceFile, resync, addresses, asJson);
-  });
+  await startNode(
+    { ...sources, pretty: false, isDevelopment: true, beforeStop: () => app?.close() },
+    (ports) => {
+      if (isNew || config.dataDir === '.odradek') writeFileSync(join(data, '.gitignore'), '*\n');
+      const addresses = { ...addressesOf(config, ports), data };
+      if (sourceFile === undefined) announce(addresses, asJson);
+      else void runBesideNode(sourceFile, resync, addresses, asJson);
+      if (app) void run('odradek', () => app.start(addresses.bootstrap));
+    },
+  );
 }
 
 /** Announces the node only once the slot exists, because an earlier outbox message would be lost. */
@@ -98,7 +120,10 @@ function announce(addresses: Record<string, string>, asJson: boolean): void {
   else say(['Odradek is ready. Press Ctrl-C to stop it.', ...lines].join('\n'));
 }
 
-function addressesOf(config: NodeConfig, { main, kafka, registry }: NodePorts): Record<string, string> {
+function addressesOf(
+  config: NodeConfig,
+  { main, kafka, registry }: NodePorts,
+): Record<string, string> & { bootstrap: string } {
   const host = config.advertisedHost ?? config.host;
   const url = (scheme: string, port: number) =>
     `${scheme}${config.security.tls.certFile ? 's' : ''}://${addressText(host, port)}`;

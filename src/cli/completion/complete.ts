@@ -16,6 +16,7 @@ interface Typed {
 
 type Usual = (done: (error: unknown, found: string[] | undefined) => void) => void;
 
+const FILE_COMMANDS: ReadonlySet<string> = new Set(['init', 'dev', 'apply', 'run']);
 /** Matches an option and its partly typed value in a single word, such as `--topic=ord`. */
 const OPTION_AND_VALUE = /^(--[^=]+)=(.*)$/;
 
@@ -38,6 +39,11 @@ async function completionsOf(args: string[]): Promise<string[]> {
     // yargs leaves option values out of `words`. If the word being completed is not the last of `words`, it
     // belongs to an option, so the positional arguments must not determine the suggestions.
     const positionals = words.at(-1) === current ? words : [];
+    // Without a suggestion, the shell completes file names.
+    if (positionals.length === 2 && FILE_COMMANDS.has(positionals[0] ?? '') && !current.startsWith('-')) {
+      done([]);
+      return;
+    }
     const kind = current.startsWith('-') ? undefined : nameKindAt(positionals, args.at(-2));
     if (kind === undefined) {
       usual((_, commandsAndOptions) => {

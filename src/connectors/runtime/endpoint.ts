@@ -26,18 +26,20 @@ export interface Endpoint {
 
 /**
  * Serves `/metrics`, `/healthz` and `/readyz`, if the settings have a port.
+ * @param health replaces `isReady`, and is the body of `/readyz`
  * @throws SetupError `INVALID_CONFIG` if the port cannot be bound
  */
 export async function serveEndpoint(
   meter: Meter,
   { metricsPort, metricsHost }: EndpointSettings,
+  health?: () => { readonly ok: boolean },
 ): Promise<Endpoint> {
   const endpoint: Endpoint = { isReady: false, close() {} };
   if (metricsPort === undefined) return endpoint;
   endpoint.close = await listen(metricsPort, metricsHost, {
     '/metrics': () => meter.scrape(),
     '/healthz': () => OK,
-    '/readyz': () => (endpoint.isReady ? OK : { status: 503, body: 'starting or shutting down\n' }),
+    '/readyz': health ? () => healthReply(health()) : () => (endpoint.isReady ? OK : NOT_READY),
   }).catch((cause: unknown) => {
     throw new SetupError('INVALID_CONFIG', `metricsPort: ${asError(cause).message}`, { cause });
   });
@@ -55,6 +57,13 @@ interface Reply {
 }
 
 const OK: Reply = { body: 'ok\n' };
+const NOT_READY: Reply = { status: 503, body: 'starting or shutting down\n' };
+
+const healthReply = (health: { readonly ok: boolean }): Reply => ({
+  status: health.ok ? 200 : 503,
+  contentType: 'application/json',
+  body: `${JSON.stringify(health)}\n`,
+});
 
 async function listen(
   port: number,

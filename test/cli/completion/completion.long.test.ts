@@ -97,6 +97,13 @@ test('bash offers only matching prefixes, and quotes names for the shell', () =>
   expect(inBash('bin/odradek nothing --begins=xy')).toEqual(['']);
 });
 
+test("the shell completes an application's file itself", () => {
+  for (const command of ['init', 'dev', 'apply', 'run'])
+    expect(inBash(`bin/odradek ${command} `)).toEqual(['']);
+  expect(inBash('bin/odradek run app.ts --on')).toEqual(['--only']);
+  expect(inBash('bin/odradek dev --rese')).toEqual(['--reset']);
+});
+
 test.skipIf(!has('fish'))('fish falls back to files (needs fish)', () => {
   expect(inFish('bin/odradek start --config=config/node')).toContain('--config=config/node-1.yaml');
   expect(inFish('bin/odradek start --config config/node')).toContain('config/node-1.yaml');

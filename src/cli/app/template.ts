@@ -1,0 +1,53 @@
+/** The files of a new application. They work as ES modules and as CommonJS, and use no validation library. */
+
+import { EDITION } from '../../platform/editions.ts';
+
+export const declaration = (name: string): string => `import { defineApp, typed } from 'odradek/app';
+
+// A Standard Schema, such as one of zod or Valibot, would also check values at run time.
+const Visit = typed<{ name: string }>();
+
+export default defineApp({ name: '${name}', edition: ${EDITION} })
+  .topic('visits', { value: Visit })
+  .queue('greetings', { value: Visit, result: typed<string>() })
+  .view('visitors', ({ visits }, { count }) =>
+    visits.groupBy((visit) => visit.name).aggregate('totals', { visits: count() }),
+  )
+  .worker('greetings', async ({ value }, { app }) => {
+    await app.topics.visits.send({ key: value.name, value });
+    return \`Hello, \${value.name}!\`;
+  });
+`;
+
+export const testOf = (specifier: string): string => `import { strictEqual } from 'node:assert';
+import { test } from 'node:test';
+import { startApp } from 'odradek/testing';
+import app from '${specifier}';
+
+test('a visitor is greeted', async (context) => {
+  const running = await startApp(app);
+  context.after(() => running.stop());
+  const { greetings } = running.queues;
+
+  await greetings.add({ name: 'Ada' }, { jobId: 'first' });
+
+  strictEqual(await greetings.waitForJob('first'), 'Hello, Ada!');
+});
+`;
+
+export const TSCONFIG = `{
+  "compilerOptions": {
+    "strict": true,
+    "target": "es2022",
+    "module": "nodenext",
+    "jsx": "react-jsx",
+    "types": ["node"],
+    "allowImportingTsExtensions": true,
+    "skipLibCheck": true,
+    "noEmit": true
+  }
+}
+`;
+
+/** `odradek-cluster` keeps its secrets in data/cluster. */
+export const GITIGNORE = 'node_modules/\n/data/cluster/\n*.env\n';

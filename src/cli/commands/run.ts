@@ -1,0 +1,24 @@
+import type { Argv } from 'yargs';
+import { appFile } from '../app/load.ts';
+import { endpointOptions } from '../connector.ts';
+import { type CommonOptions, example } from '../options.ts';
+
+/** Defines the command `odradek run FILE`. */
+export function runCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
+  return cli.command(
+    'run <file>',
+    'Run the workers, views and connectors of an application, until Ctrl-C',
+    (command: Argv<CommonOptions>) =>
+      endpointOptions(appFile(command))
+        .option('only', {
+          type: 'string',
+          array: true,
+          nargs: 1,
+          coerce: (lists: string[]) => lists.flatMap((list) => list.split(',').map((part) => part.trim())),
+          describe: 'Run only these parts, separated by commas: workers, views, sinks, source or a name',
+        })
+        .example(example('$0 run app.ts --metrics-port 9400', 'Run all parts, with a health check'))
+        .example(example('$0 run app.ts --only workers', 'Run more workers in another process')),
+    async (options) => (await import('../app/serve.ts')).serve(options),
+  );
+}

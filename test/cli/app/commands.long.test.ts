@@ -1,0 +1,199 @@
+/** Runs `odradek init`, `dev FILE` and `run FILE` as processes, in projects outside the checkout. */
+
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
+import { Odradek } from '../../../src/client/node.ts';
+import { startCluster } from '../../../src/testing/index.ts';
+import { node22, nodeSince } from '../../compat/client-packages.ts';
+import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';
+import { run } from '../../package/support.ts';
+import { root } from '../support/bin.ts';
+import { Project } from './project.ts';
+
+const SLOW = { timeout: 240_000 };
+const DEV = ['dev', 'app.ts', '--set', 'port=0', '--set', 'kafka.port=', '--set', 'registry.port='];
+const RUNNING = /shop is running/;
+const STOPPED = /starts again when you change a file/;
+
+const declaration = (steps: string, prelude = '') => `import { defineApp, typed } from 'odradek/app';
+${prelude}
+const value = typed();
+export default defineApp({ name: 'shop', edition: 2027 })${steps};`;
+
+function connect(bootstrap: string) {
+  const client = new Odradek({ edition: 2027, bootstrap });
+  onTestFinished(() => client.close({ timeoutMs: 0 }));
+  return client;
+}
+
+for (const [version, node] of Object.entries({ 20: process.execPath, 22: node22, 24: nodeSince(24) }))
+  test.skipIf(!node).each(['module', 'commonjs'])(
+    `Node.js ${version} loads TypeScript with paths from a project of the type %s`,
+    SLOW,
+    async (type) => {
+      const project = new Project({
+        'api/package.json': JSON.stringify({ type }),
+        'api/tsconfig.json': '{ "compilerOptions": { "paths": { "@/*": ["./lib/*"] } } } // A comment',
+        'api/lib/names.ts': "export enum Topic { Orders = 'orders' }",
+        'api/app.ts': declaration(
+          `.topic(Topic.Orders, { value }).outbox({ topics: ['orders'] })
+           .view('counts', ({ orders }) => orders.groupBy(String).count('n'))`,
+          "import { Topic } from '@/names'; setInterval(() => {}, 1000);",
+        ),
+      }).link();
+      const ended = await project.start(['apply', 'api/app.ts', '--sql'], { node }).ended;
+      expect(ended).toEqual({ status: 0, output: expect.stringContaining('shop_outbox') });
+      expect(ended.output).not.toContain('Warning');
+    },
+  );
+
+test.each([
+  [{}, /NO_FILE.*\n.*odradek init/],
+  [{ 'app.ts': 'export default {}' }, /NO_APPLICATION.*\n.*export default defineApp/],
+  [{ 'app.ts': 'type A = 1;\n\nthrow new Error("broken")' }, /LOAD_FAILED.*broken\n.*app\.ts:3:/],
+])('the files %j are rejected with the cause', SLOW, async (files, message) => {
+  const ended = await new Project(files).start(['run', 'app.ts']).ended;
+  expect(ended).toEqual({ status: 2, output: expect.stringMatching(message) });
+});
+
+test('without tsx, TypeScript fails with the remedy, and JavaScript loads', SLOW, async () => {
+  const project = new Project({ 'app.ts': '', 'app.mjs': declaration('') }).link('@node-rs');
+  const home = join(project.directory, 'copy');
+  for (const name of ['bin', 'dist/programs', 'package.json'])
+    cpSync(join(root, name), join(home, name), { recursive: true });
+  expect(await project.start(DEV, { home }).ended).toEqual({
+    status: 2,
+    output: expect.stringMatching(/MISSING_PACKAGE.*\n.*npm install tsx/),
+  });
+  expect(await project.start(['apply', 'app.mjs', '--sql'], { home }).ended).toMatchObject({ status: 0 });
+});
+
+test.each([{}, { 'package.json': '{ "type": "commonjs" }' }])(
+  'init beside %j writes an application that passes its type check and its test',
+  SLOW,
+  async (files) => {
+    const project = new Project(files).link('.bin', '@types');
+    expect(await project.start(['init']).ended).toMatchObject({ status: 0 });
+    expect(await run(project.directory, 'npm', 'test')).toMatch(/pass 1\n/);
+  },
+);
+
+test('dev reloads imported files, survives their mistakes, and leaves no process', SLOW, async () => {
+  const project = new Project({
+    'app.ts': declaration(
+      ".queue('jobs', { value }).worker('jobs', () => ({ word, pid: process.pid }))",
+      "import { word } from './lib/word'; setInterval(() => {}, 1000);",
+    ),
+    'lib/word.ts': 'export const word = ;',
+  }).link();
+  const dev = project.start(DEV);
+  const queue = connect(await dev.printed(/bootstrap: (\S+)/)).queue<number, { word: string; pid: number }>(
+    'jobs',
+  );
+  async function edit(file: string, word: string): Promise<number> {
+    project.save(file, `export const word = '${word}';`);
+    await dev.printed(RUNNING);
+    await queue.add(0, { jobId: word });
+    const result = await queue.waitForJob(word);
+    expect(result.word).toBe(word);
+    return result.pid;
+  }
+  await dev.printed(/word\.ts:1:/);
+  await dev.printed(STOPPED);
+  const first = await edit('lib/word.ts', 'one');
+  await edit('lib/word.ts', 'two');
+  expect(() => process.kill(first, 0)).toThrow('ESRCH');
+
+  project.save('lib/word.ts', "console.log('spinning'); for (;;);");
+  await dev.printed(/spinning/);
+  project.save('lib/word.ts', "export { word } from '../later/word';");
+  await dev.printed(STOPPED);
+  await edit('later/word.ts', 'three');
+  expect(await queue.waitForJob('one')).toMatchObject({ word: 'one' });
+
+  dev.child.kill('SIGKILL');
+  expect((await dev.ended).output.match(/Odradek is ready/g)).toHaveLength(1);
+});
+
+test.skipIf(!hasPostgres)(
+  'dev --reset starts over once, also after the node has lost its data',
+  SLOW,
+  async () => {
+    const postgres = await Postgres.start();
+    onTestFinished(() => postgres.stop());
+    await postgres.sql("CREATE TABLE people (id text PRIMARY KEY); INSERT INTO people VALUES ('ada')");
+    const shop = (partitions: number) =>
+      declaration(`.topic('orders', { value, partitions: ${partitions} }).table('people', { value })
+      .view('ids', ({ people }) => people.mapValues(({ id }) => id))
+      .sink('copy', { from: 'people', postgres: { table: 'copy' } })`);
+    const project = new Project({ 'app.ts': shop(2) }).link();
+    async function during(args: string[], work: (dev: ReturnType<Project['start']>) => Promise<unknown>) {
+      const dev = project.start([...DEV, ...args], { env: { DATABASE_URL: postgres.url } });
+      await work(dev);
+      dev.child.kill('SIGINT');
+      expect(await dev.ended).toMatchObject({ status: 0 });
+      return (await dev.ended).output;
+    }
+    async function copies(id: string): Promise<void> {
+      await postgres.sql(`INSERT INTO people VALUES ('${id}')`);
+      await expect.poll(() => postgres.sql('SELECT id FROM copy'), { timeout: 60_000 }).toContain(id);
+    }
+
+    await during([], async ({ printed }) => {
+      await printed(RUNNING);
+      await copies('bob');
+      project.save('app.ts', shop(1));
+      await printed(/cannot be reduced.*\n.*--reset/);
+    });
+    const output = await during(['--reset'], async ({ printed }) => {
+      await printed(RUNNING);
+      project.save('app.ts', `${shop(1)}\n`);
+      await printed(RUNNING);
+      await copies('cy');
+    });
+    expect(output.match(/delete topic orders/g)).toHaveLength(1);
+    await during(['--reset', '--set', 'dataDir=other'], ({ printed }) =>
+      printed(RUNNING).then(() => copies('di')),
+    );
+  },
+);
+
+test('run reports its health, finishes its job after SIGTERM, and fails with a part', SLOW, async () => {
+  const cluster = await startCluster({ edition: 2027, nodes: 1 });
+  onTestFinished(() => cluster.stop());
+  const project = new Project({
+    'app.ts': declaration(
+      `.queue('jobs', { value }).topic('orders', { value })
+       .view('counts', ({ orders }) => orders.groupBy((order) => order.no.such).count('n'))
+       .worker('jobs', () => new Promise((done) => { process.stdin.once('data', () => done('finished')); console.log('working'); }))`,
+      'setInterval(() => {}, 1000);',
+    ),
+  }).link();
+  const start = (command: string, ...args: string[]) =>
+    project.start([command, 'app.ts', '--bootstrap', cluster.bootstrap, ...args]);
+  const exit = (status: number, text: string) => ({ status, output: expect.stringContaining(text) });
+  expect(await start('run').ended).toEqual(exit(1, 'odradek apply'));
+  expect(await start('apply').ended).toEqual(exit(0, 'create queue jobs'));
+  expect(await start('run', '--only', 'workers,typo').ended).toEqual(exit(2, 'no part "typo"'));
+  expect(await start('run', '--only', 'sinks').ended).toEqual(exit(2, 'has no sinks'));
+
+  const port = (await freeBasePort(1)) + 1;
+  const workers = start('run', '--only', 'workers', '--metrics-port', `${port}`);
+  const probe = (path: string) => fetch(`http://127.0.0.1:${port}/${path}`);
+  await workers.printed(/is running/);
+  expect(await (await probe('readyz')).json()).toMatchObject({ ok: true, parts: [{ name: 'jobs' }] });
+  const queue = cluster.client().queue('jobs');
+  await queue.add(1, { jobId: 'a' });
+  await workers.printed(/working/);
+  workers.child.kill('SIGTERM');
+  await expect.poll(async () => (await probe('readyz')).status).toBe(503);
+  expect((await probe('healthz')).status).toBe(200);
+  workers.child.stdin.write('go');
+  expect(await workers.ended).toEqual(exit(0, 'has stopped'));
+  expect(await queue.waitForJob('a')).toBe('finished');
+
+  await cluster.client().producer().send({ topic: 'orders', value: '{}' });
+  expect(await start('run').ended).toEqual(exit(1, 'the view counts has failed'));
+});
