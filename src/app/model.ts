@@ -101,8 +101,6 @@ export interface AppModel {
   readonly topics: readonly TopicModel[];
   /** The topics of other applications that this one reads. */
   readonly externalTopics?: readonly string[];
-  /** The topics that the application only reads, and does not own. */
-  readonly externalTopics?: readonly string[];
   /** The queues. */
   readonly queues: readonly QueueModel[];
   /** The schedules. */

@@ -57,8 +57,6 @@ export interface TopicDeclaration<V = unknown, Users = EndUsers, Compact = boole
   readonly value: Schema<V>;
   /** Keeps the newest value of each key, without a time limit. Views and sinks then read it as a table. Default false. */
   readonly compact?: Compact;
-  /** The topic belongs to another application. This one may read it, and `apply` never changes it. Default false. */
-  readonly external?: boolean;
   /** The topic belongs to another application, so `apply` only grants reading it. `startApp` creates it. Default false. */
   readonly external?: boolean;
 }
