@@ -1,6 +1,12 @@
 /** The V8 flags that nodes, mirrors and sinks set. docs/internals/tuning.md has the measurements. */
 
+import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
+import { CollectionRate, type HeapGrowth } from './heap-growth.ts';
+
+// The flags belong to the process, and so does the state that they are derived from.
+let growth: HeapGrowth = { young: true, old: true };
+let isGrowthLimited = false;
 
 /**
  * Lets the heap grow to four times its live size before the next full garbage collection. V8 also counts network and
@@ -12,11 +18,37 @@ export function collectLessOften(): void {
 }
 
 /**
- * Suspends or resumes `collectLessOften`. Jobs that are added in bulk outlive the young generation, and their garbage
- * would otherwise be half of the memory that a backlog costs.
+ * Lets the heap grow only while garbage collections are frequent. Otherwise even a light load eventually fills both
+ * generations to their maximum, which doubles a node's memory.
+ */
+export function growHeapWithLoad(): void {
+  const rate = new CollectionRate(performance.now());
+  new PerformanceObserver((list) => {
+    for (const { detail, startTime } of list.getEntries()) {
+      const { kind } = detail as NodeGCPerformanceDetail;
+      const isFull = kind === constants.NODE_PERFORMANCE_GC_MAJOR;
+      if (!isFull && kind !== constants.NODE_PERFORMANCE_GC_MINOR) continue;
+      const next = rate.add(isFull ? 'full' : 'young', startTime);
+      if (next) setGrowth(next);
+    }
+  }).observe({ type: 'gc' });
+  setGrowth({ young: false, old: false });
+}
+
+/**
+ * Keeps the old generation small, whatever the load. Jobs that are added in bulk outlive the young generation, and their
+ * garbage would otherwise be half of the memory that a backlog costs.
  */
 export function limitHeapGrowth(isLimited: boolean): void {
-  setFlagsFromString(`--heap-growing-percent=${isLimited ? 30 : 300}`);
+  isGrowthLimited = isLimited;
+  setGrowth(growth);
+}
+
+/** Also sets unchanged flags, because starting a worker thread can reset the growth factor. */
+function setGrowth(next: HeapGrowth): void {
+  growth = next;
+  setFlagsFromString(`--heap-growing-percent=${next.old && !isGrowthLimited ? 300 : 30}`);
+  setFlagsFromString(`--semi-space-growth-factor=${next.young ? 2 : 1}`);
 }
 
 /**

@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest';
+import { CollectionRate } from '../../src/platform/process/heap-growth.ts';
+
+const LIGHT = { youngEveryMs: 250, fullEveryMs: 20_000 };
+const BULK = { youngEveryMs: 250, fullEveryMs: 500 };
+
+/** Runs each load for a minute, and returns the last decision. */
+function after(...loads: (typeof LIGHT)[]) {
+  const rate = new CollectionRate(0);
+  const decisions = [];
+  for (const [minute, { youngEveryMs, fullEveryMs }] of loads.entries())
+    for (let ms = youngEveryMs; ms <= 60_000; ms += youngEveryMs)
+      decisions.push(rate.add(ms % fullEveryMs === 0 ? 'full' : 'young', minute * 60_000 + ms));
+  return decisions.findLast(Boolean);
+}
+
+test('a light load does not grow the heap, even after a heavy one', () => {
+  expect(after(LIGHT)).toEqual({ young: false, old: false });
+  expect(after({ ...BULK, youngEveryMs: 10 }, LIGHT)).toEqual({ young: false, old: false });
+});
+
+test('only the generation that is collected often may grow', () => {
+  expect(after(BULK)).toEqual({ young: false, old: true });
+  expect(after({ ...LIGHT, youngEveryMs: 20 })).toEqual({ young: true, old: false });
+});
+
+test('the rarer collections of a grown heap keep it large, but do not grow a small one', () => {
+  const rarer = { ...BULK, fullEveryMs: 5000 };
+  expect(after(BULK, rarer)?.old).toBe(true);
+  expect(after(rarer)?.old).toBe(false);
+});
