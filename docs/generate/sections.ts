@@ -12,6 +12,7 @@ import { commandHelp } from './command-help.ts';
 import { configTable } from './config-table.ts';
 import { clientErrorTable, kafkaErrorTable } from './error-tables.ts';
 import { featureLevelTable } from './feature-level-table.ts';
+import { headlineFigures } from './headline-figures.ts';
 import { metricTable } from './metric-table.ts';
 import { sinkErrorTable, sinkKeyTable } from './sink-tables.ts';
 import { groupConfigTable, idleConfigTable, topicConfigTable } from './topic-config-table.ts';
@@ -31,6 +32,7 @@ export const sections: Readonly<Record<string, () => string | Promise<string>>> 
   actions: actionTable,
   'audit-limits': auditLimitTable,
   'feature-levels': featureLevelTable,
+  'headline-figures': headlineFigures,
   metrics: () => metricTable(),
   'client-errors': clientErrorTable,
   'kafka-errors': kafkaErrorTable,

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { kafkaErrorTable } from '../../docs/generate/error-tables.ts';
 import { fill } from '../../docs/generate/fill.ts';
+import { figureOf } from '../../docs/generate/headline-figures.ts';
 import { manualPages } from '../../docs/generate/markdown.ts';
 import { sections } from '../../docs/generate/sections.ts';
 
@@ -37,4 +38,12 @@ test('fill updates generated sections, keeps other text, and rejects unknown nam
   expect(filled).toMatch(/^before\n.*\nafter \$& \$1\n$/s);
   expect(await fill(filled)).toBe(filled);
   await expect(fill(page('').replace('configs', 'confgis'))).rejects.toThrow('"confgis"');
+});
+
+test('a figure comes from its own section, row and column, and a missing one is an error', () => {
+  const table = (value: number) => `| | Ours | Peer 1.0 |\n| --- | --- | --- |\n| Rate | 1 | ${value} |\n`;
+  const page = `## Reads\n\n${table(2)}\n## Writes\n\n${table(3)}`;
+  expect(figureOf(page, 'Writes', 'Rate', 'Peer')).toBe('3');
+  expect(() => figureOf(page, 'Writes', 'Latency', 'Peer')).toThrow('"Latency"');
+  expect(() => figureOf(page, 'Writes', 'Rate', 'Other')).toThrow('"Other"');
 });
