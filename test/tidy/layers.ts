@@ -42,6 +42,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'connectors/outbox',
     'streams',
     'client',
+    'queues/scheduler',
+    'cluster/metadata',
     'protocol',
     'platform',
   ],

@@ -2,6 +2,8 @@
 
 import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
+import { asError } from '../../platform/as-error.ts';
+import { loadCron, nextTick } from '../../queues/scheduler/cron.ts';
 import type { AppModel } from '../model.ts';
 import { declaredOf } from './declared.ts';
 import { execute } from './execute.ts';
@@ -34,9 +36,23 @@ export async function planApp(client: Odradek, model: AppModel, options: ApplyOp
   const last = observed.marks.find(({ name }) => name === model.name);
   const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;
   const plan = planOf(declaredOf(model, principal, issuer), observed, options);
+  plan.problems.push(...(await cronProblems(model, client.internalCluster().runtime.clock.wallMs())));
   if (!options.database?.url && plan.steps.some(({ type }) => type === 'dropSlot'))
     plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
   return plan;
+}
+
+/** The cluster would reject these schedules only after the earlier steps. */
+async function cronProblems({ schedules }: AppModel, nowMs: number): Promise<string[]> {
+  if (schedules.length > 0) await loadCron();
+  return schedules.flatMap(({ name, options: { cron: expression, timeZone = 'UTC' } }) => {
+    try {
+      const isDue = expression === undefined || nextTick({ expression, timeZone }, nowMs) !== undefined;
+      return isDue ? [] : `The schedule ${name} would never be due. Correct its cron expression.`;
+    } catch (error) {
+      return `The schedule ${name} cannot be applied: ${asError(error).message}`;
+    }
+  });
 }
 
 /** @throws ApplyError `BLOCKED` if the plan has problems */

@@ -61,7 +61,10 @@ export function changesOf(subject: Subject, observed: Observed, consent: Consent
   if (queue) losses.push(...planQueue(part, queue, observed, found));
   else if (topic && existing) {
     const { configs = NONE } = existing;
-    const unset = [...configs.keys()].filter((name) => !OPERATIONAL.test(name)).map((name) => [name, null]);
+    // A mirror stores the defaults of its source, which is no drift.
+    const unset = [...configs]
+      .filter(([name, { value, fallback }]) => !OPERATIONAL.test(name) && value !== fallback)
+      .map(([name]) => [name, null]);
     const set = Object.entries(topic.configs).map(([name, value]) => [
       name,
       canonicalTopicConfig(name, value),

@@ -60,10 +60,7 @@ function partsOf(model: AppModel): DeclaredPart[] {
     });
     if (queue.hasWorker) parts.push({ part: part('worker', name, { inputs: [`queue:${name}`] }) });
   }
-  for (const declared of schedules) {
-    const track =
-      declared.options.track ?? queues.some(({ name, track }) => name === declared.queue && track);
-    const schedule = { ...declared, options: { ...declared.options, track } };
+  for (const schedule of schedules) {
     const text = JSON.stringify(Object.entries(schedule.options).sort());
     const digest = createHash('sha256').update(text).digest('hex').slice(0, 16);
     parts.push({ schedule, part: part('schedule', schedule.name, { queue: schedule.queue, digest }) });

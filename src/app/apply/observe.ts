@@ -47,6 +47,7 @@ export async function observe(
   ]);
   const queues = model.queues.map(({ name }) => name);
   const declared = new Set([
+    MARKS_TOPIC,
     ...[...model.topics, ...model.tables, ...model.views].map(({ name }) => name),
     ...queues.map(queueTopicNames).flatMap(({ dead, status }) => [dead, status]),
   ]);
@@ -136,11 +137,10 @@ async function readConfigs(
       check(result);
       const configs = result.configs.map((config) => {
         const { name, value, source } = configDescription(config);
+        // The controller chooses this one by the replication factor and the policy.
+        const fallback = name === 'min.insync.replicas' ? 'automatic' : (config.synonyms[1]?.value ?? '');
         const isSet = source === 'topic' || source === 'group';
-        return [
-          name,
-          { value: value ?? '', fallback: isSet ? (config.synonyms[1]?.value ?? '') : undefined },
-        ] as const;
+        return [name, { value: value ?? '', fallback: isSet ? fallback : undefined }] as const;
       });
       found.set(result.resourceName, new Map(configs));
     }

@@ -4,7 +4,7 @@ import { progressTopicOf } from '../../protocol/reading/progress.ts';
 import { changesOf } from './changes.ts';
 import { ClaimIndex, topicsOf } from './claims.ts';
 import { planGrants } from './grants.ts';
-import { idOf, type Mark, type MarkedPart } from './mark.ts';
+import { idOf, MARKS_TOPIC, type Mark, type MarkedPart } from './mark.ts';
 import type { Consent, Declared, DeclaredPart, Findings, Observed, Plan, Step } from './types.ts';
 
 /** A part that moves to another group, queue or table leaves the former one behind, as if it had been removed. */
@@ -39,6 +39,12 @@ class Planner {
     const { steps, problems } = this.#found;
     const former = new Map(this.#before?.parts.map((part) => [identityOf(part), part]));
     const claims = new ClaimIndex(name, this.#live, this.#others);
+    // A node that creates topics on use may have created this one for a reader.
+    const policy = this.#observed.topics.get(MARKS_TOPIC)?.configs?.get('cleanup.policy')?.value ?? 'compact';
+    if (policy !== 'compact')
+      problems.push(
+        `The topic ${MARKS_TOPIC} must be compacted. Run "odradek topics alter ${MARKS_TOPIC} --config cleanup.policy=compact".`,
+      );
     problems.push(...claims.applicationConflicts());
     const parts = this.#declared.parts.map((each) => {
       const earlier = former.get(identityOf(each.part));

@@ -50,9 +50,12 @@ test('the principal can use its application, and nothing of another', async () =
   expect(await shop.get(MARKS_TOPIC, 'shop')).toBeDefined();
   await expect(shop.get(MARKS_TOPIC, 'shop_eu')).rejects.toMatchObject(DENIED);
   for (const name of ['orders-eu', 'shop.eu', MARKS_TOPIC])
-    await expect(shop.producer().send({ topic: name, key: 'shop', value: '1' })).rejects.toMatchObject(
-      DENIED,
-    );
+    await expect(
+      shop
+        .producer()
+        .send({ topic: name, key: 'shop', value: '1' })
+        .catch((error) => Promise.reject(error.cause ?? error)),
+    ).rejects.toMatchObject(DENIED);
 });
 
 test('a removed setting goes, and changes by hand are undone, except for a pause', async () => {
@@ -73,7 +76,7 @@ test('a removed setting goes, and changes by hand are undone, except for a pause
     expect(text).toContain(line);
   const set = (await admin.describeConfigs({ group: 'invoices' })).filter(({ source }) => source === 'group');
   expect(set.filter(({ name }) => /limit|backoff|fairness/.test(name))).toEqual([]);
-  expect(await admin.describeQueue('invoices')).toMatchObject({ isPaused: true });
+  expect(await admin.describeQueue('invoices')).toMatchObject({ paused: true });
 
   const options = { everyMs: 60_000, key: 'k', priority: 'low', track: true } as const;
   await apply({ ...SHOP, schedules: [{ ...NIGHTLY, value: null, options }] });
@@ -250,6 +253,23 @@ test('the lock of a silent run expires, and that run can then neither write nor 
   await next.write({});
   await next.release();
   expect(await readMarks(client, undefined)).toEqual([]);
+});
+
+test('an invalid schedule or key pattern changes nothing', async () => {
+  const { apply, names } = await setUp();
+  for (const parts of [
+    { schedules: [{ ...NIGHTLY, options: { cron: 'often' } }] },
+    { schedules: [{ ...NIGHTLY, options: { cron: '0 3 * * *', timeZone: 'Mars' } }] },
+    { topics: [topic('orders', { endUsers: ['{user_metadata.team}'] })] },
+  ])
+    await expect(apply({ ...SHOP, ...parts })).rejects.toMatchObject({ code: 'BLOCKED' });
+  expect(await names()).toEqual([]);
+});
+
+test('marks are not written to a topic whose retention would delete them', async () => {
+  const { admin, apply } = await setUp();
+  await admin.createTopic({ name: MARKS_TOPIC });
+  await expect(apply(SHOP)).rejects.toThrow('cleanup.policy=compact');
 });
 
 test('an unreadable mark stops every run', async () => {
