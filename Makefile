@@ -59,7 +59,7 @@ docs: build ## Regenerate the reference pages and tables in docs/
 	@$(call bundle,docs/generate/main,dist/docs/generate.js)
 	@node dist/docs/generate.js
 
-SITE ?= dist/site
+SITE = dist/site
 
 site: node_modules/.installed ## Build the manual as a site with navigation and search, in dist/site
 	@$(call bundle,docs/generate/site,dist/docs/site.js)

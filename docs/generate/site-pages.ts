@@ -32,7 +32,7 @@ export function siteFiles(): Map<string, string | Buffer> {
 
 function sitePath(path: string): string {
   if (path.endsWith('.md') || IMAGE.test(path)) return pagePath(path);
-  // The generator takes a name with a known extension for a download, and skips a name that starts with a dot.
+  // The generator takes a name with a known extension for a download.
   return `${join(dirname(path), basename(path).replace(/[^\w-]/g, '-'))}-source.md`;
 }
 

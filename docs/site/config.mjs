@@ -1,11 +1,24 @@
 /** The VitePress configuration. docs/generate/site.ts copies it beside the pages, and writes site.json. */
 import site from './site.json';
 
+const API = '/docs/reference/client/';
+
+/** In the default theme, long names push the last column of a reference table out of sight. */
+const WIDE_TABLES = `
+#app .VPDoc .content-container { max-width: 1000px }
+#app .VPDoc .content { padding-inline: 0 }
+#app td, #app th { padding: 8px }
+#app td:last-child { overflow-wrap: anywhere; min-width: 10em }
+#app td:not(:last-child) code { display: inline-block; max-width: 18em; line-height: 1.3 }`;
+
 export default {
   title: `Odradek ${site.version}`,
   description: site.description,
   srcDir: 'pages',
-  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  head: [
+    ['link', { rel: 'icon', href: 'data:,' }],
+    ['style', {}, WIDE_TABLES],
+  ],
   // Otherwise each of the 600 pages repeats the list of all pages.
   metaChunk: true,
   ignoreDeadLinks: 'localhostLinks',
@@ -35,7 +48,14 @@ export default {
   },
   themeConfig: {
     nav: site.sidebar.map(({ text, items: [first] }) => ({ text, link: first.link ?? first.items[0].link })),
-    sidebar: site.sidebar,
+    // Most pages belong to the API reference, and each would contain a copy of the whole navigation.
+    sidebar: {
+      '/': site.sidebar,
+      [API]: [
+        { text: 'Manual', link: '/docs/' },
+        { text: 'Client API', link: API },
+      ],
+    },
     outline: [2, 3],
     search: {
       provider: 'local',
@@ -44,7 +64,9 @@ export default {
         miniSearch: {
           searchOptions: {
             combineWith: 'AND',
-            // The many short sections of the API reference would outrank the guides.
+            // With the default of 0.2, "dead" finds "read".
+            fuzzy: 0.1,
+            // The many short sections of the API reference would outrank the guides. The browser gets only this function's text.
             boostDocument: (id) => (id.includes('/reference/client/') ? 0.3 : 1),
           },
         },
