@@ -41,6 +41,44 @@ test('every link of the client reference leads to an existing page', () => {
   expect(links.filter(({ file }) => !existsSync(file))).toEqual([]);
 });
 
+/** Lists the conflict markers and unclosed code fences of a page, by line. */
+function flawsOf(text: string): string[] {
+  const flaws: string[] = [];
+  let open: { fence: string; flaw: string } | undefined;
+  for (const [index, line] of text.split(/^/m).entries()) {
+    if (/^([<=>|])\1{6}(\s|$)/.test(line)) flaws.push(`${index + 1}: conflict marker`);
+    const [, fence, language] = /^(`{3,}|~{3,})([^`]*)$/.exec(line.trim()) ?? [];
+    if (!fence || (open && !fence.startsWith(open.fence))) continue;
+    // A fence with a language never closes a block. Counting fences would miss two unclosed blocks.
+    if (open && language) flaws.push(open.flaw);
+    open = open && !language ? undefined : { fence, flaw: `${index + 1}: unclosed code fence` };
+  }
+  return open ? [...flaws, open.flaw] : flaws;
+}
+
+test('no page has a conflict marker or an unclosed code fence', () => {
+  const flaws = manualPages().flatMap((page) =>
+    flawsOf(readFileSync(page, 'utf8')).map((flaw) => `${page}:${flaw}`),
+  );
+  expect(flaws).toEqual([]);
+});
+
+test.each([
+  [
+    ['<<<<<<< HEAD', '||||||| base', '=======', '>>>>>>> main'],
+    [1, 2, 3, 4].map((line) => `${line}: conflict marker`),
+  ],
+  [['```sh', '=======', '```'], ['2: conflict marker']],
+  [
+    ['```sh', 'ls', '   ```ts'],
+    ['1: unclosed code fence', '3: unclosed code fence'],
+  ],
+  [['~~~', '```'], ['1: unclosed code fence']],
+  [['````md', '```sh', '````', '```', '```'], []],
+])('the lines %j have the flaws %j', (lines, flaws) => {
+  expect(flawsOf(lines.join('\n'))).toEqual(flaws);
+});
+
 test('the index lists every page', () => {
   const listed = ['README.md', 'docs/README.md', ...linksOf('docs/README.md').map(({ file }) => file)];
   expect(manualPages().filter((page) => !isGenerated(page) && !listed.includes(page))).toEqual([]);
