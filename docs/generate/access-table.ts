@@ -11,17 +11,22 @@ const RESOURCES: Readonly<Record<Rule['on'], string>> = {
   config: 'topic or group; cluster for broker configs',
 };
 
-/** Lists the permissions that each API requires, from the access rules in its declaration. */
+/** Lists the permissions that each API requires, from the access rules in its declaration. APIs that agree share a row. */
 export function accessTable(): string {
   const served = Object.values(apis)
     .map(({ api }) => api)
     .filter(({ access }) => access !== NODES_ONLY)
     .sort((left, right) => (left.name < right.name ? -1 : 1));
-  const rows = served.map(({ name, access }) => [
-    name,
-    actionOf(name),
-    access === 'everybody' ? 'nothing' : [...new Set(access.map(permissionOf))].join('; '),
-  ]);
+  const groups = new Map<string, { names: string[]; cells: string[] }>();
+  for (const { name, access } of served) {
+    const permissions =
+      access === 'everybody' ? 'nothing' : [...new Set(access.map(permissionOf))].join('; ');
+    const cells = [actionOf(name), permissions];
+    const group = groups.get(cells.join()) ?? { names: [], cells };
+    group.names.push(name);
+    groups.set(cells.join(), group);
+  }
+  const rows = Array.from(groups.values(), ({ names, cells }) => [names.join(', '), ...cells]);
   return markdownTable(['API', 'action', 'required permissions'], rows);
 }
 

@@ -1,7 +1,8 @@
 import { MIRROR_METRICS } from '../../src/connectors/mirror/metrics.ts';
+import { fileKeys } from '../../src/connectors/sinks/files/settings.ts';
 import { kinds } from '../../src/connectors/sinks/kinds.ts';
 import { SINK_METRICS } from '../../src/connectors/sinks/metrics.ts';
-import { commonKeys } from '../../src/connectors/sinks/settings.ts';
+import { commonKeys, type KindKeys } from '../../src/connectors/sinks/settings.ts';
 import { SOURCE_ADVICE } from '../../src/connectors/sources/errors.ts';
 import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
 import { outboxKeys, sourceKeys, tableKeys } from '../../src/connectors/sources/settings.ts';
@@ -20,6 +21,12 @@ import { groupConfigTable, idleConfigTable, topicConfigTable } from './topic-con
 /** A sink can have several names. Its table uses the last one. */
 const stores = new Map(Object.entries(kinds).map(([name, load]) => [load, name]));
 
+/** Compares schemas and not names, because other sinks have a `valueTypes` of their own. */
+function withoutFileKeys(keys: KindKeys): KindKeys {
+  const shared: KindKeys = fileKeys;
+  return Object.fromEntries(Object.entries(keys).filter(([name, schema]) => schema !== shared[name]));
+}
+
 /** The Markdown generators, by the name used in a page's marker. */
 export const sections: Readonly<Record<string, () => string | Promise<string>>> = {
   configs: configTable,
@@ -37,8 +44,12 @@ export const sections: Readonly<Record<string, () => string | Promise<string>>> 
   'client-errors': clientErrorTable,
   'kafka-errors': kafkaErrorTable,
   'sink-keys': () => sinkKeyTable(commonKeys),
+  'sink-file-keys': () => sinkKeyTable(fileKeys),
   ...Object.fromEntries(
-    Array.from(stores, ([load, name]) => [`sink-${name}`, async () => sinkKeyTable((await load()).keys)]),
+    Array.from(stores, ([load, name]) => [
+      `sink-${name}`,
+      async () => sinkKeyTable(withoutFileKeys((await load()).keys)),
+    ]),
   ),
   'sink-metrics': () => metricTable(Object.values(SINK_METRICS)),
   'sink-errors': sinkErrorTable,

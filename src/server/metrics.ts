@@ -58,7 +58,7 @@ export const SERVER_METRICS = {
   placeholders: {
     name: 'odradek_config_placeholders',
     type: 'gauge',
-    help: 'Keys of the config file for which the node uses or accepts the text of a placeholder instead of its variable, as earlier releases did',
+    help: 'Keys of the config file for which the node uses or accepts the text of a placeholder instead of its variable, as builds before 1.0.0 did',
     worry: 'it stays above 0 after an upgrade; the log names the keys',
   },
   controllerId: {

@@ -243,6 +243,7 @@ export class Queue<V = unknown, R = unknown> {
   /**
    * Cancels a job, and returns false if it is unknown or too late. A tracked job can be cancelled until it has
    * finished, a plain job unless it is running, and a deduplicated or delayed job while it is delayed or retrying.
+   * With the client option `allJobs`, which the edition sets, the latter is also found among the first 1,000 waiting jobs.
    * For a flow that has failed, it cancels the descendants that are still unfinished, and returns true if there were any.
    */
   cancel(id: string, options: QueueWriteOptions & CallOptions = {}): Promise<boolean> {

@@ -143,7 +143,8 @@ export interface WorkerJobContext {
   readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>, options?: CallOptions) => Promise<T>;
   /**
    * Stores a JSON value of up to 16 KiB as the progress of a tracked job. It need not be awaited: only the newest
-   * value is sent, and the promise rejects only for `options`. For a job that is not tracked, it has no effect.
+   * value is sent, and the promise rejects only for `options`. For a job that is not tracked, it stores nothing.
+   * If the value is larger or has no JSON form, the call throws `SERIALIZATION_FAILED`, or with `options` rejects with it.
    */
   readonly progress: (value: unknown, options?: CallOptions) => Promise<void>;
   /**

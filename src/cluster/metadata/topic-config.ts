@@ -285,7 +285,7 @@ const TABLE = {
     min: -1,
     max: LONG_MAX,
     featureLevel: FEATURE_LEVEL.restorableQueues,
-    doc: `A finished job of a queue is deleted only once it is older than this. With -1, it is kept until the next backup, if the last one is less than 48 hours old and the partition is smaller than 1 GiB. The queue can then be restored to a point in time. The topics of priorities follow the main topic unless they set a value, and the compaction of its delay and status topics waits as long, for up to 64 MiB. Requires feature level ${FEATURE_LEVEL.restorableQueues}.`,
+    doc: `A finished job of a queue is deleted only once it is older than this. With -1, it is kept until the next backup, if the last one is less than 48 hours old and the partition is smaller than 1 GiB. The queue can then be restored to a point in time. The topics of priorities follow the main topic unless they set a value, and the compaction of its delay and status topics waits as long, for up to 64 MiB. To meet erasureDeadlineMs, set at most a sixth of it; with -1, jobs are kept for at most a quarter of it. Requires feature level ${FEATURE_LEVEL.restorableQueues}.`,
   },
   'queue.name': {
     type: 'string',

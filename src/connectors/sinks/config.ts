@@ -196,7 +196,7 @@ export type SinkConfig = {
       keyColumn?: string | undefined;
       /** The fields to write; defaults to all fields. */
       columns?: string[] | undefined;
-      /** The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that an earlier release created. Default: `auto`. */
+      /** The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that lack the comment `valueTypes: logical` in a table that the sink created. Default: `auto`. */
       valueTypes?: 'auto' | 'logical' | 'legacy' | undefined;
     }
 );

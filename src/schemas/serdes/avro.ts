@@ -26,7 +26,7 @@ export interface AvroOptions extends SchemaOptions {
   /**
    * Applies when the top-level schema is `bytes`. If true, every value is read without a length prefix, as
    * Confluent's serializers write it. If false, a prefix that equals the length of the remaining bytes is
-   * removed, because earlier releases wrote one. Default false, or true with an edition.
+   * removed, because builds of 0.1.0 below feature level 13 wrote one. Default false, or true with an edition.
    */
   readonly rawBytes?: boolean;
 }

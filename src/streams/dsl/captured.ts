@@ -19,8 +19,8 @@ export interface CapturedOptions<Row> {
   /** The name of the store. The default is the name of the topic. */
   readonly name?: string;
   /**
-   * The column or columns that identify a row. The default is the primary key that the records name. Records of
-   * earlier releases that have a key template require this option.
+   * The column or columns that identify a row. The default is the primary key that the records name. Records that
+   * have a key template but lack the header `odradek.columns` require this option.
    */
   readonly primaryKey?: (keyof Row & string) | readonly (keyof Row & string)[];
 }

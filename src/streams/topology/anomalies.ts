@@ -10,7 +10,7 @@ export interface RecordCounts {
   joinMisses: number;
   /** The records that were not in the partition of their key, so that a join could miss them. */
   keysMisplaced: number;
-  /** The records whose key an earlier release rounded, so that they miss any state which that release stored for them. */
+  /** The records whose key a build of 0.1.0 below feature level 16 rounded, so that they miss any state that it stored. */
   keysRounded: number;
   /** The tasks in which a join of two tables has seen rows on both sides, but no match, for 10 s after its start. */
   joinsUnmatched: number;

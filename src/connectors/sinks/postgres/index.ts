@@ -52,7 +52,7 @@ const keys = {
     .enum(['auto', 'logical', 'legacy'])
     .default('auto')
     .describe(
-      'The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that an earlier release created',
+      'The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that lack the comment `valueTypes: logical` in a table that the sink created',
     ),
 };
 
