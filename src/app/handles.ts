@@ -34,7 +34,14 @@ export function handlesOf<D extends Declared>(declaration: Declaration, client: 
     client,
     topics: byName(stepsOf(declaration, 'topic'), (step) => ({
       ...readerOf(client, step),
-      send: senderOf(producer, step),
+      // A test stands in for the owner of an external topic.
+      send:
+        step.options.external && !declaration.testId
+          ? () =>
+              Promise.reject(
+                new AppError('INVALID_CONFIG', `the external topic ${step.name} can only be read`),
+              )
+          : senderOf(producer, step),
     })),
     // Results have no serde, because pages could then not read them. The worker checks them.
     queues: byName(stepsOf(declaration, 'queue'), ({ name, options }) =>

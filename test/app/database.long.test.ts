@@ -57,13 +57,18 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
 
   test('a failed start leaves nothing either', async () => {
     await expect(startApp(declared().table('absent', { value: typed() }))).rejects.toThrow('absent');
-    // This sink fails only once the slot and the publication exist.
+    // One connection fails, once the slot and the publication exist.
+    let hasFailed = false;
     const password = async () => {
-      await expect.poll(leftovers).toHaveLength(3);
+      if (hasFailed || (await leftovers()).length < 2) return 'unused';
+      hasFailed = true;
       throw new Error('no password');
     };
-    const failing = declared().sink('copy', { from: 'people', postgres: { password, retryMs: 0 } });
-    await expect(startApp(failing)).rejects.toThrow(/the sink copy has failed.*no password/);
+    const database = { url: postgres.url, password, startTimeoutMs: 1 };
+    const failing = defineApp({ name: 'shop', edition: 2027, database }).table('pets', { value: typed() });
+    await expect(startApp(failing).then((shop) => shop.stop())).rejects.toThrow(
+      /the source shop has failed.*no password/,
+    );
     expect(await leftovers()).toEqual([]);
   });
 

@@ -40,6 +40,15 @@ describe('run', () => {
     await running.done;
   });
 
+  test('does not write the topic of another application, even with the permission', async () => {
+    const { cluster } = await securedCluster();
+    const shop = empty
+      .topic('clicks', { value: z.int(), external: true })
+      .connect({ bootstrap: cluster.bootstrap });
+    onTestFinished(() => shop.close());
+    await expect(shop.topics.clicks.send({ value: 1 })).rejects.toThrow('can only be read');
+  });
+
   test('keeps the views running until the jobs have finished, and releases a job at the time limit', async () => {
     const { deploy, run } = await securedCluster();
     const stop = new AbortController();

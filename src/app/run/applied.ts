@@ -38,7 +38,9 @@ export async function checkApplied(
       });
     });
   if (!mark) throw notApplied(`the cluster does not have the application ${name}`);
-  const applied = new Set(mark.parts.map((part) => `${part.kind} ${part.name}`));
+  // An interrupted apply may have claimed a topic without creating it.
+  const created = mark.parts.filter(({ kind, topic, topicId }) => kind === 'external' || !topic || topicId);
+  const applied = new Set(created.map((part) => `${part.kind} ${part.name}`));
   const missing = stepsOf(declaration, 'topic', 'queue', 'table', 'view', 'sink')
     .map((step) => `${isExternal(step) ? 'external' : step.kind} ${step.name}`)
     .filter((id) => !applied.has(id));
