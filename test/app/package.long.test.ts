@@ -41,7 +41,6 @@ test('the example of the guide and 200 further resources compile, and keep their
     directory,
     '--diagnostics',
   ]);
-  console.log(stdout);
   expect(status, stdout + stderr).toBe(0);
   expect(Number(/Instantiations: +(\d+)/.exec(stdout)?.[1])).toBeLessThan(1_000_000);
 });
