@@ -58,7 +58,8 @@ const RUNNERS: Readonly<Record<string, (example: string) => Promise<unknown>>> =
   'shop/server.mjs': async (example) => {
     const postgres = await Postgres.start();
     onTestFinished(() => postgres.stop());
-    await expectPages(await serve(example, { POSTGRES: postgres.url }));
+    // The shop of earlier releases reads POSTGRES.
+    await expectPages(await serve(example, { DATABASE_URL: postgres.url, POSTGRES: postgres.url }));
   },
   'mqtt-gateway.mjs': async (example) => {
     const { startCluster }: typeof testing = createRequire(`${project}/`)('odradek/testing');

@@ -5,7 +5,7 @@ import { Postgres } from '../../counterparts/postgres.ts';
 
 const postgres = await Postgres.start();
 const shop = spawn(process.execPath, ['docs/examples/shop/server.mjs'], {
-  env: { ...process.env, POSTGRES: postgres.url },
+  env: { ...process.env, DATABASE_URL: postgres.url },
   stdio: [process.stdin.isTTY ? 'inherit' : 'ignore', 'inherit', 'inherit'],
 });
 // Ctrl-C also stops the database, so the example has nothing left to clean up.
