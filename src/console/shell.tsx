@@ -40,6 +40,12 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     detail: lazyPage(() => import('./cluster/node-page.tsx').then((all) => all.NodePage)),
   },
   {
+    title: 'Applications',
+    name: 'applications',
+    icon: 'applications',
+    page: lazyPage(() => import('./applications/applications-page.tsx').then((all) => all.ApplicationsPage)),
+  },
+  {
     title: 'Topics',
     name: 'topics',
     icon: 'topics',

@@ -22,7 +22,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'values',
     'platform',
   ],
-  console: ['connectors/runtime', 'schemas/serdes', 'client', 'protocol', 'values', 'platform'],
+  console: ['app', 'connectors/runtime', 'schemas/serdes', 'client', 'protocol', 'values', 'platform'],
   testing: [
     'app',
     'connectors/sources',
