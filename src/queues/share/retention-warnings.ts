@@ -1,0 +1,145 @@
+/** Warns, in the log and in a metric, before a topic's retention deletes records that a share group has not finished. */
+
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
+import { lagOf } from '../../cluster/metadata/share-ranges.ts';
+import type { Logger, Platform } from '../../platform/ports.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import { countRecords } from '../../storage/log/reading/record-count.ts';
+import { MOVE_METRICS } from './move-metrics.ts';
+
+/** The fraction of a topic's retention after which its unfinished records are reported. */
+const WARNING_FRACTION = 0.5;
+const WARNING_INTERVAL_MS = 600_000;
+
+interface RetentionWarningsOptions extends Pick<Platform, 'clock' | 'logger'> {
+  readonly meter: Platform['meter'];
+  image(): MetadataImage;
+}
+
+/** A group's unfinished records in one topic that retention will delete soon. */
+interface Risk {
+  readonly group: string;
+  readonly topic: string;
+  readonly records: number;
+  warnAtMs: number;
+}
+
+/** A partition that this node leads, with the share groups that read it. */
+export interface SharedLog {
+  readonly log: PartitionLog;
+  readonly topic: TopicImage;
+  readonly groups: readonly string[];
+}
+
+export class RetentionWarnings {
+  readonly #options: RetentionWarningsOptions;
+  /** The result of the last complete assessment, by topic id and group. */
+  #risks = new Map<string, Risk>();
+  readonly #unadopted = new WeakSet<PartitionLog>();
+  #isStopped = false;
+  #isAssessing = false;
+
+  constructor(options: RetentionWarningsOptions) {
+    this.#options = options;
+    options.meter?.onScrape((sample) => {
+      for (const { group, topic, records } of this.#risks.values())
+        sample(MOVE_METRICS.nearRetention, records, group, topic);
+    });
+  }
+
+  /** Abandons the running assessment. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Warns once per log that a queue uses an ordinary topic, whose retention ignores the state of its jobs. */
+  warnUnadopted(log: PartitionLog, { name, config }: TopicImage): void {
+    const { retentionMs, retentionBytes } = config;
+    if ((retentionMs < 0 && retentionBytes < 0) || this.#unadopted.has(log)) return;
+    this.#unadopted.add(log);
+    this.#options.logger.warn(
+      {
+        topic: name,
+        partition: log.partition,
+        retentionMs,
+        retentionBytes,
+        logStartOffset: log.logStartOffset,
+      },
+      'The topic of a queue was not created as one, so its retention deletes unfinished jobs; if it holds only jobs, run "odradek queues adopt"',
+    );
+  }
+
+  /** Counts and reports the endangered records of these logs, unless an earlier assessment is still running. */
+  async assess(led: readonly SharedLog[]): Promise<void> {
+    if (this.#isAssessing) return;
+    this.#isAssessing = true;
+    const risks = new Map<string, Risk>();
+    for (const { log, topic, groups } of led) {
+      if (this.#isStopped) return;
+      if (groups.length > 0)
+        await postponeOnError(this.#options.logger, log, this.#addRisks(risks, log, topic, groups));
+    }
+    this.#risks = risks;
+    this.#isAssessing = false;
+    this.#warn();
+  }
+
+  async #addRisks(
+    risks: Map<string, Risk>,
+    log: PartitionLog,
+    topic: TopicImage,
+    groups: readonly string[],
+  ): Promise<void> {
+    const { clock, image } = this.#options;
+    const endOffset = await log.expiringOffset(clock.wallMs(), WARNING_FRACTION);
+    for (const group of groups) {
+      const state = sharePartitionOf(image(), group, topic.id, log.partition) ?? {
+        startOffset: 0,
+        ranges: [],
+      };
+      const lag = lagOf(state, log.logStartOffset, endOffset, gapsIn(image(), topic.id, log.partition));
+      if (lag === 0) continue;
+      // The lag includes transaction markers and aborted records, which are no loss.
+      const { count } = await countRecords(log, state.startOffset, endOffset);
+      if (count === 0) continue;
+      const key = `${topic.id} ${group}`;
+      const records = (risks.get(key)?.records ?? 0) + Math.min(lag, count);
+      risks.set(key, {
+        group,
+        topic: topic.name,
+        records,
+        warnAtMs: this.#risks.get(key)?.warnAtMs ?? Number.NEGATIVE_INFINITY,
+      });
+    }
+  }
+
+  #warn(): void {
+    const { clock, logger } = this.#options;
+    for (const risk of this.#risks.values()) {
+      const { warnAtMs, ...fields } = risk;
+      if (clock.monotonicMs() < warnAtMs) continue;
+      risk.warnAtMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
+      logger.warn(
+        fields,
+        "Retention will delete records that a share group has not finished; add workers, or raise the topic's retention.ms and retention.bytes",
+      );
+    }
+  }
+}
+
+/** Awaits `work`. If the disk is full, or the log was closed or truncated meanwhile, the next check tries again. */
+export async function postponeOnError(
+  logger: Logger,
+  { name }: PartitionLog,
+  work: Promise<void>,
+): Promise<void> {
+  try {
+    await work;
+  } catch (error) {
+    if (!(error instanceof KafkaError)) throw error;
+    logger.debug({ name, reason: error.message }, 'Postponed the retention check of a share partition');
+  }
+}
