@@ -25,9 +25,9 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job acknowledgement confirmed before it is durable',
     row: 'share state is stored before the response (KIP-932)',
-    file: 'src/queues/share/share-partition.ts',
-    replace: 'isRepeated)) await this.#store();',
-    by: 'isRepeated)) void this.#store().catch(() => {});',
+    file: 'src/queues/share/partition/acknowledger.ts',
+    replace: 'isRepeated)) await this.#store.save();',
+    by: 'isRepeated)) void this.#store.save().catch(() => {});',
     scenario: 'queueFailovers',
     seedsMax: 50,
     trips: 'delivered after acknowledgement',

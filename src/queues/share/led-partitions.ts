@@ -8,7 +8,8 @@ import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
-import { readRulesOf, type ShareHost, SharePartition } from './share-partition.ts';
+import type { ShareHost } from './partition/context.ts';
+import { readRulesOf, SharePartition } from './share-partition.ts';
 import { Permits } from './state-writer.ts';
 
 const LATEST_TIMESTAMP = -1;

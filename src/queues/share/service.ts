@@ -1,7 +1,7 @@
 /**
  * Share groups on the partition leader (KIP-932). Start reading here.
  *
- * - `window.ts` is the pure core, with `range-list.ts` and `selection.ts`. `share-partition.ts` is its shell.
+ * - `window.ts` is the pure core, with `range-list.ts` and `selection.ts`. `share-partition.ts` is its shell, with the parts in `partition/`.
  * - `sessions.ts` tracks the members, and `waiting-fetch.ts` acquires records for them from `batch-cache.ts`.
  * - `takeover.ts` keeps the members' leases through a leader change, and `slots.ts` applies a concurrency limit.
  * - `pending-writes.ts` and `state-writer.ts` store outcomes in the metadata log, and `confirmations.ts` confirms those of fetches.
@@ -59,9 +59,10 @@ import { LedPartitions } from './led-partitions.ts';
 import { listRanges } from './listing.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { OutcomesPerMinute } from './outcome-rates.ts';
+import type { ShareHost } from './partition/context.ts';
 import { RejectedWorkers } from './rejected-workers.ts';
 import { type ShareSession, ShareSessions } from './sessions.ts';
-import { readRulesOf, type ShareHost, type SharePartition, TICK_MS } from './share-partition.ts';
+import { readRulesOf, type SharePartition, TICK_MS } from './share-partition.ts';
 import { StateWriter } from './state-writer.ts';
 import { type Backlog, type ShareStatistics, sampleBacklogs, statisticsOf } from './statistics.ts';
 import { SubscribedGroups } from './subscribed-groups.ts';
@@ -300,9 +301,9 @@ export class ShareService {
       );
     return await this.#withQueuePartition(groupId, topicId, partition, (opened) =>
       failed
-        ? opened.reject(failed)
+        ? opened.controls.reject(failed)
         : isolate(opened.isolation, () =>
-            onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges),
+            onlyBackoff ? opened.controls.endBackoffs(ranges) : opened.controls.discard(ranges),
           ),
     );
   }
@@ -421,7 +422,7 @@ export class ShareService {
       if (!partition)
         throw new KafkaError('INVALID_RECORD_STATE', 'the member holds no records of this partition');
       const notAcquired = await isolate(partition.isolation, () =>
-        partition.acknowledge(session, acknowledgements, { isKafka, isReport, producer }),
+        partition.acknowledger.acknowledge(session, acknowledgements, { isKafka, isReport, producer }),
       );
       return { errorCode: 0, errorMessage: null, notAcquired };
     } catch (error) {

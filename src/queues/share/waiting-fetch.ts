@@ -16,8 +16,10 @@ import { DEFAULT_REPLICATION_LIMITS } from '../../storage/replication/types.ts';
 import { hasPrecedingRetry } from './last-attempts.ts';
 import type { LedPartitions } from './led-partitions.ts';
 import { SHARE_METRICS } from './metrics.ts';
+import type { ShareHost } from './partition/context.ts';
+import type { Offer, Room } from './partition/dispatcher.ts';
 import type { ShareSession } from './sessions.ts';
-import type { Offer, Room, ShareHost, SharePartition } from './share-partition.ts';
+import type { SharePartition } from './share-partition.ts';
 import type { Permits } from './state-writer.ts';
 import { isIsolated } from './window.ts';
 
@@ -171,7 +173,9 @@ export class WaitingFetch {
       // Jobs take time, and librdkafka cannot ask for a strict limit, so a whole batch would outlast its locks.
       const isStrict = partition.isQueue || request.shareAcquireMode === SHARE_ACQUIRE_MODE.recordLimit;
       const isLimited = partition.window.config.concurrencyLimit > 0;
-      const slots = isLimited ? partition.spareSlots || partition.freeSlots : Number.POSITIVE_INFINITY;
+      const slots = isLimited
+        ? partition.limiter.spareSlots || partition.limiter.freeSlots
+        : Number.POSITIVE_INFINITY;
       const offer = this.#offer(target, partition, pass, {
         recordsWanted: recordsWanted - taken,
         // Without slots, one record shows whether the limit holds anything back.
@@ -193,12 +197,12 @@ export class WaitingFetch {
       const { selection, batches } = offer;
       this.hasSuspects ||= selection.hasSkippedSuspect;
       if (selection.count === 0) continue;
-      if (isLimited && (slots === 0 || (partition.spareSlots === 0 && !isCounting))) {
+      if (isLimited && (slots === 0 || (partition.limiter.spareSlots === 0 && !isCounting))) {
         priorityMax = target.priority;
         this.#requestSlots(partition, pass, Math.min(slots, selection.count));
         continue;
       }
-      pass.isAtConcurrencyLimit ||= selection.count >= slots && partition.freeSlots === 0;
+      pass.isAtConcurrencyLimit ||= selection.count >= slots && partition.limiter.freeSlots === 0;
       pass.offers.push([target, partition, offer]);
       pass.count += selection.count;
       pass.bytes += batches.bytes;
@@ -241,7 +245,7 @@ export class WaitingFetch {
 
   #offer({ response }: FetchTarget, partition: SharePartition, pass: Pass, room: Room): Offer | undefined {
     try {
-      return isolateQuietly(partition.isolation, () => partition.offer(room));
+      return isolateQuietly(partition.isolation, () => partition.dispatcher.offer(room));
     } catch (error) {
       if (!(error instanceof KafkaError || error instanceof RecordBatchError)) throw error;
       response.errorCode = error instanceof KafkaError ? error.errorCode : ERROR_CODE.CORRUPT_MESSAGE;
@@ -266,7 +270,7 @@ export class WaitingFetch {
       this.#host.meter.counter(SHARE_METRICS.limited, 'concurrency').add();
       return;
     }
-    partition.requestSlots(count);
+    partition.limiter.requestSlots(count);
     pass.awaitingSlots += count;
     pass.isBusy = true;
   }
@@ -288,7 +292,7 @@ export class WaitingFetch {
     for (const [{ response }, partition, offer] of offers) {
       const records = offer.batches.records();
       const acquired = isolateQuietly(partition.isolation, () =>
-        partition.acquire(offer, this.#fetch.session),
+        partition.dispatcher.acquire(offer, this.#fetch.session),
       );
       if (!acquired) continue;
       response.records = records;

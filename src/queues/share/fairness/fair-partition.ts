@@ -66,8 +66,8 @@ interface ServedPartition extends Writable {
   readonly window: ShareWindow;
   readonly isolation: Isolation;
   readonly isReady: boolean;
+  readonly reporter: { warnOfLimit(limit: string, configKey: string, message: string): void };
   wake(): void;
-  warnOfLimit(limit: string, configKey: string, message: string): void;
 }
 
 export class FairPartition {
@@ -189,7 +189,7 @@ export class FairPartition {
     this.#limitScattering();
     this.#expiry ??= ledger.expire(this.#config.rateLimit, nowMs);
     if (ledger.isFull)
-      this.#partition.warnOfLimit(
+      this.#partition.reporter.warnOfLimit(
         'limited_keys',
         'limits.shareLimitedKeysMax',
         'Too many keys of a share group are postponed or rate limited; further keys cannot be postponed, and under a rate limit they wait',
@@ -279,7 +279,7 @@ export class FairPartition {
       const stored = overlapping(states?.get(partition)?.ranges ?? [], block);
       return firstOffset <= window.ranges.parked.next(0) || stored.some(({ finishedBits }) => finishedBits);
     };
-    this.#partition.warnOfLimit(
+    this.#partition.reporter.warnOfLimit(
       'window',
       'share.fairness',
       'The keys of a share group are ten million records ahead of a backlog with which they alternate, and now wait for it',
@@ -301,7 +301,7 @@ export class FairPartition {
     // A partition gets at most as much as remains free, which leaves room for the next one.
     const freeBytes = limits.shareKeyIndexBytesMax - fairness.indexBytes;
     if (this.#chargedBytes < Math.max(INDEX_BYTES_MIN, freeBytes)) return true;
-    this.#partition.warnOfLimit(
+    this.#partition.reporter.warnOfLimit(
       'key_index',
       'limits.shareKeyIndexBytesMax',
       'A share group has too many waiting keys or records to index; newer ones get no turn until older ones are delivered',

@@ -13,8 +13,9 @@ import {
 import { SHARE_RECORD_STATES } from '../../../protocol/messages/share-records.ts';
 import { readBatches } from '../batch-cache.ts';
 import { stateOf } from '../listing.ts';
+import type { ShareHost } from '../partition/context.ts';
 import { NO_KEY, type RangeList, sizeOf, UNSCANNED } from '../range-list.ts';
-import { readRulesOf, type ShareHost, type SharePartition } from '../share-partition.ts';
+import { readRulesOf, type SharePartition } from '../share-partition.ts';
 import type { KeyTurns } from './key-turns.ts';
 import { RankHeap } from './rank-heap.ts';
 
