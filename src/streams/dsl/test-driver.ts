@@ -359,8 +359,8 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
       timestampAheadMsMax: this.#timestampAheadMsMax,
       partitionCount: () => this.#partitions,
       shouldYield: () => false,
-      progress: this.#source.table,
-      isCaughtUp: (route) => !this.#source.table.sourcesOf(route).isInSnapshot,
+      progress: this.#source.progress,
+      isCaughtUp: (route) => !this.#source.progress.sourcesOf(route).isInSnapshot,
       budget: this.#budget,
       backend: (store) => this.#backend(store, partition),
       wallMs: () => this.#now,
@@ -441,9 +441,9 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
     try {
       for (const { task } of this.#running) task.resume();
       const fresh = this.#queue.splice(0);
-      for (const [, record] of this.#source.parked.splice(0)) this.#enqueue(record);
+      for (const record of this.#source.takeParked()) this.#enqueue(record);
       for (const entry of fresh) this.#queue.push(entry);
-      this.#source.follow(this.#running, this.#queue);
+      this.#source.advanceClocks(this.#running, this.#queue);
       let isRefreshed: boolean;
       do {
         isRefreshed = true;
@@ -452,7 +452,7 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
           if (running.task.cuts) this.#inputs.add(record);
           else this.#process(running, record);
         for (const { task, host } of this.#running) if (task.cuts) this.#inputs.feed(task, host.partition);
-        this.#source.follow(this.#running, this.#queue);
+        this.#source.advanceClocks(this.#running, this.#queue);
         this.#followPeers();
         for (const { task } of this.#running) if (task.advance() && task.flush(true)) task.committed();
       } while (this.#queue.length > 0 || !isRefreshed || (this.#isComplete() && this.#topics.serveReads()));
@@ -465,7 +465,7 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
 
   /** Takes the queued records, except those that wait for a table which other queued records may change. */
   #takeQueue(): [Running, RawRecord][] {
-    const queued = this.#queue.splice(0).filter((entry) => !this.#source.park(entry));
+    const queued = this.#queue.splice(0).filter((entry) => !this.#source.parkIfWaiting(...entry));
     const topics = new Set(queued.map(([, { topic }]) => topic));
     const waits = ([{ task }, { topic }]: [Running, RawRecord]): boolean =>
       task.times.get(topic)?.waits.some(({ route }) => route.some((stage) => topics.has(stage.topic))) ??

@@ -1,4 +1,7 @@
-/** The PostgreSQL source that a `TestDriver` plays: its progress, and the records that wait for it. */
+/**
+ * Simulates a PostgreSQL source for a `TestDriver`. A real source publishes its progress, and a task pauses an input
+ * until the tables that it joins are complete. Here the test publishes the progress, and such records are *parked*.
+ */
 
 import { stampHeader, type TopicProgress } from '../../protocol/reading/progress.ts';
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
@@ -8,24 +11,31 @@ import { ProgressTable } from '../topology/progress-table.ts';
 import type { TableWait } from '../topology/time.ts';
 import type { RawRecord, Task } from '../topology/types.ts';
 
-export class TestSource<Reader extends { readonly task: Task }> {
-  readonly table = new ProgressTable();
-  /** The records that wait for the source. */
-  readonly parked: [Reader, RawRecord][] = [];
-  readonly #entries: Map<string, TopicProgress>;
+/** A record, and the reader of its partition that has yet to process it. */
+type Unread<Reader> = [reader: Reader, record: RawRecord];
 
+export class TestSource<Reader extends { readonly task: Task }> {
+  /** The published progress, as the tasks see it. */
+  readonly progress = new ProgressTable();
+  /** The latest progress of each topic that the source writes. It is empty if the test simulates no source. */
+  readonly #published: Map<string, TopicProgress>;
+  readonly #parked: Unread<Reader>[] = [];
+
+  /** `previous` is the source of the driver before a simulated restart, whose progress still applies. */
   constructor(previous: TestSource<Reader> | undefined) {
-    this.#entries = new Map(previous ? previous.#entries : []);
-    for (const entry of this.#entries.values()) this.table.apply(entry);
+    this.#published = new Map(previous ? previous.#published : []);
+    for (const entry of this.#published.values()) this.progress.apply(entry);
   }
 
+  /** Announces that a topic is in a snapshot, or complete up to `time`. `ends` has the end offset of each partition. */
   publish(topic: string, ends: readonly number[], state: { time: number } | { snapshot: true }): void {
     const isInSnapshot = 'snapshot' in state;
     const time = isInSnapshot ? UNKNOWN : state.time;
     if (!isInSnapshot && !(time >= 0))
       throw new TopologyError('progress() requires { time } in milliseconds, or { snapshot: true }');
-    const known = this.#entries.get(topic)?.source;
-    const snapshotEnd = known?.isInSnapshot ? time : (known?.snapshotEnd ?? UNKNOWN);
+    const previous = this.#published.get(topic)?.source;
+    // A snapshot ends at the first time that is published after it.
+    const snapshotEnd = previous?.isInSnapshot ? time : (previous?.snapshotEnd ?? UNKNOWN);
     const entry = {
       topic,
       task: 0,
@@ -35,40 +45,62 @@ export class TestSource<Reader extends { readonly task: Task }> {
       ends,
       source: { isInSnapshot, snapshotEnd },
     };
-    this.#entries.set(topic, entry);
-    this.table.apply(entry);
+    this.#published.set(topic, entry);
+    this.progress.apply(entry);
   }
 
   /** Adds the commit time to the headers of a record, if the source writes its topic. */
   stamped(topic: string, time: number, headers: readonly RecordHeader[]): readonly RecordHeader[] {
-    const source = this.#entries.get(topic)?.source;
+    const source = this.#published.get(topic)?.source;
     if (!source) return headers;
     return [...headers, stampHeader(topic, { time, kind: source.isInSnapshot ? 'snapshot' : 'change' })];
   }
 
-  /** Sets a record aside if the source has yet to write its table, or if an earlier record of its partition waits. */
-  park(entry: [Reader, RawRecord]): boolean {
-    if (this.#entries.size === 0) return false;
-    const [reader, record] = entry;
-    const isBehind = this.parked.some(([other, { topic }]) => other === reader && topic === record.topic);
-    const mustWait = ({ route, isAsOfRecords }: TableWait): boolean => {
-      const { isInSnapshot, time } = this.table.sourcesOf(route);
-      const isParked = this.parked.some(([, { topic }]) => route.some((stage) => stage.topic === topic));
-      return !isWatermark(record) && (isInSnapshot || isParked || (isAsOfRecords && time < record.timestamp));
-    };
-    if (!isBehind && !reader.task.times.get(record.topic)?.waits.some(mustWait)) return false;
-    this.parked.push(entry);
+  /** Parks a record if it must wait for the source, and returns true in that case. */
+  parkIfWaiting(reader: Reader, record: RawRecord): boolean {
+    if (this.#published.size === 0 || !this.#mustWait(reader, record)) return false;
+    this.#parked.push([reader, record]);
     return true;
   }
 
-  /** Moves the clocks to the promises that cover no queued or parked record. */
-  follow(readers: readonly Reader[], queue: readonly [Reader, RawRecord][]): void {
-    if (this.#entries.size === 0) return;
-    const unread = [...this.parked, ...queue];
+  /** Removes and returns the parked records in their order, so that the driver can try them again. */
+  takeParked(): RawRecord[] {
+    return this.#parked.splice(0).map(([, record]) => record);
+  }
+
+  /** Advances the clock of each input to the published progress, but not past a record that is parked or queued. */
+  advanceClocks(readers: readonly Reader[], queued: readonly Unread<Reader>[]): void {
+    if (this.#published.size === 0) return;
+    const unread = [...this.#parked, ...queued];
     for (const reader of readers)
-      for (const [topic, { writer }] of reader.task.times) {
-        const next = unread.find(([other, record]) => other === reader && record.topic === topic);
-        writer?.follow(this.table, next?.[1].offset ?? Number.POSITIVE_INFINITY);
+      for (const [topic, { writer: writerClock }] of reader.task.times) {
+        const position = firstRecordOf(unread, reader, topic)?.offset ?? Number.POSITIVE_INFINITY;
+        writerClock?.follow(this.progress, position);
       }
   }
+
+  #mustWait(reader: Reader, record: RawRecord): boolean {
+    // No record may overtake a parked one of its partition.
+    if (firstRecordOf(this.#parked, reader, record.topic)) return true;
+    if (isWatermark(record)) return false;
+    const joins = reader.task.times.get(record.topic)?.waits ?? [];
+    return joins.some((join) => this.#isTableBehind(join, record.timestamp));
+  }
+
+  /** True if a joined table may still lack rows that a record with this timestamp must see. */
+  #isTableBehind({ route, isAsOfRecords }: TableWait, timestamp: number): boolean {
+    const { isInSnapshot, time } = this.progress.sourcesOf(route);
+    const hasParkedChanges = this.#parked.some(([, { topic }]) =>
+      route.some((stage) => stage.topic === topic),
+    );
+    return isInSnapshot || hasParkedChanges || (isAsOfRecords && time < timestamp);
+  }
+}
+
+function firstRecordOf<Reader>(
+  unread: readonly Unread<Reader>[],
+  reader: Reader,
+  topic: string,
+): RawRecord | undefined {
+  return unread.find(([other, record]) => other === reader && record.topic === topic)?.[1];
 }
