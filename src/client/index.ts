@@ -26,11 +26,16 @@ import { type ClientRuntime, silentLogger } from './cluster/rpc.ts';
 import { RpcLink } from './cluster/rpc-link.ts';
 import { Consumer } from './consumer/consumer.ts';
 import { consumerOptionsFor } from './consumer/edition.ts';
-import type { ConsumerOptions, ConsumerRecord, Deserializers } from './consumer/options.ts';
+import {
+  CONSUMER_RULES,
+  type ConsumerOptions,
+  type ConsumerRecord,
+  type Deserializers,
+} from './consumer/options.ts';
 import { ClientError, closedError } from './errors.ts';
 import { jsonOptions } from './json-options.ts';
-import { addKafkaJsStubs } from './kafkajs-hints.ts';
-import { withLimits } from './limits.ts';
+import { addKafkaJsStubs, OTHER_OPTIONS } from './kafkajs-hints.ts';
+import { limitRules, withLimits } from './limits.ts';
 import { LiveConnection, type LiveRuntime } from './live/connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './live/lookups.ts';
 import type { DefaultValue, SubscribeOptions, TableOptions } from './live/options.ts';
@@ -38,20 +43,27 @@ import { Subscription } from './live/subscription.ts';
 import { Table } from './live/table.ts';
 import { loginOf } from './login.ts';
 import type { ClientMetrics } from './metrics.ts';
-import { check, editionRule, knownOptions, ofType } from './option-rules.ts';
-import { addressesOf, type ClientOptions } from './options.ts';
-import type { ProducerOptions } from './producer/options.ts';
+import {
+  check,
+  checkedLater,
+  editionRule,
+  knownOptions,
+  ofType,
+  type Rules,
+  unknownOptions,
+} from './option-rules.ts';
+import { addressesOf, type ClientOptions, type OdradekOptions } from './options.ts';
+import { PRODUCER_RULES, type ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
 import { Queue } from './queue/queue.ts';
 import type { QueueOptions } from './queue/types.ts';
 import type { RunningTime } from './running-time.ts';
 import type { Deserializer, TextOrBytes } from './serde.ts';
-import { ShareConsumer } from './share/share-consumer.ts';
+import { SHARE_CONSUMER_RULES, ShareConsumer } from './share/share-consumer.ts';
 import type { ShareConsumerOptions } from './share/types.ts';
 import { TokenSource } from './token-source.ts';
-import { unknownOptions, warnOfUnknown } from './unknown-options.ts';
-import { bounded, type CallOptions } from './waiting.ts';
+import { bounded, CALL_RULES, type CallOptions } from './waiting.ts';
 
 export { type ErrorName, KafkaError } from '../protocol/errors/errors.ts';
 export type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
@@ -183,6 +195,27 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const QUEUE_OBJECTS_WARNING = 100;
 const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 };
 
+const CLIENT_RULES: Rules<OdradekOptions> = {
+  ...limitRules(CLUSTER_DEFAULTS),
+  ...limitRules(LINK_DEFAULTS),
+  bootstrap: checkedLater,
+  clientId: checkedLater,
+  logger: checkedLater,
+  sasl: checkedLater,
+  oneAddress: checkedLater,
+  tracing: checkedLater,
+  json: jsonOptions,
+  edition: editionRule,
+  allJobs: ofType('boolean'),
+  clusterId: ofType('string'),
+};
+const PART_RULES = {
+  producer: PRODUCER_RULES,
+  consumer: CONSUMER_RULES,
+  shareConsumer: SHARE_CONSUMER_RULES,
+  admin: CALL_RULES satisfies Rules<AdminOptions>,
+};
+
 /** A client for one cluster. Its producers, consumers and admin clients share connections and metadata. */
 export class OdradekClient<E extends number = number> {
   /** The edition that the client was created with. */
@@ -197,7 +230,7 @@ export class OdradekClient<E extends number = number> {
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
-    const problems = unknownOptions('client', options ?? {});
+    const problems = unknownOptions('client', CLIENT_RULES, options ?? {}, OTHER_OPTIONS.client);
     const bootstrap = addressesOf(options?.bootstrap, problems);
     const { random, logger = silentLogger, codecs } = ports;
     const realTime = { clock: ports.clock, timers: ports.timers };
@@ -207,16 +240,7 @@ export class OdradekClient<E extends number = number> {
     const warnings = ports.logger ?? consoleLogger;
     if (codecs !== undefined) setCodecLoader(codecs);
     const { clientId = 'odradek-client', tracing, edition } = options;
-    check(
-      'client',
-      knownOptions({
-        json: jsonOptions,
-        edition: editionRule,
-        allJobs: ofType('boolean'),
-        clusterId: ofType('string'),
-      }),
-      options,
-    );
+    check('client', knownOptions(CLIENT_RULES), options);
     this.edition = edition as E | undefined;
     const json = withEdition(edition, 'json', options.json);
     if (tracing !== undefined && !tracing?.forClient)
@@ -507,9 +531,10 @@ export class OdradekClient<E extends number = number> {
     return this.close();
   }
 
-  #ready(what: 'producer' | 'consumer' | 'shareConsumer' | 'admin', options: object): Cluster {
+  #ready(what: keyof typeof PART_RULES, options: object): Cluster {
     if (this.#cluster.closed) throw closedError('client');
-    warnOfUnknown(this.#cluster, what, options);
+    for (const problem of unknownOptions(what, PART_RULES[what], options, OTHER_OPTIONS[what]))
+      this.#cluster.warnOnce(problem);
     return this.#cluster;
   }
 

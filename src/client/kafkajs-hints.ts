@@ -36,8 +36,6 @@ export const OTHER_OPTIONS = {
   shareConsumer: { autoOffsetReset: "admin.alterConfigs({ group }, { 'share.auto.offset.reset': ... })" },
   admin: { retry: 'timeoutMs' },
   topic: { topic: 'name' },
-  record: {},
-  send: {},
 };
 
 const CONNECT = 'remove the call, because the client connects on demand';

@@ -1,6 +1,10 @@
 /** Fills in the numeric options of clients, producers and consumers. */
 
-import { check, integer, knownOptions } from './option-rules.ts';
+import { check, checkedLater, integer, knownOptions, type Rules } from './option-rules.ts';
+
+/** Lists numeric options in a table of rules. `withLimits` checks their values. */
+export const limitRules = <T extends object>(defaults: T): Rules<T> =>
+  Object.fromEntries(Object.keys(defaults).map((name) => [name, checkedLater])) as Rules<T>;
 
 /**
  * Merges numeric options into their defaults. Throws `INVALID_CONFIG` if a value is not an integer within its

@@ -71,7 +71,7 @@ const definedNames = (given: object): string[] =>
 const pathOf = (path: string, name: string): string => (path ? `${path}.${name}` : name);
 
 /** Describes each option in `given` that is not a key of `known`. */
-export function unknownIn(given: object, known: object, style: TableStyle, path = ''): string[] {
+function unknownIn(given: object, known: object, style: TableStyle, path = ''): string[] {
   return (style.namesIn ?? definedNames)(given)
     .filter((name) => !Object.hasOwn(known, name))
     .map(
@@ -79,6 +79,23 @@ export function unknownIn(given: object, known: object, style: TableStyle, path 
         style.unknown?.(name, pathOf(path, name)) ??
         `${pathOf(path, name)} is unknown${didYouMean(name, Object.keys(known))}`,
     );
+}
+
+/**
+ * Returns a warning for each option in `given` that has no rule, for the APIs that accept unknown options.
+ * @param equivalents What to write instead of another client's option. Otherwise a similar name is suggested.
+ */
+export function unknownOptions(
+  what: string,
+  rules: Rules,
+  given: object,
+  equivalents: Readonly<Record<string, string>> = {},
+): string[] {
+  const advice = (name: string) =>
+    Object.hasOwn(equivalents, name) ? `; write ${equivalents[name]}` : didYouMean(name, Object.keys(rules));
+  return unknownIn(given, rules, {
+    unknown: (name) => `${what}: ${name} is unknown and does nothing${advice(name)}`,
+  });
 }
 
 /** Creates a rule that ignores unknown options, for the APIs that only warn of them. */

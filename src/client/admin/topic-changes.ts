@@ -6,12 +6,22 @@ import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
 import { ClientError } from '../errors.ts';
-import { unknownOptions } from '../unknown-options.ts';
+import { OTHER_OPTIONS } from '../kafkajs-hints.ts';
+import { checkedLater, type Rules, unknownOptions } from '../option-rules.ts';
 import type { AdminCalls } from './calls.ts';
 import { configText } from './configs.ts';
 import { check, isUnknownTopic, only } from './retry.ts';
 import { describeTopics, lookUpTopicIds, successorOf } from './topics.ts';
 import type { NewTopic } from './types.ts';
+
+const TOPIC_RULES: Rules<NewTopic> = {
+  name: checkedLater,
+  partitions: checkedLater,
+  replicationFactor: checkedLater,
+  configs: checkedLater,
+  ifNotExists: checkedLater,
+  allowsOffline: checkedLater,
+};
 
 /**
  * Returns the id of the new topic or, with `ifNotExists`, of the existing topic.
@@ -23,7 +33,7 @@ export async function createTopic(
   { ifNotExists = false, ...topic }: NewTopic,
   fallback: readonly (readonly number[])[] = [],
 ): Promise<string> {
-  const problems = unknownOptions('topic', topic);
+  const problems = unknownOptions('topic', TOPIC_RULES, topic, OTHER_OPTIONS.topic);
   if (typeof topic.name !== 'string')
     throw new ClientError('INVALID_CONFIG', ['topic: a name is required, { name }', ...problems].join('. '));
   for (const problem of problems) calls.cluster.warnOnce(problem);

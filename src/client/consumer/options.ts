@@ -6,8 +6,18 @@ import { DEFAULT_DECODE_LIMITS } from '../../protocol/records/record-decoder.ts'
 import { ClientError, type DeserializationError } from '../errors.ts';
 import { stringifyExact } from '../exact-json.ts';
 import { type KeyFilter, type KeyFilterOptions, keyFilterOf } from '../key-filter.ts';
-import { withLimits } from '../limits.ts';
-import { check, deserializationPolicy, keyOf, knownOptions, ofType, oneOf, orNull } from '../option-rules.ts';
+import { limitRules, withLimits } from '../limits.ts';
+import {
+  check,
+  checkedLater,
+  deserializationPolicy,
+  keyOf,
+  knownOptions,
+  ofType,
+  oneOf,
+  orNull,
+  type Rules,
+} from '../option-rules.ts';
 import type { Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 import { SESSION_TIMEOUT_MS_MIN, type Subscription } from './member-state-machine.ts';
@@ -208,12 +218,23 @@ const CONSUMER_DEFAULTS: ConsumerLimits = {
   requestTimeoutMs: 15_000,
 };
 
-const RULES = knownOptions({
+export const CONSUMER_RULES: Rules<ConsumerOptions> = {
+  ...limitRules(CONSUMER_DEFAULTS),
+  group: checkedLater,
   from: orNull(oneOf('committed', 'earliest', 'latest')),
   isolationLevel: orNull(keyOf(ISOLATION)),
   onDeserializationError: deserializationPolicy,
   autoRecover: ofType('boolean'),
-});
+  autoOffsetReset: checkedLater,
+  autoCommit: checkedLater,
+  groupInstanceId: checkedLater,
+  rackId: checkedLater,
+  assignor: checkedLater,
+  keys: checkedLater,
+  keyPrefix: checkedLater,
+  key: checkedLater,
+  value: checkedLater,
+};
 
 /** The key and value deserializers. Each is optional for `Uint8Array` and required for any other type. */
 export type Deserializers<K, V> = (Uint8Array extends K
@@ -320,7 +341,7 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
   // Without a group there is no committed offset, so `committed` falls back to `autoOffsetReset`.
   const from = options.from ?? 'committed';
   const { onDeserializationError = 'throw' } = options;
-  check('consumer', RULES, options);
+  check('consumer', knownOptions(CONSUMER_RULES), options);
   const { maxPollIntervalMs, rebalanceTimeoutMs, sessionTimeoutMs } = CONSUMER_DEFAULTS;
   const defaults = {
     ...CONSUMER_DEFAULTS,

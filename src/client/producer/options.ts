@@ -2,8 +2,18 @@
 
 import { COMPRESSION, type CompressionId, type CompressionName } from '../../protocol/codecs/compression.ts';
 import { ClientError } from '../errors.ts';
-import { withLimits } from '../limits.ts';
-import { check, integer, keyOf, knownOptions, oneOf, orNull, rule } from '../option-rules.ts';
+import { limitRules, withLimits } from '../limits.ts';
+import {
+  check,
+  checkedLater,
+  integer,
+  keyOf,
+  knownOptions,
+  oneOf,
+  orNull,
+  type Rules,
+  rule,
+} from '../option-rules.ts';
 import type { Serializer, TextOrBytes } from '../serde.ts';
 import type { Partitioner } from './partitioning.ts';
 
@@ -83,12 +93,17 @@ const PRODUCER_DEFAULTS: ProducerLimits = {
   requestsInFlightMax: 5,
 };
 
-const RULES = knownOptions({
+export const PRODUCER_RULES: Rules<ProducerOptions> = {
+  ...limitRules(PRODUCER_DEFAULTS),
   acks: oneOf('all', 1, 0),
   transactionalId: orNull(rule('a non-empty string', (id) => typeof id === 'string' && id !== '')),
   partitioner: rule('a function, such as roundRobin()', (value) => typeof value === 'function'),
   compression: keyOf(COMPRESSION),
-});
+  compressionLevel: checkedLater,
+  idempotent: checkedLater,
+  key: checkedLater,
+  value: checkedLater,
+};
 
 /** The key and value serializers. Each is optional for strings and bytes, and required for any other type. */
 type Serializers<K, V> = ([K] extends [TextOrBytes]
@@ -148,7 +163,7 @@ export interface ProducerSettings {
 
 /** Checks the options and fills in the defaults. */
 export function producerSettings(options: ProducerOptions<never, never>): ProducerSettings {
-  check('producer', RULES, options);
+  check('producer', knownOptions(PRODUCER_RULES), options);
   const { acks = 'all', idempotent = acks === 'all', transactionalId = null } = options;
   if (idempotent && acks !== 'all') {
     throw new ClientError('INVALID_CONFIG', `producer: idempotent needs acks 'all', not ${acks}`);

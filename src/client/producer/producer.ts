@@ -17,8 +17,8 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { ProducerMetrics } from '../metrics.ts';
+import { checkedLater, type Rules, unknownOptions } from '../option-rules.ts';
 import type { TextOrBytes } from '../serde.ts';
-import { warnOfUnknown } from '../unknown-options.ts';
 import { type Abortable, atMostUntil, bounded, type CallOptions, timeoutError } from '../waiting.ts';
 import { WriteDeadline, type WriteTimeout } from '../write-deadline.ts';
 import type { Accumulator, Delivery } from './accumulator.ts';
@@ -38,6 +38,12 @@ import {
 import { SenderLoop } from './sender-loop.ts';
 import { ProducerStats } from './stats.ts';
 import type { ProducerIdentity } from './transaction-core.ts';
+
+const SEND_RULES: Rules<SendOptions> = {
+  timeoutMs: checkedLater,
+  signal: checkedLater,
+  deadline: checkedLater,
+};
 
 const READY = Promise.resolve();
 const NO_OPTIONS = {};
@@ -209,7 +215,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     options: SendOptions,
   ): Delivery {
     const { signal, timeoutMs, deadline: shared } = options;
-    if (options !== NO_OPTIONS) warnOfUnknown(this.#cluster, 'send', options);
+    if (options !== NO_OPTIONS)
+      for (const problem of unknownOptions('send', SEND_RULES, options)) this.#cluster.warnOnce(problem);
     if ((signal ?? timeoutMs ?? shared) === undefined || records.length === 0) return delivery;
     const deadline = shared ?? (timeoutMs ? new WriteDeadline(this.#cluster, timeoutMs) : undefined);
     return new InterruptibleDelivery(

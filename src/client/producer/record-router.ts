@@ -9,13 +9,27 @@ import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
+import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
-import { shown } from '../option-rules.ts';
-import { warnOfUnknown } from '../unknown-options.ts';
+import { checkedLater, type Rules, shown, unknownOptions } from '../option-rules.ts';
 import { REPORT_BACKOFF_FACTOR } from './delay-reporter.ts';
 import { type Partitioner, StickyPartition, type StickyView } from './partitioning.ts';
+import type { ProducerRecord } from './record.ts';
 import { copyRecord, type Entry } from './record-buffer.ts';
 import { isSerialized } from './record-serializer.ts';
+
+/** Includes the fields of a consumed record, so that it can be resent unchanged. */
+const RECORD_RULES: Rules<ProducerRecord<never, never> & ConsumerRecord<never, never>> = {
+  topic: checkedLater,
+  key: checkedLater,
+  value: checkedLater,
+  partition: checkedLater,
+  timestamp: checkedLater,
+  headers: checkedLater,
+  offset: checkedLater,
+  leaderEpoch: checkedLater,
+  expectedEndOffset: checkedLater,
+};
 
 /** The parts of the producer that the router uses. */
 export interface RouterSink<K, V> {
@@ -204,7 +218,8 @@ export class RecordRouter<K, V> {
       this.#cluster.useTopic(topic);
       // Check only the first record of each topic for unknown fields, because later ones usually come from
       // the same code.
-      if (!isSerialized(source)) warnOfUnknown(this.#cluster, 'record', source);
+      if (!isSerialized(source))
+        for (const problem of unknownOptions('record', RECORD_RULES, source)) this.#cluster.warnOnce(problem);
     }
     return route;
   }

@@ -4,10 +4,18 @@ import { type CloseOptions, closeWithin } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { withLimits } from '../limits.ts';
-import { check, deserializer, knownOptions } from '../option-rules.ts';
+import { check, checkedLater, deserializer, knownOptions, type Rules } from '../option-rules.ts';
 import { type Abortable, bounded, type CallOptions } from '../waiting.ts';
 import type { SharePoller } from './share-poller.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';
+
+export const SHARE_CONSUMER_RULES: Rules<ShareConsumerOptions> = {
+  group: checkedLater,
+  topics: checkedLater,
+  key: deserializer,
+  value: deserializer,
+  pollRecordsMax: checkedLater,
+};
 
 /**
  * Reads records as a member of a share group (KIP-932), in which each record goes to one member and is
@@ -38,7 +46,7 @@ export class ShareConsumer<K = Uint8Array, V = Uint8Array> {
         'INVALID_CONFIG',
         'shareConsumer: { group: name, topics: [name, ...] } is required',
       );
-    check('shareConsumer', knownOptions({ key: deserializer, value: deserializer }), options);
+    check('shareConsumer', knownOptions(SHARE_CONSUMER_RULES), options);
     this.#cluster = cluster;
     this.#options = options;
     const ranges = { pollRecordsMax: { min: 1, max: 100_000 } };
