@@ -1,11 +1,11 @@
 /** The builder of a declaration. It loads streams and connectors only when they are needed. */
 
+import type { Declared, Json, Named, NameOf } from '../client/declared.ts';
 import type { OutboxTransaction } from '../connectors/outbox/index.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import type * as operators from '../streams/dsl/index.ts';
 import { sourceConfigOf } from './connector-configs.ts';
 import { type Declaration, newDeclaration, type Step, withStep } from './declaration.ts';
-import type { Declared, Json, Named, NameOf } from './declared.ts';
 import { modelOf } from './describe.ts';
 import { AppError } from './errors.ts';
 import { clientOf, handlesOf, outboxOf } from './handles.ts';
@@ -150,7 +150,8 @@ export class App<in out D extends Declared> {
     const client = clientOf(declaration, options);
     return {
       ...handlesOf<D>(declaration, client),
-      close: (limits) => client.close(limits),
+      close: ({ timeoutMs, signal } = {}) =>
+        client.close({ signal, ...(timeoutMs !== undefined && { timeoutMs }) }),
       [Symbol.asyncDispose]: () => client.close(),
     };
   }

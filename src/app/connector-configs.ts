@@ -2,13 +2,14 @@
 
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
+import { environment } from '../platform/process/environment.ts';
 import { CAPTURE, type Declaration, isKeyed, picked, type Step, stepsOf, storesOf } from './declaration.ts';
 import type { OutboxModel } from './model.ts';
 import type { DatabaseOptions } from './options.ts';
 
 export function databaseOf({ options: { database } }: Declaration): DatabaseOptions & { url: string } {
   const given = typeof database === 'string' ? { url: database } : database;
-  return { ...given, url: given?.url ?? process.env.DATABASE_URL ?? '' };
+  return { ...given, url: given?.url ?? environment().DATABASE_URL ?? '' };
 }
 
 export function outboxModelOf(declaration: Declaration): OutboxModel | undefined {

@@ -1,13 +1,14 @@
 /** Binds the client's objects and the outbox to the names and schemas of a declaration. */
 
+import type { Declared } from '../client/declared.ts';
 import { clientOptionsOf } from '../client/environment.ts';
 import { ClientError, Odradek, type Producer, string } from '../client/node.ts';
 import { shown } from '../client/option-rules.ts';
 import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
 import { asError } from '../platform/as-error.ts';
+import { environment } from '../platform/process/environment.ts';
 import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
-import type { Declared } from './declared.ts';
 import { AppError } from './errors.ts';
 import type { ConnectOptions } from './options.ts';
 import { serdeOf, storable, UNCHECKED } from './schema.ts';
@@ -19,7 +20,7 @@ export function clientOf({ options, testId }: Declaration, overrides?: ConnectOp
     Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   return new Odradek({
     clientId,
-    ...clientOptionsOf(testId ? {} : process.env),
+    ...clientOptionsOf(testId ? {} : environment()),
     ...defined(client),
     ...defined(overrides),
     edition,

@@ -3,8 +3,8 @@
  * @packageDocumentation
  */
 
+export type * from '../client/declared.ts';
 export { type App, defineApp } from './app.ts';
-export type * from './declared.ts';
 export { AppError } from './errors.ts';
 export type * from './model.ts';
 export type * from './options.ts';

@@ -1,8 +1,7 @@
 /** Checks values with any validator that implements Standard Schema (https://standardschema.dev). */
 
-import { isDeepStrictEqual } from 'node:util';
+import type { Json } from '../client/declared.ts';
 import { json, type Serde } from '../client/serde.ts';
-import type { Json } from './declared.ts';
 import { AppError } from './errors.ts';
 
 /** A problem that a schema has found. */
@@ -76,6 +75,17 @@ export function parsed(schema: Schema, value: unknown, what: string): unknown {
 export const throughJson = (value: unknown): unknown =>
   value === undefined ? value : exactJson.deserialize(exactJson.serialize(value, ''), '');
 
+/** Ignores the order of keys, which a schema may change. */
+function isSameJson(one: unknown, other: unknown): boolean {
+  if (typeof one !== 'object' || typeof other !== 'object' || !one || !other) return one === other;
+  const entries = Object.entries(one);
+  return (
+    Array.isArray(one) === Array.isArray(other) &&
+    entries.length === Object.keys(other).length &&
+    entries.every(([key, value]) => isSameJson(value, Reflect.get(other, key)))
+  );
+}
+
 /**
  * Returns what to store for a value: the schema's output, so that pages and sinks, which have no schema, see its
  * defaults and never a stripped key. Readers apply the schema again, so that must leave the output unchanged.
@@ -85,7 +95,7 @@ export function storable(schema: Schema, value: unknown, what: string): unknown 
   const output = parsed(schema, value, what);
   const stored = throughJson(output);
   const { issues, value: read } = validate(schema, stored, what);
-  if (!issues && isDeepStrictEqual(throughJson(read), stored)) return output;
+  if (!issues && isSameJson(throughJson(read), stored)) return output;
   throw new AppError(
     'INVALID_SCHEMA',
     `${what} could not be read back, because its schema ${issues ? `rejects the JSON of its own output (${textOf(issues)})` : 'changes its own output'}. ` +

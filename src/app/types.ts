@@ -1,7 +1,7 @@
 /** The types of the handles, and of a running application. */
 
-import type { CloseOptions } from '../client/close-limit.ts';
 import type { Consumer } from '../client/consumer/consumer.ts';
+import type { Declared, Json, Named, NameOf, OfKind } from '../client/declared.ts';
 import type {
   ConsumerOptions,
   CurrentRecord,
@@ -24,7 +24,6 @@ import type { OutboxRecord, OutboxTransaction } from '../connectors/outbox/index
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import type { Meter } from '../platform/ports.ts';
 import type { Stream, Table as StreamTable } from '../streams/dsl/api.ts';
-import type { Declared, Json, Named, NameOf, OfKind } from './declared.ts';
 import type { AppModel } from './model.ts';
 import type { ConnectOptions } from './options.ts';
 
@@ -98,7 +97,7 @@ export interface Handles<D extends Declared> {
 /** The result of `app.connect()`. */
 export interface ConnectedApp<D extends Declared = never> extends Handles<D> {
   /** Shuts down gracefully, and closes the client. `timeoutMs` limits the whole shutdown. */
-  close(options?: CloseOptions): Promise<void>;
+  close(options?: CallOptions): Promise<void>;
   /** Shuts down at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void>;
 }

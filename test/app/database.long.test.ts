@@ -2,6 +2,7 @@ import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import * as z from 'zod';
 import { defineApp, typed } from '../../src/app/index.ts';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { startApp } from '../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
@@ -57,17 +58,18 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
 
   test('a failed start leaves nothing either', async () => {
     await expect(startApp(declared().table('absent', { value: typed() }))).rejects.toThrow('absent');
-    // One connection fails, once the slot and the publication exist.
-    let hasFailed = false;
-    const password = async () => {
-      if (hasFailed || (await leftovers()).length < 2) return 'unused';
-      hasFailed = true;
-      throw new Error('no password');
+    // This fails the start at its last step, when the slot and the publication exist.
+    const info = (_: object, message: string) => {
+      if (message === 'The source is active') throw new Error('too late');
     };
-    const database = { url: postgres.url, password, startTimeoutMs: 1 };
-    const failing = defineApp({ name: 'shop', edition: 2027, database }).table('pets', { value: typed() });
+    const failing = defineApp({
+      name: 'shop',
+      edition: 2027,
+      database: { url: postgres.url, startTimeoutMs: 0 },
+      client: { logger: { ...silentLogger, info } },
+    }).table('pets', { value: typed() });
     await expect(startApp(failing).then((shop) => shop.stop())).rejects.toThrow(
-      /the source shop has failed.*no password/,
+      /the source shop has failed.*too late/,
     );
     expect(await leftovers()).toEqual([]);
   });

@@ -142,6 +142,11 @@ describe('a schema', () => {
     ['rejects the JSON of its own output', z.date(), new Date()],
     ['rejects the JSON of its own output', v.bigint(), 1n],
     ['changes its own output', z.number().transform((euros) => euros * 100), 2],
+    [
+      'changes its own output',
+      z.object({ tags: z.array(z.int()).transform((all) => all.slice(1)) }),
+      { tags: [1, 2] },
+    ],
     ['asynchronous', z.number().refine(async () => true), 1],
     ['asynchronous', v.objectAsync({}), {}],
     ['NaN', z.nan(), Number.NaN],

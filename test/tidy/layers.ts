@@ -4,6 +4,7 @@
  */
 export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   cli: [
+    'app',
     'server',
     'connectors/sinks',
     'connectors/sources',
@@ -35,7 +36,6 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'protocol',
     'platform',
   ],
-  'integrations/react': ['app', 'client', 'platform'],
   app: [
     'connectors/sinks',
     'connectors/sources',
@@ -141,6 +141,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'integrations/bullmq': ['client', 'protocol', 'platform'],
   'integrations/nest': ['client', 'protocol', 'platform'],
   'integrations/otel': ['client', 'protocol'],
+  'integrations/react': ['client', 'platform'],
   streams: ['client', 'transport', 'protocol', 'values', 'platform'],
   'schemas/registry': ['client', 'transport', 'security', 'protocol', 'platform'],
   'schemas/serdes': ['schemas/registry', 'client', 'protocol', 'values', 'platform'],

@@ -1,15 +1,14 @@
 /** Runs the parts of an application in one process: their start, their health and their shutdown. */
 
-import { once } from 'node:events';
 import { closeWithin } from '../../client/close-limit.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
+import type { Declared } from '../../client/declared.ts';
 import type { Odradek } from '../../client/node.ts';
 import { checkedLater, object, rule, shown } from '../../client/option-rules.ts';
-import { abortable, atMostUntil, type CallOptions } from '../../client/waiting.ts';
+import { abortable, atMostUntil, type CallOptions, onAbort } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { sinkConfigOf, sourceConfigOf } from '../connector-configs.ts';
 import { type Declaration, stepsOf } from '../declaration.ts';
-import type { Declared } from '../declared.ts';
 import { AppError } from '../errors.ts';
 import { handlesOf } from '../handles.ts';
 import type { PartHealth, RunningApp, RunOptions } from '../types.ts';
@@ -89,7 +88,7 @@ class RunningPart {
     this.done = run({
       ...shared,
       signal,
-      stopping: once(signal, 'abort'),
+      stopping: new Promise<void>((resolve) => onAbort(signal, resolve)),
       overdue: this.overdue.signal,
       report: set,
     }).then(
@@ -121,11 +120,11 @@ export async function runApp<D extends Declared>(
   // Each call has its own limit, so that a second one can end a shutdown that takes too long.
   const close = (limits: CallOptions = {}): Promise<void> => {
     isClosing = true;
-    signal?.removeEventListener('abort', onAbort);
+    signal?.removeEventListener('abort', onSignal);
     return shutDown(client, cluster, parts, limits).finally(onClosed);
   };
   const logger = cluster.runtime.warnings;
-  const onAbort = (): void => void close().catch((err) => logger.error({ err }, 'The shutdown has failed'));
+  const onSignal = (): void => void close().catch((err) => logger.error({ err }, 'The shutdown has failed'));
   try {
     const selected = partsOf(declaration, options);
     // The client tracks its status from the first call on.
@@ -136,7 +135,7 @@ export async function runApp<D extends Declared>(
     parts.push(...selected.map((part) => new RunningPart(part, shared)));
     const done = Promise.race([closed, Promise.all(parts.map((part) => part.done)).then(() => closed)]);
     await abortable(Promise.race([done, Promise.all(parts.map((part) => part.started))]), signal);
-    signal?.addEventListener('abort', onAbort);
+    signal?.addEventListener('abort', onSignal);
     return {
       ...handles,
       done,

@@ -1,4 +1,4 @@
-/** What the compiler knows of a declaration. Pages use these types too, so this file imports nothing. */
+/** What the compiler knows of a declared application. `odradek/app` and the React hooks share these types. */
 
 /**
  * The types of one resource. An application's type argument is a union of these, which stays flat, whereas a type that
