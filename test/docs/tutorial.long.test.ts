@@ -12,7 +12,27 @@ import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { packBuild } from '../package/support.ts';
 import { Shell } from './shell.ts';
 
-const BLOCK = /^(?:`([\w.]+)`:\n\n)?```(\w+)\n(.*?)^```$/gms;
+const BLOCK = /^(?:(Add this line at the top of )?`([\w.]+)`:\n\n)?```(\w+)\n(.*?)^```$/gms;
+const TUTORIAL = readFileSync('docs/getting-started/tutorial.md', 'utf8');
+
+/** Returns the command lines from one heading up to another. */
+function commandLines(from: string, to: string): string[] {
+  const [, section = ''] = new RegExp(`^## \\d. ${from}(.*)^## \\d. ${to}`, 'ms').exec(TUTORIAL) ?? [];
+  return [...section.matchAll(/^```sh\n(.*?)^```$/gms)].flatMap(([, code]) =>
+    code.split('\n').filter(Boolean),
+  );
+}
+
+test('the shop requires 2 programs, 8 command lines, 6 more for a secure cluster, and no YAML', () => {
+  const development = commandLines('Create the project', 'Test a failover');
+  const secure = commandLines('Move to a secure cluster', 'Lose a node');
+  expect(development).toHaveLength(8);
+  expect(development.filter((line) => line.endsWith('&'))).toHaveLength(2);
+  expect(secure).toHaveLength(6);
+  const chained = [...development, ...secure].filter((line) => /[;|&]./.test(line));
+  expect(chained).toEqual(['kill $(jobs -p); wait']);
+  expect(TUTORIAL).not.toMatch(/ya?ml/i);
+});
 
 test.skipIf(!chromium || !hasPostgres)(
   'the tutorial works from start to end',
@@ -42,11 +62,10 @@ test.skipIf(!chromium || !hasPostgres)(
 
     // Only the reader's own paths and the ports are replaced.
     const shop = `http://127.0.0.1:${basePort + 4}`;
-    const text = readFileSync('docs/getting-started/tutorial.md', 'utf8')
-      .replace('git+file:///path/to/clone', tarball)
+    const text = TUTORIAL.replace('git+file:///path/to/clone', tarball)
       .replace('postgres://postgres:secret@127.0.0.1/shop', postgres.url)
       .replace(/\b(?:3000|7001)\b/g, (port) => `${basePort + (port === '3000' ? 4 : 1)}`)
-      .replace(/^odradek dev/m, `$& --set port=${basePort + 1} --set kafka.port= --set registry.port=`)
+      .replace(/^odradek dev app.ts/m, `$& --set port=${basePort + 1} --set kafka.port= --set registry.port=`)
       .replace(/^odradek-cluster up/m, `$& --base-port ${basePort}`)
       .replace(/^odradek dev/m, `export ODRADEK_BOOTSTRAP=ws://127.0.0.1:${basePort + 1}\n$&`);
 
@@ -55,7 +74,7 @@ test.skipIf(!chromium || !hasPostgres)(
     page.on('pageerror', (error) => errors.push(error));
     const open = async () => {
       // A navigation that has failed can interrupt the next one, so the browser waits until the server is up.
-      await expect.poll(() => fetch(shop).then(({ ok }) => ok, String)).toBe(true);
+      await printed('The shop is open');
       await page.goto(shop);
     };
     const shown = () => page.locator('main').textContent();
@@ -70,19 +89,24 @@ test.skipIf(!chromium || !hasPostgres)(
       await expect.poll(shown).toContain(`Your invoice: /invoices/${id}.pdf`);
       await expect.poll(shown).toContain(total);
     }
-    /** What the text after a block tells the reader to do or to expect, by a command of that block. */
+    let from = 0;
+    const printed = (line: string) =>
+      expect.poll(() => shell.output.slice(from), { timeout: 120_000 }).toContain(line);
+    /** What the text after a block tells the reader to do or to expect, by a line of that block. */
     const steps = new Map<string, () => Promise<void>>([
       [
-        'esbuild page.tsx',
+        'tsx watch server.ts',
         async () => {
-          await shell.run('odradek queues job invoices ada/1 | grep /invoices/1.pdf');
           await open();
-          await order(2, 'Orders: 2. Total: €24.');
+          await order(1, 'Orders: 1. Total: €12.');
         },
       ],
       [
-        '--import ./instrumentation.ts',
+        "import './instrumentation.js'",
         async () => {
+          await printed('shop is running');
+          await open();
+          await order(2, 'Orders: 2. Total: €24.');
           const traceOf = (span: string) =>
             new RegExp(`^${span}, in trace (\\w+)`, 'm').exec(shell.output)?.[1];
           await expect.poll(() => traceOf('process invoices')).toBeDefined();
@@ -90,26 +114,31 @@ test.skipIf(!chromium || !hasPostgres)(
         },
       ],
       [
-        'as worker',
+        'odradek run app.ts',
         async () => {
+          await printed('The application is running');
           await open();
-          await order(4, 'Orders: 1. Total: €12.');
+          await order(3, 'Orders: 1. Total: €12.');
+          await shell.run('odradek sessions list | grep User:shop');
         },
       ],
-      ['odradek-cluster kill', () => order(5, 'Orders: 2. Total: €24.')],
+      ['odradek-cluster kill', () => order(4, 'Orders: 2. Total: €24.')],
     ]);
 
-    for (const [, file, language, code] of text.matchAll(BLOCK)) {
-      if (file) writeFileSync(join(home, 'shop', file), code);
-      else if (language === 'text')
-        for (const line of code.trim().split('\n'))
-          await expect.poll(() => shell.output).toContain(line.replace('…', ''));
-      else {
+    for (const [, isAddition, file, language, code] of text.matchAll(BLOCK)) {
+      if (language === 'text') {
+        for (const line of code.trim().split('\n')) await printed(line.replace('…', ''));
+        continue;
+      }
+      from = shell.output.length;
+      if (file) {
+        const path = join(home, 'shop', file);
+        writeFileSync(path, code + (isAddition ? readFileSync(path, 'utf8') : ''));
+      } else {
         expect(language, code).toBe('sh');
         await shell.run(code);
-        for (const [command, step] of steps)
-          if (code.includes(command) && steps.delete(command)) await step();
       }
+      for (const [line, step] of steps) if (code.includes(line) && steps.delete(line)) await step();
     }
     expect([...steps.keys()]).toEqual([]);
     expect(errors).toEqual([]);

@@ -11,6 +11,7 @@ import { packageRoot } from '../../platform/process/package.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { BOOTSTRAP_ENV } from '../options.ts';
 import { note, say, sayJson } from '../output.ts';
+import { watchImports } from './import-watcher.ts';
 import { pathOf, requiredTsx } from './load.ts';
 
 /** A version that has not stopped after this time is killed. */
@@ -96,30 +97,4 @@ export class Reloader {
     if (this.#asJson) sayJson({ file: this.#file, state });
     else say(printable(text));
   }
-}
-
-/**
- * Calls `onChange` at the start, and whenever `path`, a file that it imports or tsconfig.json changes. esbuild, the
- * compiler of tsx, polls by path, so it also notices an atomic save, and a missing file that appears.
- */
-async function watchImports(esbuild: typeof Esbuild, path: string, onChange: () => void): Promise<void> {
-  const setup = ({ onLoad, onEnd }: Esbuild.PluginBuild): void => {
-    // The real path of a workspace's package is outside node_modules, so its files are watched.
-    onLoad({ filter: /[\\/]node_modules[\\/]/ }, () => ({ contents: '' }));
-    onEnd(onChange);
-  };
-  const context = await esbuild.context({
-    entryPoints: [path],
-    bundle: true,
-    write: false,
-    platform: 'node',
-    format: 'esm',
-    external: ['odradek'],
-    // Unlike a bundler, Node.js ignores the condition `module`.
-    conditions: [],
-    // The application's process reports the errors.
-    logLevel: 'silent',
-    plugins: [{ name: 'reload', setup }],
-  });
-  await context.watch();
 }

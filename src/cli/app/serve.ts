@@ -86,7 +86,7 @@ export function explained(error: unknown, bootstrap: string): Error {
   const { message } = asError(error);
   const { code, cause, advice = cause?.advice } = Object(error);
   if ([code, cause?.code].includes('INVALID_CONFIG')) return new UsageError(message, advice);
-  if (/^(TIMEOUT|SASL_AUTHENTICATION_FAILED|UNSUPPORTED_SASL_MECHANISM)$/.test(code))
+  if (/^(TIMED_OUT|SASL_AUTHENTICATION_FAILED|UNSUPPORTED_SASL_MECHANISM)$/.test(code))
     return new Error(connectionProblem(error, bootstrap), { cause: error });
   // A plan and a source list their problems on several lines. Other messages can quote a record.
   const hasLines = code === 'BLOCKED' || cause?.name === 'SourceError';

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../../src/client/node.ts';
-import { startCluster } from '../../../src/testing/index.ts';
 import { node22, nodeSince } from '../../compat/client-packages.ts';
 import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';
 import { run } from '../../package/support.ts';
 import { root } from '../support/bin.ts';
+import { startDev } from '../support/dev.ts';
 import { Project } from './project.ts';
 
 const SLOW = { timeout: 240_000 };
@@ -39,7 +39,7 @@ for (const [version, node] of Object.entries({ 20: process.execPath, 22: node22,
         'api/lib/names.ts': "export enum Topic { Orders = 'orders' }",
         'api/app.ts': declaration(
           `.topic(Topic.Orders, { value }).outbox({ topics: ['orders'] })
-           .view('counts', ({ orders }) => orders.groupBy(String).count('n'))`,
+           .view('counts', ({ orders }, { count }) => orders.groupBy(String).aggregate('n', { n: count() }))`,
           "import { Topic } from '@/names'; setInterval(() => {}, 1000);",
         ),
       }).link();
@@ -161,18 +161,18 @@ test.skipIf(!hasPostgres)(
 );
 
 test('run reports its health, finishes its job after SIGTERM, and fails with a part', SLOW, async () => {
-  const cluster = await startCluster({ edition: 2027, nodes: 1 });
-  onTestFinished(() => cluster.stop());
+  const { bootstrap } = await startDev('createTopicsOnUse=false');
+  const client = connect(bootstrap);
   const project = new Project({
     'app.ts': declaration(
       `.queue('jobs', { value }).topic('orders', { value })
-       .view('counts', ({ orders }) => orders.groupBy((order) => order.no.such).count('n'))
+       .view('counts', ({ orders }, { count }) => orders.groupBy((order) => order.no.such).aggregate('n', { n: count() }))
        .worker('jobs', () => new Promise((done) => { process.stdin.once('data', () => done('finished')); console.log('working'); }))`,
       'setInterval(() => {}, 1000);',
     ),
   }).link();
   const start = (command: string, ...args: string[]) =>
-    project.start([command, 'app.ts', '--bootstrap', cluster.bootstrap, ...args]);
+    project.start([command, 'app.ts', '--bootstrap', bootstrap, ...args]);
   const exit = (status: number, text: string) => ({ status, output: expect.stringContaining(text) });
   expect(await start('run').ended).toEqual(exit(1, 'odradek apply'));
   expect(await start('apply').ended).toEqual(exit(0, 'create queue jobs'));
@@ -184,7 +184,7 @@ test('run reports its health, finishes its job after SIGTERM, and fails with a p
   const probe = (path: string) => fetch(`http://127.0.0.1:${port}/${path}`);
   await workers.printed(/is running/);
   expect(await (await probe('readyz')).json()).toMatchObject({ ok: true, parts: [{ name: 'jobs' }] });
-  const queue = cluster.client().queue('jobs');
+  const queue = client.queue('jobs');
   await queue.add(1, { jobId: 'a' });
   await workers.printed(/working/);
   workers.child.kill('SIGTERM');
@@ -194,6 +194,6 @@ test('run reports its health, finishes its job after SIGTERM, and fails with a p
   expect(await workers.ended).toEqual(exit(0, 'has stopped'));
   expect(await queue.waitForJob('a')).toBe('finished');
 
-  await cluster.client().producer().send({ topic: 'orders', value: '{}' });
+  await client.producer().send({ topic: 'orders', value: '{}' });
   expect(await start('run').ended).toEqual(exit(1, 'the view counts has failed'));
 });
