@@ -24,11 +24,11 @@ export function collectLessOften(): void {
 export function growHeapWithLoad(): void {
   const rate = new CollectionRate(performance.now());
   new PerformanceObserver((list) => {
-    for (const { detail, startTime } of list.getEntries()) {
-      const { kind } = detail as NodeGCPerformanceDetail;
+    for (const entry of list.getEntries()) {
+      const { kind } = (entry as typeof entry & { detail: NodeGCPerformanceDetail }).detail;
       const isFull = kind === constants.NODE_PERFORMANCE_GC_MAJOR;
       if (!isFull && kind !== constants.NODE_PERFORMANCE_GC_MINOR) continue;
-      const next = rate.add(isFull ? 'full' : 'young', startTime);
+      const next = rate.add(isFull ? 'full' : 'young', entry.startTime);
       if (next) setGrowth(next);
     }
   }).observe({ type: 'gc' });
