@@ -1,4 +1,5 @@
 import type { PlantedBug } from '../planted-bug.ts';
+import { APPLICATION_BUGS } from './applications.ts';
 import { BACKUP_BUGS } from './backups.ts';
 import { CLAIMABLE_JOB_BUGS } from './claimable-jobs.ts';
 import { CLIENT_BUGS } from './clients.ts';
@@ -53,4 +54,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...PARTIAL_FAILURE_BUGS,
   ...CLAIMABLE_JOB_BUGS,
   ...LIMIT_BUGS,
+  ...APPLICATION_BUGS,
 ];

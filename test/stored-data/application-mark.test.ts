@@ -1,0 +1,40 @@
+/** The fixture has a model, and the mark and the ACL entries that `apply` stored for it. Never regenerate it. */
+import { expect, test } from 'vitest';
+import { applyApp } from '../../src/app/apply/apply.ts';
+import { readMarks } from '../../src/app/apply/mark-store.ts';
+import type { AppModel } from '../../src/app/model.ts';
+import type { AclEntry } from '../../src/client/admin/types.ts';
+import { startCluster } from '../../src/testing/index.ts';
+import { appOf } from '../app/apply/models.ts';
+import stored from './application-mark-1.json' with { type: 'json' };
+
+test('a mark of version 1 still owns its topics and its grants', async () => {
+  await using cluster = await startCluster({
+    config: { security: { acls: true, superUsers: ['User:ANONYMOUS'] } },
+    topics: [{ name: '_applications', partitions: 1, configs: { 'cleanup.policy': 'compact' } }],
+  });
+  const client = cluster.client();
+  const admin = client.admin();
+  const idOf = (name: string) =>
+    stored.mark.parts.find((part) => part.topic === name)?.topicId ?? expect.unreachable();
+  const value = JSON.stringify(stored.mark).replace(
+    idOf('orders'),
+    await admin.createTopic({ name: 'orders', partitions: 2 }),
+  );
+  await client.producer().send({ topic: '_applications', key: 'shop', value });
+  await admin.createAcls(
+    stored.acls.map((text): AclEntry => {
+      const [permission, principal, operation, resource, pattern, name, keys] = text.split(' ');
+      return { permission, principal, operation, resource, pattern, name, host: '*', keys } as AclEntry;
+    }),
+  );
+
+  const { steps } = await applyApp(client, stored.model as AppModel);
+  expect(steps.filter(({ type }) => type === 'grant' || type === 'revoke')).toEqual([]);
+  const withoutIds = (mark: unknown) =>
+    JSON.stringify(mark, (key, each) => (key === 'topicId' ? undefined : each));
+  expect(withoutIds(await readMarks(client, undefined))).toBe(withoutIds([stored.mark]));
+
+  await applyApp(client, appOf('shop'), { prune: true });
+  expect(await admin.listAcls()).toMatchObject([{ name: 'orders', operation: 'write' }]);
+});
