@@ -119,7 +119,7 @@ function Problems({ nodes }: { readonly nodes: readonly PartNode[] }) {
   if (all.length === 0) return null;
   return (
     <ul class="problems connector-problems" aria-label="Problems">
-      {all.slice(0, PROBLEMS_MAX).map(({ kind, name, level, label, detail, link }, at) => (
+      {all.slice(0, PROBLEMS_MAX).map(({ kind, name, level, label, detail, link = '' }, at) => (
         <li key={at} class={level}>
           <b>
             <a href={link}>
