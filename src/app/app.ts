@@ -2,10 +2,11 @@
 
 import type { Declared, Json, Named, NameOf } from '../client/declared.ts';
 import type { OutboxTransaction } from '../connectors/outbox/index.ts';
+import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import type * as operators from '../streams/dsl/index.ts';
-import { sourceConfigOf } from './connector-configs.ts';
-import { type Declaration, newDeclaration, type Step, withStep } from './declaration.ts';
+import { sinkConfigOf, sourceConfigOf } from './connector-configs.ts';
+import { type Declaration, newDeclaration, type Step, stepsOf, withStep } from './declaration.ts';
 import { modelOf } from './describe.ts';
 import { AppError } from './errors.ts';
 import { clientOf, handlesOf, outboxOf } from './handles.ts';
@@ -137,6 +138,11 @@ export class App<in out D extends Declared> {
   /** Returns the config of the source, for functions such as `resyncSource`. Its `url` is empty if no database is set. */
   sourceConfig(): SourceConfig | undefined {
     return sourceConfigOf(this.declaration);
+  }
+
+  /** Returns the configs of the sinks, for functions such as `preview`. */
+  sinkConfigs(): SinkConfig[] {
+    return stepsOf(this.declaration, 'sink').map((step) => sinkConfigOf(this.declaration, step));
   }
 
   /** Returns the outbox of an open database transaction. It needs no connection to the cluster. */

@@ -138,7 +138,13 @@ const APP: Rules<O.AppOptions> = {
   ),
   edition: editionRule,
   database: (value, path) => (typeof value === 'string' ? undefined : object(DATABASE)(value, path)),
-  client: anObject,
+  // Otherwise `apply`, `run`, `dev` and a test could each reach another cluster.
+  client(value, path) {
+    const key = ['bootstrap', 'oneAddress', 'clusterId', 'sasl', 'tls'].find((each) => each in Object(value));
+    return key
+      ? `${path}.${key} cannot be declared; set ODRADEK_BOOTSTRAP, ODRADEK_USER and ODRADEK_PASSWORD, or pass it to connect or run`
+      : anObject(value, path);
+  },
 };
 
 /** Returns the options that are set, among those that `rules` lists. */

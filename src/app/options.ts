@@ -34,8 +34,8 @@ export interface AppOptions {
   readonly edition: 2027;
   /** The PostgreSQL database of its tables and its outbox. The URL defaults to `DATABASE_URL`. */
   readonly database?: string | DatabaseOptions | undefined;
-  /** The options of its clients. `tracing` also applies to the outbox. */
-  readonly client?: ConnectOptions;
+  /** The options of its clients, except for those that select a cluster. `tracing` also applies to the outbox. */
+  readonly client?: Omit<ConnectOptions, 'bootstrap' | 'oneAddress' | 'clusterId' | 'sasl' | 'tls'>;
 }
 
 /** The options that topics, queues, tables and views share. */

@@ -21,6 +21,7 @@ import type { Queue } from '../client/queue/queue.ts';
 import type { Job, JobPriority, WorkerJobContext } from '../client/queue/types.ts';
 import type { CallOptions } from '../client/waiting.ts';
 import type { OutboxRecord, OutboxTransaction } from '../connectors/outbox/index.ts';
+import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import type { Meter } from '../platform/ports.ts';
 import type { Stream, Table as StreamTable } from '../streams/dsl/api.ts';
@@ -182,6 +183,8 @@ export interface AnyApp {
   describe(): Promise<AppModel>;
   /** See `App.sourceConfig`. */
   sourceConfig(): SourceConfig | undefined;
+  /** See `App.sinkConfigs`. */
+  sinkConfigs(): SinkConfig[];
   /** See `App.run`. */
   run(options?: RunOptions): Promise<Pick<RunningApp, 'client' | 'done' | 'health' | 'close'>>;
 }

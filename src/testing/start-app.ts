@@ -58,9 +58,7 @@ export async function startApp<D extends Declared>(
   const { options, steps } = app.declaration;
   const hasSource = partsOf(app.declaration, { only }).some(({ kind }) => kind === 'source');
   const cluster = await startCluster({ ...clusterOptions, edition: options.edition });
-  // The credentials and addresses of production do not apply to this cluster.
-  const { sasl: _sasl, tls: _tls, clusterId: _clusterId, ...declared } = options.client ?? {};
-  const client = { ...declared, ...clientOptions, bootstrap: cluster.bootstrap, oneAddress: false };
+  const client = { ...options.client, ...clientOptions, bootstrap: cluster.bootstrap, oneAddress: false };
   const declaration: Declaration = {
     steps,
     testId: `test_${randomBytes(6).toString('hex')}`,

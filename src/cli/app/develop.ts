@@ -1,5 +1,6 @@
 /** The child process of `odradek dev FILE`: applies and runs one version of an application. */
 
+import { once } from 'node:events';
 import { applyApp } from '../../app/apply/apply.ts';
 import { prepareDatabase } from '../../app/apply/database.ts';
 import { planLines } from '../../app/apply/plan-text.ts';
@@ -12,41 +13,51 @@ import { withConnection } from '../connection.ts';
 import { credentialsOf } from '../credentials.ts';
 import { DEFAULT_BOOTSTRAP as bootstrap } from '../options.ts';
 import { note, say } from '../output.ts';
-import { MultilineError, run } from '../run.ts';
+import { MultilineError, run, UsageError } from '../run.ts';
 import { onStopSignal } from '../stop-requests.ts';
 import { loadApp } from './load.ts';
 import { type DevReport, STOP_TIMEOUT_MS } from './reloader.ts';
-import { explained, runUntilStopped } from './serve.ts';
+import { remoteStores } from './remote-stores.ts';
+import { explained } from './serve.ts';
 
 const SHUTDOWN = { timeoutMs: STOP_TIMEOUT_MS - 1_000 };
+/** The failures of a part that its stored state or a stored record causes. */
+const STALE_STATE =
+  /^(POSITION_LOST|STATE_LOST|INCOMPATIBLE_CHANGE|INCORRECT_PARTITIONS|DESERIALIZATION_FAILED)$/;
+/** The problems of a plan that do not arise on an empty node. */
+const STALE_RESOURCE = /--delete-data|\bpartitions\b|(new|another) name|rename/i;
 const RESET_ADVICE =
-  'If the stored data does not fit the declaration, start "odradek dev" once with --reset, which deletes the data of this application.';
+  'In development, you can instead start "odradek dev" once with --reset, which deletes the data of this application.';
 
 /** Runs until the parent disconnects or a part fails, and then exits. */
-export async function develop([, file = '', reset]: readonly string[]): Promise<never> {
+export async function develop([, file = '', ...flags]: readonly string[]): Promise<never> {
   const signal = stopSignal();
+  const stopping = once(signal, 'abort');
   await run('odradek', async () => {
     const app = await loadApp(file);
     try {
       signal.throwIfAborted();
-      await withConnection(bootstrap, ({ client }) => prepare(client, app, reset !== undefined, signal));
+      await withConnection(bootstrap, ({ client }) => prepare(client, app, flags, signal));
       const logger = createLogger({ level: 'warn', stream: await prettyStream() });
       const client = { bootstrap, logger, ...credentialsOf(process.env) };
-      await runUntilStopped(
-        app,
-        { client, signal },
-        () => report({ odradek: 'running', name: app.name }),
-        SHUTDOWN,
-      );
+      const running = await app.run({ client, signal });
+      report({ odradek: 'running', name: app.name });
+      await Promise.race([running.done, stopping]).finally(() => running.close(SHUTDOWN));
     } catch (error) {
-      if (signal.aborted) return;
-      const failure = explained(error, bootstrap);
-      const mayNeedReset =
-        failure instanceof MultilineError && /^(BLOCKED|PART_FAILED)$/.test(Object(error).code);
-      throw mayNeedReset ? new MultilineError(`${failure.message}\n${RESET_ADVICE}`) : failure;
+      if (!signal.aborted) throw withDevAdvice(error);
     }
   });
   process.exit();
+}
+
+function withDevAdvice(error: unknown): Error {
+  const failure = explained(error, bootstrap);
+  const { code, cause } = Object(error);
+  const isStale =
+    code === 'BLOCKED'
+      ? STALE_RESOURCE.test(failure.message)
+      : [cause, cause?.cause].some((each) => STALE_STATE.test(each?.code));
+  return isStale ? new MultilineError(`${failure.message}\n${RESET_ADVICE}`) : failure;
 }
 
 /** Ctrl-C arrives from both the terminal and the parent. The channel also closes if the parent is killed. */
@@ -67,19 +78,36 @@ function report(message: DevReport): void {
   process.send?.(message, () => {});
 }
 
-async function prepare(client: Odradek, app: AnyApp, mustReset: boolean, signal: AbortSignal): Promise<void> {
+async function prepare(
+  client: Odradek,
+  app: AnyApp,
+  flags: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
   const model = await app.describe();
   const database = app.sourceConfig();
   const options = { signal, onPlan: printPlan, onProgress: note };
+  const mustReset = flags.includes('--reset');
+  // A declaration without its last table no longer names the database that has the slot.
+  const withSlot = database ?? { kind: 'postgres', url: (mustReset && process.env.DATABASE_URL) || '' };
+  const remote = remoteStores([withSlot, ...app.sinkConfigs()], process.env);
+  if (remote.length > 0 && !flags.includes('--allow-remote'))
+    throw new UsageError(
+      `these stores are not on this machine: ${remote.join(', ')}`,
+      'The application would consume their outbox and overwrite their data. If production does not use them, add --allow-remote.',
+    );
   if (mustReset) {
-    // A declaration without its last table no longer names the database that has the slot.
-    const withSlot = database ?? { url: process.env.DATABASE_URL ?? '' };
     await applyApp(client, emptied(model), { ...options, database: withSlot, prune: true, deleteData: true });
     // After its directory was deleted, the node does not know of the slot.
     if (database?.url && model.tables.length > 0)
       await (await import('../../connectors/sources/index.ts')).removeSource(database);
+    for (const { name } of model.sinks)
+      note(`empty the destination of the sink ${name} yourself, or its old rows stay`);
     report({ odradek: 'reset' });
   }
+  // The application that owns such a topic does not run on this node.
+  for (const name of model.externalTopics ?? [])
+    await client.admin().createTopic({ name, ifNotExists: true });
   // This node creates topics on use, so a page may have created one before it was declared.
   await applyApp(client, model, { ...options, database, adopt: true });
   await prepareDatabase(model, database);

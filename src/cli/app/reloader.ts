@@ -28,18 +28,20 @@ export class Reloader {
   readonly #path: string;
   readonly #esbuild: typeof Esbuild;
   readonly #asJson: boolean;
-  #mustReset: boolean;
+  /** The flags of the next version. `--reset` stays until a version has performed it. */
+  readonly #flags = new Set<'--reset' | '--allow-remote'>();
   #isRestarting = false;
   #isClosed = false;
   #version: { readonly child: ChildProcess; readonly exited: Promise<unknown> } | undefined;
 
   /** @throws LoadError if the file or tsx is missing */
-  constructor(file: string, options: { readonly json: boolean; readonly reset: boolean }) {
+  constructor(file: string, options: Readonly<Record<'json' | 'reset' | 'allowRemote', boolean>>) {
     this.#file = file;
     this.#path = pathOf(file);
     this.#esbuild = createRequire(requiredTsx(this.#path))('esbuild');
     this.#asJson = options.json;
-    this.#mustReset = options.reset;
+    if (options.reset) this.#flags.add('--reset');
+    if (options.allowRemote) this.#flags.add('--allow-remote');
   }
 
   /** Starts the first version, and watches its files until this process exits. */
@@ -65,7 +67,7 @@ export class Reloader {
   }
 
   #spawn(bootstrap: string): void {
-    const args = ['--develop', this.#path, ...(this.#mustReset ? ['--reset'] : [])];
+    const args = ['--develop', this.#path, ...this.#flags];
     const child = fork(join(packageRoot, 'bin/odradek'), args, {
       env: { ...process.env, [BOOTSTRAP_ENV]: bootstrap },
       // The application's own output must not mix with JSON.
@@ -74,7 +76,7 @@ export class Reloader {
     this.#version = { child, exited: new Promise((done) => child.on('exit', done).on('error', done)) };
     child.on('error', (error) => note(`cannot run ${this.#file}: ${error.message}`));
     child.on('message', (report: DevReport | null) => {
-      if (report?.odradek === 'reset') this.#mustReset = false;
+      if (report?.odradek === 'reset') this.#flags.delete('--reset');
       if (report?.odradek === 'running') this.#report('running', `${report.name} is running.`);
     });
     child.on('exit', () => {

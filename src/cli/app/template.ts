@@ -19,12 +19,15 @@ export default defineApp({ name: '${name}', edition: ${EDITION} })
   });
 `;
 
-export const testOf = (specifier: string): string => `import { strictEqual } from 'node:assert';
+export const testOf = (
+  specifier: string,
+): string => `import { deepStrictEqual, strictEqual } from 'node:assert';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startApp } from 'odradek/testing';
 import app from '${specifier}';
 
-test('a visitor is greeted', async (context) => {
+test('a visitor is greeted and counted', { timeout: 60_000 }, async (context) => {
   const running = await startApp(app);
   context.after(() => running.stop());
   const { greetings } = running.queues;
@@ -32,6 +35,9 @@ test('a visitor is greeted', async (context) => {
   await greetings.add({ name: 'Ada' }, { jobId: 'first' });
 
   strictEqual(await greetings.waitForJob('first'), 'Hello, Ada!');
+  // A view follows its input asynchronously.
+  while (!(await running.views.visitors.get('Ada'))) await sleep(50);
+  deepStrictEqual((await running.views.visitors.get('Ada'))?.value, { visits: 1 });
 });
 `;
 

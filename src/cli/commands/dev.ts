@@ -43,6 +43,10 @@ export function devCommand(cli: Argv): Argv {
           type: 'boolean',
           describe: "First delete the application's topics, queues, state and replication slot",
         })
+        .option('allow-remote', {
+          type: 'boolean',
+          describe: 'Let the application use a database or sink that is not on this machine',
+        })
         .option('source', {
           type: 'string',
           nargs: 1,
@@ -65,6 +69,7 @@ export function devCommand(cli: Argv): Argv {
 interface Companions {
   readonly file: string | undefined;
   readonly reset: boolean | undefined;
+  readonly allowRemote: boolean | undefined;
   readonly source: string | undefined;
   readonly resync: boolean | undefined;
 }
@@ -72,11 +77,11 @@ interface Companions {
 async function runDev(
   sources: ConfigArguments,
   asJson: boolean,
-  { file, reset = false, source: sourceFile, resync = false }: Companions,
+  { file, reset = false, allowRemote = false, source: sourceFile, resync = false }: Companions,
 ): Promise<void> {
   if (reset && file === undefined) throw new UsageError('--reset requires the file of an application');
   const { Reloader } = await import('../app/reloader.ts');
-  const app = file === undefined ? undefined : new Reloader(file, { json: asJson, reset });
+  const app = file === undefined ? undefined : new Reloader(file, { json: asJson, reset, allowRemote });
   const { config } = await loadConfig(sources);
   const data = resolve(config.dataDir);
   const isNew = !existsSync(data);

@@ -83,7 +83,7 @@ test.each([{}, { 'package.json': '{ "type": "commonjs" }' }])(
 test('dev reloads imported files, survives their mistakes, and leaves no process', SLOW, async () => {
   const project = new Project({
     'app.ts': declaration(
-      ".queue('jobs', { value }).worker('jobs', () => ({ word, pid: process.pid }))",
+      ".topic('theirs', { value, external: true }).queue('jobs', { value }).worker('jobs', () => ({ word, pid: process.pid }))",
       "import { word } from './lib/word'; setInterval(() => {}, 1000);",
     ),
     'lib/word.ts': 'export const word = ;',
@@ -126,7 +126,7 @@ test.skipIf(!hasPostgres)(
     await postgres.sql("CREATE TABLE people (id text PRIMARY KEY); INSERT INTO people VALUES ('ada')");
     const shop = (partitions: number) =>
       declaration(`.topic('orders', { value, partitions: ${partitions} }).table('people', { value })
-      .view('ids', ({ people }) => people.mapValues(({ id }) => id))
+      .view('ids', ({ people }) => people.filter(({ id }) => id !== 'ada'))
       .sink('copy', { from: 'people', postgres: { table: 'copy' } })`);
     const project = new Project({ 'app.ts': shop(2) }).link();
     async function during(args: string[], work: (dev: ReturnType<Project['start']>) => Promise<unknown>) {
@@ -144,6 +144,8 @@ test.skipIf(!hasPostgres)(
     await during([], async ({ printed }) => {
       await printed(RUNNING);
       await copies('bob');
+      project.save('app.ts', shop(2).replace('partitions: 2', "configs: { typo: '1' }"));
+      expect(await printed(/(typo.*)starts again/s)).not.toContain('--reset');
       project.save('app.ts', shop(1));
       await printed(/cannot be reduced.*\n.*--reset/);
     });
@@ -160,7 +162,7 @@ test.skipIf(!hasPostgres)(
   },
 );
 
-test('run reports its health, finishes its job after SIGTERM, and fails with a part', SLOW, async () => {
+test('run reports its health, finishes its job after SIGTERM, and outlives a part', SLOW, async () => {
   const { bootstrap } = await startDev('createTopicsOnUse=false');
   const client = connect(bootstrap);
   const project = new Project({
@@ -194,6 +196,15 @@ test('run reports its health, finishes its job after SIGTERM, and fails with a p
   expect(await workers.ended).toEqual(exit(0, 'has stopped'));
   expect(await queue.waitForJob('a')).toBe('finished');
 
+  const all = start('run', '--metrics-port', `${port}`, '--shutdown-timeout-ms', '500');
+  await all.printed(/is running/);
   await client.producer().send({ topic: 'orders', value: '{}' });
-  expect(await start('run').ended).toEqual(exit(1, 'the view counts has failed'));
+  await all.printed(/A part of the application has failed/);
+  expect(await start('run', '--only', 'counts').ended).toEqual(exit(1, 'the view counts has failed'));
+  expect((await probe('readyz')).status).toBe(503);
+  // The worker still runs, and this job never finishes.
+  await queue.add(2);
+  await all.printed(/working/);
+  all.child.kill('SIGTERM');
+  expect(await all.ended).toEqual(exit(1, 'the view counts has failed'));
 });
