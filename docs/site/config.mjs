@@ -6,7 +6,7 @@ const API = '/docs/reference/client/';
 /** In the default theme, long names push the last column of a reference table out of sight. */
 const WIDE_TABLES = `
 #app .VPDoc .content-container { max-width: 1000px }
-#app .VPDoc .content { padding-inline: 0 }
+#app .VPDoc .container > .content { padding-inline: 0 }
 #app td, #app th { padding: 8px }
 #app td:last-child { overflow-wrap: anywhere; min-width: 10em }
 #app td:not(:last-child) code { display: inline-block; max-width: 18em; line-height: 1.3 }`;
