@@ -118,5 +118,7 @@ function emptied({ name, edition }: AppModel): AppModel {
 }
 
 function printPlan(plan: Plan): void {
-  if (plan.problems.length === 0) for (const line of planLines(plan)) say(line);
+  // Most reloads change only code, and need not repeat the notes.
+  if (plan.problems.length > 0 || plan.steps.length === 0) return;
+  for (const line of planLines(plan)) say(line.replace('--prune --delete-data', '--reset'));
 }

@@ -125,6 +125,8 @@ export class Writer {
       value: pooledText,
       ...(this.#writesTables && { batchBytes: TABLE_BATCH_BYTES }),
     });
+    // A transaction is always open, and the next session repeats its records.
+    this.#producer.warnsOfAbort = false;
     this.#queues = new Map(outbox?.queues?.map((queue) => [queue, new OutboxQueue(client, queue)]));
   }
 
