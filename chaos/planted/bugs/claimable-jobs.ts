@@ -21,7 +21,7 @@ export const CLAIMABLE_JOB_BUGS: readonly PlantedBug[] = [
     name: 'claimable job is added again by a retry after a failover',
     row: "a session's last results are stored with their effects",
     file: 'src/queues/jobs/claims/claim-table.ts',
-    replace: 'if (store.hasChanges) this.#sessions.setLater(id, entry);',
+    replace: 'if (store.hasChanges) this.#sessions.set(id, entry);',
     by: 'if (false);',
     scenario: 'claimableJobs',
     seedsMax: 30,

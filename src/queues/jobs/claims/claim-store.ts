@@ -363,7 +363,7 @@ export class ClaimStore {
   }
 
   saveCounters(): void {
-    this.#counters.setLater('', this.counters);
+    this.#counters.set('', this.counters);
   }
 
   /** Deletes a job. What the request cannot afford to delete of its log and links is left to `sweep`. */

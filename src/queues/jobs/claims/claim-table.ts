@@ -101,7 +101,7 @@ export class ClaimTable {
     if (id === '' || results.length === 0) return results;
     const entry = { sequence, atMs: store.rules.nowMs(), results: remembered };
     // Without an effect, the batch may run again after a failover.
-    if (store.hasChanges) this.#sessions.setLater(id, entry);
+    if (store.hasChanges) this.#sessions.set(id, entry);
     else this.#sessions.remember(id, entry);
     return results;
   }
@@ -138,7 +138,6 @@ export class ClaimTable {
       }
     };
     store.maps.cost = 0;
-    store.maps.flush();
     store.outbox.expire(() => store.isSpent);
     if (this.#keptUntilMs <= nowMs) expire(this.#sessions, nowMs - SESSION_MS);
     expire(store.deduplications, nowMs);

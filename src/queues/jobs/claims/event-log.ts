@@ -1,7 +1,4 @@
-/**
- * The latest events of a queue. Those of one step are one record, with consecutive ids. A trimmed record leaves its
- * key to a new one, which saves a tombstone.
- */
+/** The latest events of a queue. Those of one step are one record, with consecutive ids. */
 
 import * as z from 'zod';
 import type { QueueEvent } from '../../../protocol/queues/job-calls.ts';
@@ -59,7 +56,8 @@ export class EventLog {
     const sealed: z.infer<typeof chunk> = [this.#stamp(count), this.#pending];
     const text = JSON.stringify(sealed);
     this.#pending = [];
-    this.#chunks.set(this.#trim(countMax - count, CHARS_MAX - text.length) ?? `${sealed[0]}`, sealed, text);
+    this.#trim(countMax - count, CHARS_MAX - text.length);
+    this.#chunks.set(`${sealed[0]}`, sealed, text);
   }
 
   /** Keeps at least `countMax` events, and returns the number of removed ones. */
@@ -91,16 +89,11 @@ export class EventLog {
     return found;
   }
 
-  /** Returns the first key that it has deleted. */
-  #trim(countMin: number, charsMax: number): string | undefined {
+  #trim(countMin: number, charsMax: number): void {
     const chunks = this.#chunks;
-    let first: string | undefined;
     for (let place = chunks.placeAt(0); place; place = chunks.placeAt(0)) {
       if (this.count - (place as Order)[1] < countMin && (this.#totals.eventChars ?? 0) <= charsMax) break;
-      const key = chunks.keyAt(place);
-      chunks.delete(key);
-      first ??= key;
+      chunks.delete(chunks.keyAt(place));
     }
-    return first;
   }
 }

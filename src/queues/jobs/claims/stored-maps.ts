@@ -10,8 +10,6 @@ import { parseJson } from '../job-format.ts';
 export const STORED_KEY_PREFIX = 'odradek.claims.';
 /** Its tombstone alone would let one request delete too many entries. */
 const REMOVAL_COST = 300;
-/** The entries that may wait for their tree in one map. */
-const DEFERRED = { count: 16, chars: 4096 };
 
 /** What the maps of one queue share. */
 export class StoredMaps {
@@ -20,7 +18,7 @@ export class StoredMaps {
   cost = 0;
   /** The texts to write by key. Null deletes a key. */
   readonly changed = new Map<string, string | null>();
-  readonly byPrefix = new Map<string, Pick<StoredMap<unknown>, 'load' | 'flush'>>();
+  readonly byPrefix = new Map<string, Pick<StoredMap<unknown>, 'load'>>();
 
   constructor(trees: Trees) {
     this.trees = trees;
@@ -31,11 +29,6 @@ export class StoredMaps {
     this.changed.delete(key);
     this.changed.set(key, text);
     this.cost += key.length + (text?.length ?? 0);
-  }
-
-  /** Brings the trees up to date with every `setLater`. */
-  flush(): void {
-    for (const map of this.byPrefix.values()) map.flush();
   }
 
   /** Applies a record of the log. */
@@ -61,7 +54,6 @@ export class StoredMap<Value> {
   readonly #schema: z.ZodType<Value>;
   readonly #ordering: Ordering<Value> | undefined;
   readonly #orders: Tree;
-  readonly #deferred = new Map<string, { readonly value: Value; readonly text: string }>();
 
   constructor(maps: StoredMaps, name: string, schema: z.ZodType<Value>, ordering?: Ordering<Value>) {
     this.places = maps.trees.tree(`map.${name}`);
@@ -85,8 +77,6 @@ export class StoredMap<Value> {
   }
 
   get(key: string): Value | undefined {
-    const deferred = this.#deferred.get(key);
-    if (deferred) return deferred.value;
     const order = this.orderOf(key);
     return order && this.valueAt([...order, key]);
   }
@@ -141,21 +131,8 @@ export class StoredMap<Value> {
     this.#maps.write(this.#prefix + key, text);
   }
 
-  /** Like `set`, for an entry that nearly every request replaces. Until `flush`, only `get` sees it. */
-  setLater(key: string, value: Value): void {
-    const text = JSON.stringify(value);
-    this.#deferred.set(key, { value, text });
-    this.#maps.write(this.#prefix + key, text);
-    if (this.#deferred.size > DEFERRED.count || text.length > DEFERRED.chars) this.flush();
-  }
-
-  flush(): void {
-    for (const [key, { value, text }] of this.#deferred) this.remember(key, value, text);
-  }
-
   /** Like `set`, but without a record. */
   remember(key: string, value: Value, text = JSON.stringify(value)): void {
-    this.#deferred.delete(key);
     const ordering = this.#ordering;
     const order = ordering ? ordering.orderOf(key, value, text) : [];
     if (!order) return;

@@ -194,7 +194,6 @@ export class StatusReplica {
     this.#charge(jobs.objectBytes, jobs.runningBytes + (checkpoints.hasFailed ? trees.unwrittenBytes : 0));
     const { nextOffset } = this.#follower;
     if (!checkpoints.isDue || jobs.hasChanges || nextOffset === this.#begunOffset || !this.isValid) return;
-    jobs.claimable.store.maps.flush();
     this.#checkpointOffset = Math.max(nextOffset, this.#jobsOffset);
     if (this.#hasDiverged) this.close();
     else checkpoints.start(this.#checkpointOffset, nextOffset);
