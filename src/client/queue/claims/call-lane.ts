@@ -11,7 +11,7 @@ import {
 import type { CallFailure, Conflict } from '../../../protocol/queues/job-calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import { ClientError } from '../../errors.ts';
-import type { JobOwner } from './job-owner.ts';
+import type { JobOwner, Outcome } from './job-owner.ts';
 
 const BATCH_BYTES = 2 ** 20;
 /** Three bytes per character still fit the limit of a call. */
@@ -98,13 +98,17 @@ export class CallLane {
   ): Promise<unknown> {
     const batch = { session: '', sequence: 0, calls: [this.#encode(name, args)] };
     const stop = signal ?? this.#closing.signal;
-    const sending = this.owner.retry((attempt) => this.owner.send(isChange, batch, attempt, waitMs), {
-      timeoutMs: this.#options.timeoutMs,
-      endsAttempt: this.#options.endsAttempt,
-      signal: stop,
-      isWait: waitMs > 0,
-      mayCreate: () => this.#options.mayCreate !== false,
-    });
+    const sending = this.owner.retry(
+      (attempt) =>
+        this.owner.send(isChange, [batch], attempt, waitMs).then(([outcome]) => outcome as Outcome),
+      {
+        timeoutMs: this.#options.timeoutMs,
+        endsAttempt: this.#options.endsAttempt,
+        signal: stop,
+        isWait: waitMs > 0,
+        mayCreate: () => this.#options.mayCreate !== false,
+      },
+    );
     return parse(name, (await sending).results[0] as string);
   }
 

@@ -2,7 +2,12 @@
 
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { type CallBatch, QueryJobs, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
+import {
+  type CallBatch,
+  JOB_CALL_LIMITS,
+  QueryJobs,
+  RunJobCalls,
+} from '../../../protocol/messages/job-calls.ts';
 import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
@@ -14,12 +19,25 @@ import { QueueContext, withRoleAdvice } from '../context.ts';
 import { toLeader } from '../tracking/status-topic.ts';
 import { unsupported } from '../unsupported.ts';
 
+/**
+ * Batches up to this size share a request, which saves a lone caller and worker one sync per job. Larger ones go
+ * separately, so that the client prepares one while the node runs the other.
+ */
+const SHARED = { calls: 8, bytes: 16_384 };
 /** A connection has 64 requests in flight. Waits have their own connections, so that they delay nothing else. */
 const WAITS_PER_CONNECTION = 60;
 
-interface Outcome {
+export interface Outcome {
   readonly results: readonly string[];
   readonly outboxes: readonly string[];
+}
+
+interface Submitted {
+  readonly isChange: boolean;
+  readonly attempt: number;
+  take(): CallBatch;
+  resolve(outcome: Outcome): void;
+  reject(error: unknown): void;
 }
 
 interface RetryLimits {
@@ -41,6 +59,7 @@ export class JobOwner {
   hasOtherJobs: boolean | undefined = false;
   readonly #topic: string;
   readonly #replicationFactor: () => number | undefined;
+  #submitted: Submitted[] = [];
   #creating: Promise<void> | undefined;
 
   constructor(cluster: Cluster, queue: string, replicationFactor: () => number | undefined) {
@@ -52,26 +71,30 @@ export class JobOwner {
 
   /** Sends a batch at the end of this turn of the event loop. `take` returns it then, with the calls made meanwhile. */
   submit(isChange: boolean, take: () => CallBatch, attempt: number): Promise<Outcome> {
-    return new Promise((resolve) => {
-      this.cluster.runtime.timers.soon(() => resolve(this.send(isChange, take(), attempt)));
+    return new Promise((resolve, reject) => {
+      if (this.#submitted.push({ isChange, take, attempt, resolve, reject }) === 1)
+        this.cluster.runtime.timers.soon(() => this.#flush());
     });
   }
 
-  /** Sends a batch now. */
-  async send(isChange: boolean, batch: CallBatch, attempt = 0, waitMs = 0): Promise<Outcome> {
+  /** Sends one request. A query has one batch. */
+  async send(isChange: boolean, batches: CallBatch[], attempt = 0, waitMs = 0): Promise<Outcome[]> {
     const { cluster } = this;
     const topic = this.#topic;
     if (isChange) {
-      const request = { topic, batches: [batch] };
-      const { batches, outboxes, hasOtherJobs } = await toLeader(this, topic, RunJobCalls, request, attempt);
+      const {
+        batches: all,
+        outboxes,
+        hasOtherJobs,
+      } = await toLeader(this, topic, RunJobCalls, { topic, batches }, attempt);
       this.hasOtherJobs = hasOtherJobs ?? undefined;
-      return { results: batches[0].results, outboxes };
+      return all.map(({ results }) => ({ results, outboxes }));
     }
-    const request = { topic, calls: batch.calls, waitMs };
+    const request = { topic, calls: batches[0]?.calls ?? [], waitMs };
     if (waitMs === 0) {
       const { results, hasOtherJobs } = await toLeader(this, topic, QueryJobs, request, attempt);
       this.hasOtherJobs = hasOtherJobs ?? undefined;
-      return { results, outboxes: [] };
+      return [{ results, outboxes: [] }];
     }
     const counts = waitCounts.get(cluster) ?? [];
     const free = counts.findIndex((count) => count < WAITS_PER_CONNECTION);
@@ -85,7 +108,7 @@ export class JobOwner {
     waitCounts.set(cluster, counts);
     counts[slot] = (counts[slot] ?? 0) + 1;
     try {
-      return { ...(await toLeader(this, topic, QueryJobs, request, attempt, options)), outboxes: [] };
+      return [{ ...(await toLeader(this, topic, QueryJobs, request, attempt, options)), outboxes: [] }];
     } finally {
       counts[slot]--;
     }
@@ -133,6 +156,36 @@ export class JobOwner {
   /** True if a call has failed for lack of a leader, and not for its own sake. */
   isOutage(error: unknown): boolean {
     return isRetriable(error) && !isUnknownTopic(error);
+  }
+
+  #flush(): void {
+    const shared: [Submitted, CallBatch][] = [];
+    for (const each of this.#submitted.splice(0)) {
+      const batch = each.take();
+      const { calls } = batch;
+      const isSmall = calls.length <= SHARED.calls && calls.every(({ args }) => args.length <= SHARED.bytes);
+      if (each.isChange && isSmall) shared.push([each, batch]);
+      else this.#dispatch(each.isChange, [[each, batch]]);
+    }
+    while (shared.length > 0) this.#dispatch(true, shared.splice(0, JOB_CALL_LIMITS.batches));
+  }
+
+  #dispatch(isChange: boolean, parts: readonly [Submitted, CallBatch][]): void {
+    this.send(
+      isChange,
+      parts.map(([, batch]) => batch),
+      parts[0]?.[0].attempt,
+    ).then(
+      (outcomes) => {
+        // A caller must learn of its job before a worker announces it. These all run before the next flush.
+        for (const [at, [{ resolve }]] of parts.entries())
+          if (at > 0) this.cluster.runtime.timers.soon(() => resolve(outcomes[at] as Outcome));
+        parts[0]?.[0].resolve(outcomes[0] as Outcome);
+      },
+      (error) => {
+        for (const [{ reject }] of parts) reject(error);
+      },
+    );
   }
 
   /** Sessions that find the queue missing at the same time share the attempt to create it. */

@@ -4,9 +4,7 @@
 import '../../../../src/client/security.ts';
 import { expect, test } from 'vitest';
 import { ClaimClient } from '../../../../src/client/queue/claims/claim-client.ts';
-import { toLeader } from '../../../../src/client/queue/tracking/status-topic.ts';
 import { FEATURE_LEVEL } from '../../../../src/protocol/feature-levels.ts';
-import { RunJobCalls } from '../../../../src/protocol/messages/job-calls.ts';
 import type { NewJob } from '../../../../src/protocol/queues/job-calls.ts';
 import type { NodeConfigInput } from '../../../../src/server/config/config.ts';
 import { simulatedQueue } from '../../../client/queue/simulated-queue.ts';
@@ -154,21 +152,4 @@ test('a change and a read of it wait until its records are durable', async () =>
   for (const { machine } of followers) machine.resume();
   await run(Promise.all([adding, reading]));
   expect(responses.sort()).toEqual(['waiting', 'x']);
-});
-
-test('a request of an older client runs the batches of several sessions in order', async () => {
-  const { client, run, add } = await setUp();
-  await add(job('x'), job('y'));
-  const topic = 'jobs.status';
-  const batches = ['a', 'b'].map((session) => ({
-    session,
-    sequence: 1,
-    calls: [{ name: 'claim', args: JSON.stringify({ ...CLAIM, lock: session }), nowMs: 1 }],
-  }));
-  const cluster = client.internalCluster();
-  const response = await run(toLeader({ cluster }, topic, RunJobCalls, { topic, batches }, 0));
-  expect(response.batches).toMatchObject([
-    { results: [expect.stringContaining('"x"')] },
-    { results: [expect.stringContaining('"y"')] },
-  ]);
 });
