@@ -25,7 +25,7 @@ import type { AppOutbox, ConnectedApp, Handler, RunningApp, RunOptions, ViewInpu
  * @throws AppError `INVALID_CONFIG` for an invalid option, as does each further step
  */
 export function defineApp(options: O.AppOptions): App<never> {
-  return new App(newDeclaration(options), new Set());
+  return new App(newDeclaration(options), new Set(), new Set());
 }
 
 /** A declared application. Each step returns a new one, whose type has the resources `D` that are declared so far. */
@@ -38,9 +38,12 @@ export class App<in out D extends Declared> {
   readonly declaration: Declaration;
   /** @internal The variants that `startApp` is running. All steps from one `defineApp` share the set. */
   readonly tests: Set<Declaration>;
+  /** @internal The open clients of `connect` whose cluster comes from the environment. It is shared likewise. */
+  readonly connections: Set<object>;
 
   /** @internal Use `defineApp`. */
-  constructor(declaration: Declaration, tests: Set<Declaration>) {
+  constructor(declaration: Declaration, tests: Set<Declaration>, connections: Set<object>) {
+    this.connections = connections;
     this.name = declaration.options.name;
     this.declaration = declaration;
     this.tests = tests;
@@ -127,7 +130,7 @@ export class App<in out D extends Declared> {
         'include: both parts must continue from the same call of defineApp',
       );
     const added = other.declaration.steps.filter((step) => !this.declaration.steps.includes(step));
-    return new App(added.reduce(withStep, this.declaration), this.tests);
+    return new App(added.reduce(withStep, this.declaration), this.tests, this.connections);
   }
 
   /** Returns the declaration as plain data, without secrets. It calls the queries of the views to find their inputs. */
@@ -154,6 +157,10 @@ export class App<in out D extends Declared> {
   connect(options?: O.ConnectOptions): ConnectedApp<D> {
     const declaration = this.#current();
     const client = clientOf(declaration, options);
+    if (!declaration.testId && !options?.bootstrap) {
+      this.connections.add(client);
+      client.attach({ closed: false, close: async () => void this.connections.delete(client) });
+    }
     return {
       ...handlesOf<D>(declaration, client),
       close: ({ timeoutMs, signal } = {}) =>
@@ -174,7 +181,11 @@ export class App<in out D extends Declared> {
   }
 
   #with<Next extends Declared>(kind: Step['kind'], name: string, options: object): App<Next> {
-    return new App(withStep(this.declaration, { kind, name, options: { ...options } } as Step), this.tests);
+    return new App(
+      withStep(this.declaration, { kind, name, options: { ...options } } as Step),
+      this.tests,
+      this.connections,
+    );
   }
 
   /** During a test, the code under test uses the test's cluster and outbox table. */

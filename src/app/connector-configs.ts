@@ -1,8 +1,10 @@
 /** Derives the outbox, and the configs of the source and the sinks, from a declaration. */
 
+import { string } from '../client/serde.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import { environment } from '../platform/process/environment.ts';
+import { crc32cJs } from '../protocol/bytes/crc32c.ts';
 import { CAPTURE, type Declaration, isKeyed, picked, type Step, stepsOf, storesOf } from './declaration.ts';
 import type { OutboxModel } from './model.ts';
 import type { DatabaseOptions } from './options.ts';
@@ -50,12 +52,16 @@ export function sourceConfigOf(declaration: Declaration): SourceConfig | undefin
 export function sinkConfigOf(declaration: Declaration, step: Step<'sink'>): SinkConfig {
   const { from, deadLetterTopic } = step.options;
   const [kind] = storesOf(step.options);
+  const store: Record<string, unknown> = { ...sinkDefaults(declaration, step), ...step.options[kind] };
+  // Another destination gets another group, and so all records. A URL can change while its store stays the same.
+  const { schema, table, index, bucket, folder } = store;
+  const destination = string.serialize(JSON.stringify([kind, schema, table, index, bucket, folder]), '');
+  const digest = crc32cJs(destination, 0, destination.length).toString(36);
   return {
-    ...sinkDefaults(declaration, step),
-    ...step.options[kind],
+    ...store,
     kind,
     topics: [from],
-    group: `${declaration.options.name}.${step.name}.sink`,
+    group: `${declaration.options.name}.${step.name}.${digest}.sink`,
     deadLetterTopic,
   } as SinkConfig;
 }

@@ -51,6 +51,9 @@ export const isKeyed = (step: Step<'topic' | 'table' | 'view'>): boolean =>
 
 export const isExternal = (step: Step): boolean => step.kind === 'topic' && step.options.external === true;
 
+/** The names by which the option `only` selects all parts of a kind. */
+export const SELECTORS = { worker: 'workers', source: 'source', view: 'views', sink: 'sinks' };
+
 const isTexts = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((each) => typeof each === 'string' && each !== '');
 const names = rule('a list of names', isTexts);
@@ -83,7 +86,7 @@ export const CAPTURE: Rules<O.CaptureOptions> = {
   ...forwarded('key', 'exclude', 'columns', 'primaryKey', 'only'),
   ...forwarded('unchangedToast', 'onMigration', 'onTruncate', 'snapshotVersion'),
 };
-export const STREAMS: Rules<Omit<O.ViewDeclaration, keyof O.StoredOptions>> = {
+export const STREAMS: Rules<Omit<O.ViewDeclaration, keyof O.StoredOptions | 'revision'>> = {
   onError: oneOf('stop', 'skip'),
   ...forwarded('consistent', 'codeVersion', 'acceptChanges', 'standbyReplicas', 'storage'),
 };
@@ -118,7 +121,7 @@ const RULES: { [K in Kind]: Rules<StepOptions[K]> } = {
   ),
   table: { ...STORED, ...CAPTURE, value: schema },
   outbox: { topics: names, queues: names, table: ofType('string') },
-  view: { ...STORED, ...STREAMS, query: ofType('function') },
+  view: { ...STORED, ...STREAMS, revision: ofType('string'), query: ofType('function') },
   sink: { ...STORES, ...forwarded('from', 'deadLetterTopic') },
   worker: {
     handler: ofType('function'),
@@ -189,6 +192,8 @@ function nameProblem({ steps }: Declaration, step: Step): string | undefined {
   if (step.kind === 'outbox') return undefined;
   if (typeof step.name !== 'string' || !/^[a-zA-Z0-9][\w.-]{0,99}$/.test(step.name))
     return 'the name must have up to 100 letters, digits, dots, underscores and hyphens, and start with a letter or digit';
+  if (['worker', 'view', 'sink'].includes(step.kind) && Object.values(SELECTORS).includes(step.name))
+    return 'the name is reserved for the option only';
   if (step.kind === 'queue') checkQueueName(step.name);
   const used = namesUsedBy(step);
   const rival = steps.find((each) => namesUsedBy(each).some((name) => used.includes(name)));

@@ -21,12 +21,14 @@ export async function modelOf(declaration: Declaration): Promise<AppModel> {
   const outbox = outboxModelOf(declaration);
   const source = sourceConfigOf(declaration)?.name;
   const workers = stepsOf(declaration, 'worker').map(({ name }) => name);
+  const views = await Promise.all(stepsOf(declaration, 'view').map((step) => viewOf(declaration, step)));
+  const viewed = new Set(views.flatMap(({ inputs }) => inputs));
   return {
     name: declaration.options.name,
     edition: declaration.options.edition,
     topics: stepsOf(declaration, 'topic')
       .filter((step) => !isExternal(step))
-      .map(topicOf),
+      .map((step) => topicOf(step, viewed.has(step.name))),
     externalTopics: declaration.steps.filter(isExternal).map(({ name }) => name),
     queues: stepsOf(declaration, 'queue').map(({ name, options }) => ({
       name,
@@ -40,17 +42,19 @@ export async function modelOf(declaration: Declaration): Promise<AppModel> {
       ...topicOf(step),
       table: step.options.table ?? step.name,
     })),
-    views: await Promise.all(stepsOf(declaration, 'view').map((step) => viewOf(declaration, step))),
+    views,
     sinks: stepsOf(declaration, 'sink').map((step) => sinkOf(declaration, step)),
     ...(outbox && { outbox }),
     ...(source && { source }),
   };
 }
 
-function topicOf(step: Step<'topic' | 'table' | 'view'>): TopicModel {
+export function topicOf(step: Step<'topic' | 'table' | 'view'>, isViewed = false): TopicModel {
   const configs = {
     ...(isKeyed(step) && { 'cleanup.policy': 'compact', 'key.index.enable': true }),
     ...(step.kind === 'table' && { 'max.message.bytes': ROW_BYTES_MAX }),
+    // A changed view is computed again from all records.
+    ...(isViewed && !isKeyed(step) && { 'retention.ms': -1 }),
     ...step.options.configs,
   };
   return {
@@ -72,11 +76,11 @@ function scheduleOf(declaration: Declaration, { name, options }: Step<'schedule'
 }
 
 async function viewOf(declaration: Declaration, step: Step<'view'>): Promise<ViewModel> {
-  const { applicationIdOf, inputsOf } = await import('./view-topology.ts');
+  const { applicationIdOf, outlineOf } = await import('./view-topology.ts');
   return {
     ...topicOf(step),
     applicationId: applicationIdOf(declaration, step),
-    inputs: inputsOf(declaration, step),
+    inputs: outlineOf(declaration, step).inputs.map(({ name }) => name),
   };
 }
 

@@ -112,6 +112,11 @@ export interface ViewDeclaration<Users = EndUsers>
     Pick<StreamsOptions, 'consistent' | 'codeVersion' | 'acceptChanges' | 'standbyReplicas' | 'storage'> {
   /** The handling of a record that its schema rejects, or that makes a function throw. Default `stop`. */
   readonly onError?: 'stop' | 'skip';
+  /**
+   * A view of a stream is computed again when this text changes. It defaults to a digest of the query and of the
+   * variables and functions that it uses, which each start logs.
+   */
+  readonly revision?: string;
 }
 
 /** The keys of a sink that a declaration derives. */

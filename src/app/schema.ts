@@ -72,6 +72,30 @@ export function parsed(schema: Schema, value: unknown, what: string): unknown {
   });
 }
 
+/** Returns the path of a key that `input` defines and `output` lacks. */
+function strippedIn(input: unknown, output: unknown): string | undefined {
+  if (input === output || typeof input !== 'object' || typeof output !== 'object' || !input || !output)
+    return undefined;
+  // The elements of a filtered array do not correspond.
+  if (Array.isArray(input) && input.length !== Reflect.get(output, 'length')) return undefined;
+  for (const [key, value] of Object.entries(input)) {
+    if (value === undefined) continue;
+    if (!Object.hasOwn(output, key)) return key;
+    const below = strippedIn(value, Reflect.get(output, key));
+    if (below !== undefined) return `${key}.${below}`;
+  }
+  return undefined;
+}
+
+/** Like `parsed`, but also rejects a value from which the schema would strip a key. */
+export function parsedWhole(schema: Schema, value: unknown, what: string): unknown {
+  const output = parsed(schema, value, what);
+  const key = strippedIn(value, output);
+  if (key === undefined) return output;
+  const issue = { path: [key], message: 'unknown key; remove it, or add it to the schema' };
+  throw new AppError('INVALID_VALUE', `${what} does not match its schema: ${textOf([issue])}`);
+}
+
 export const throughJson = (value: unknown): unknown =>
   value === undefined ? value : exactJson.deserialize(exactJson.serialize(value, ''), '');
 
@@ -88,11 +112,11 @@ function isSameJson(one: unknown, other: unknown): boolean {
 
 /**
  * Returns what to store for a value: the schema's output, so that pages and sinks, which have no schema, see its
- * defaults and never a stripped key. Readers apply the schema again, so that must leave the output unchanged.
+ * defaults. Readers apply the schema again, so that must leave the output unchanged.
  */
 export function storable(schema: Schema, value: unknown, what: string): unknown {
   if (schema === UNCHECKED) return value;
-  const output = parsed(schema, value, what);
+  const output = parsedWhole(schema, value, what);
   const stored = throughJson(output);
   const { issues, value: read } = validate(schema, stored, what);
   if (!issues && isSameJson(throughJson(read), stored)) return output;

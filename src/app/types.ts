@@ -152,8 +152,8 @@ export interface PartHealth {
   /** The name of its queue, view or sink. The source has that of the application. */
   readonly name: string;
   /** A `standby` source waits for another instance to stop, and a `standby` view for those of another version. */
-  readonly state: 'starting' | 'running' | 'standby' | 'failed' | 'stopped';
-  /** The reason for which the part has failed, or is retrying. */
+  readonly state: 'starting' | 'running' | 'standby' | 'retrying' | 'failed' | 'stopped';
+  /** The reason for which the part waits, retries or has failed. After 10 s of retries, its state is `retrying`. */
   readonly problem?: string;
 }
 

@@ -1,12 +1,16 @@
 /** Builds the topology of a view. */
 
 import { asError } from '../platform/as-error.ts';
+import { graphOf } from '../streams/dsl/builder.ts';
 import * as operators from '../streams/dsl/index.ts';
 import { type Declaration, isKeyed, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 import { parsed, serdeOf, UNCHECKED } from './schema.ts';
 
 export type Input = Step<'topic' | 'table' | 'view'>;
+
+/** The name of the output of a view that depends on a table's history. A later version finds it in the stored topology. */
+export const OF_HISTORY = '_history';
 
 /** The suffix keeps the grant of the prefix `ID-` from covering another view. */
 export const applicationIdOf = ({ options }: Declaration, { name }: Step<'view'>): string =>
@@ -37,7 +41,9 @@ export function buildView(
     throw invalid('the query must return a table; end a stream with aggregate() or toTable()');
   if (view.options.consistent && [...used.keys()].some(({ kind }) => kind !== 'table'))
     throw invalid('a consistent view can read only captured tables');
-  table.to(view.name, { exclusive: true });
+  const { streamsTables, nodes } = graphOf(builder);
+  const usesHistory = [...used.keys()].some(isKeyed) && (streamsTables || nodes.some(({ keyed }) => keyed));
+  table.to(view.name, { exclusive: true, ...(usesHistory && { name: OF_HISTORY }) });
   return [...used.keys()];
 }
 
@@ -52,9 +58,13 @@ function read(builder: operators.StreamsBuilder, input: Input): unknown {
   return schema === UNCHECKED ? rows : rows.map((row) => parsed(schema, row, `a row of ${name}`));
 }
 
-/** Returns the names of a view's inputs, without a cluster. */
-export function inputsOf(declaration: Declaration, view: Step<'view'>): string[] {
+/** Returns the inputs of a view, and whether it accumulates any stream, without a cluster. */
+export function outlineOf(
+  declaration: Declaration,
+  view: Step<'view'>,
+): { inputs: Input[]; hasStreams: boolean } {
   const mode = { views: true, consistent: view.options.consistent ?? false };
   const builder = new operators.StreamsBuilder(applicationIdOf(declaration, view), mode);
-  return buildView(declaration, view, builder).map(({ name }) => name);
+  const inputs = buildView(declaration, view, builder);
+  return { inputs, hasStreams: graphOf(builder).streamsTables || !inputs.every(isKeyed) };
 }

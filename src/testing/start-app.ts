@@ -2,8 +2,10 @@
 
 import { randomBytes } from 'node:crypto';
 import type { App } from '../app/app.ts';
-import { databaseOf, sourceConfigOf } from '../app/connector-configs.ts';
-import type { Declaration } from '../app/declaration.ts';
+import { sourceConfigOf } from '../app/connector-configs.ts';
+import { type Declaration, isExternal, stepsOf } from '../app/declaration.ts';
+import { AppError } from '../app/errors.ts';
+import type { SinkDeclaration } from '../app/options.ts';
 import type { RunningApp, RunOptions } from '../app/types.ts';
 import type { Declared, NameOf } from '../client/declared.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
@@ -15,7 +17,7 @@ import { startCluster } from './start-cluster.ts';
 export interface TestAppOptions<Name = string>
   extends Omit<ClusterOptions, 'edition' | 'dataDir'>,
     Pick<RunOptions<Name>, 'only' | 'client'> {
-  /** The URL of the test's database, instead of the declared one. */
+  /** The URL of the test's database, for the source and the sinks. A test never uses the declared one or `DATABASE_URL`. */
   readonly database?: string | undefined;
 }
 
@@ -24,8 +26,8 @@ export interface TestApp<D extends Declared> extends RunningApp<D> {
   /** The cluster, whose nodes the test can kill, and whose time it can advance. */
   readonly cluster: TestCluster<2027>;
   /**
-   * Stops the application and the cluster, and drops the test's replication slot, publication and outbox table. The
-   * end of an `await using` scope does the same. Rejects if a part has failed, so that the test fails too.
+   * Stops the application and the cluster, and drops the test's replication slot, publication and outbox table. `close`
+   * and the end of an `await using` scope do the same. Rejects if a part has failed, so that the test fails too.
    */
   stop(): Promise<void>;
 }
@@ -34,7 +36,8 @@ const STOP_TIMEOUT_MS = 5_000;
 
 /**
  * Starts a cluster, applies the declaration and runs it. The source and the outbox table get unique names, so tests can
- * share a database with each other and with `odradek dev`. Until `stop`, `app.connect` and `app.outboxOf` lead to this test.
+ * share a database. A sink with a store of its own runs only if `only` names it.
+ * Until `stop`, `app.connect` and `app.outboxOf` lead to this test.
  *
  * ```ts
  * await using shop = await startApp(app, { nodes: 3 });
@@ -50,13 +53,34 @@ export async function startApp<D extends Declared>(
     ...clusterOptions
   }: TestAppOptions<NameOf<D, 'queue' | 'view' | 'sink'>> = {},
 ): Promise<TestApp<D>> {
-  const [{ partsOf, runApp }, { modelOf }, { applyApp }] = await Promise.all([
+  const [{ partsOf, runApp }, { modelOf, topicOf }, { applyApp }] = await Promise.all([
     import('../app/run/run.ts'),
     import('../app/describe.ts'),
     import('../app/apply/apply.ts'),
   ]);
   const { options, steps } = app.declaration;
-  const hasSource = partsOf(app.declaration, { only }).some(({ kind }) => kind === 'source');
+  const isShared = ({ postgres }: SinkDeclaration) => postgres !== undefined && !('url' in postgres);
+  const ownStores = stepsOf(app.declaration, 'sink').flatMap((step) =>
+    isShared(step.options) ? [] : step.name,
+  );
+  const named: readonly string[] = only ?? [];
+  const parts = partsOf(app.declaration, { only }).filter(
+    ({ kind, name }) => kind !== 'sink' || !ownStores.includes(name) || named.includes(name),
+  );
+  const selected = parts.map(({ kind, name }) => (kind === 'source' ? kind : name));
+  if (
+    !database &&
+    parts.some(({ kind, name }) => kind === 'source' || (kind === 'sink' && !ownStores.includes(name)))
+  )
+    throw new AppError(
+      'INVALID_CONFIG',
+      "startApp: set the option database to the URL of a test database, or set only: ['workers', 'views']",
+    );
+  if (app.connections.size > 0)
+    throw new AppError(
+      'INVALID_CONFIG',
+      'startApp: app.connect() was called before, so that connection leads to another cluster; close it, or import its module after startApp',
+    );
   const cluster = await startCluster({ ...clusterOptions, edition: options.edition });
   const client = { ...options.client, ...clientOptions, bootstrap: cluster.bootstrap, oneAddress: false };
   const declaration: Declaration = {
@@ -66,10 +90,10 @@ export async function startApp<D extends Declared>(
     options: {
       ...options,
       client,
-      database: { ...(database ? { url: database } : databaseOf(app.declaration)), guard: false },
+      database: { url: database ?? '', guard: false },
     },
   };
-  const source = hasSource ? sourceConfigOf(declaration) : undefined;
+  const source = selected.includes('source') ? sourceConfigOf(declaration) : undefined;
   const release = async (): Promise<void> => {
     app.tests.delete(declaration);
     await cluster.stop().finally(() => source?.url && dropSource(source));
@@ -78,11 +102,12 @@ export async function startApp<D extends Declared>(
     app.tests.add(declaration);
     const model = await modelOf(declaration);
     const own = cluster.client(client);
-    for (const name of model.externalTopics ?? []) await own.admin().createTopic({ name, ifNotExists: true });
+    for (const step of stepsOf(declaration, 'topic').filter(isExternal))
+      await own.admin().createTopic({ name: step.name, configs: topicOf(step).configs, ifNotExists: true });
     const [issuer] = Object.keys(clusterOptions.config?.security?.issuers ?? {});
     await applyApp(own, model, { adopt: true, issuer });
     if (source?.url) await (await import('../app/apply/database.ts')).prepareDatabase(model, source);
-    const running = await runApp<D>(declaration, own, { only });
+    const running = await runApp<D>(declaration, own, { only: selected });
     let stopping: Promise<void> | undefined;
     const stop = (): Promise<void> => {
       stopping ??= running
@@ -91,7 +116,7 @@ export async function startApp<D extends Declared>(
         .then(() => running.done);
       return stopping;
     };
-    return { ...running, cluster, stop, [Symbol.asyncDispose]: stop };
+    return { ...running, cluster, stop, close: stop, [Symbol.asyncDispose]: stop };
   } catch (error) {
     // An unreachable database also fails the cleanup, but the first error explains more.
     await release().catch(() => {});
@@ -105,8 +130,11 @@ async function dropSource(config: SourceConfig): Promise<void> {
     import('../connectors/sources/settings.ts'),
     import('../connectors/sources/postgres/connection.ts'),
   ]);
-  if (config.tables) await removeSource(config);
-  await withDatabase(settingsOf(config), (database) =>
-    database.rows(`DROP SCHEMA IF EXISTS ${config.name} CASCADE`),
-  );
+  try {
+    if (config.tables) await removeSource(config);
+  } finally {
+    await withDatabase(settingsOf(config), (database) =>
+      database.rows(`DROP SCHEMA IF EXISTS ${config.name} CASCADE`),
+    );
+  }
 }

@@ -1,12 +1,28 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import pg from 'pg';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as z from 'zod';
 import { defineApp, typed } from '../../src/app/index.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
+import { SourceError } from '../../src/connectors/sources/errors.ts';
+import { source } from '../../src/connectors/sources/index.ts';
 import { startApp } from '../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { rowOf, securedCluster, statesOf } from './support.ts';
+
+test('a source that cannot reach its database stops during its start', async () => {
+  const { root } = await securedCluster();
+  const stop = new AbortController();
+  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const url = `postgres://me@127.0.0.1:${(server.address() as AddressInfo).port}/shop`;
+  const options = { signal: stop.signal, onState: () => stop.abort(), logger: silentLogger };
+  const { done } = await source(root, { kind: 'postgres', name: 'shop', url, tables: ['pets'] }, options);
+  await expect(done).resolves.toBeUndefined();
+});
 
 describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)', () => {
   let postgres: Postgres;
@@ -39,7 +55,10 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
 
   test('tests share the database in parallel, and leave nothing in it', async () => {
     const app = declared();
-    const [a, b] = await Promise.all([startApp(app), startApp(app)]);
+    const [a, b] = await Promise.all([
+      startApp(app, { database: postgres.url }),
+      startApp(app, { database: postgres.url }),
+    ]);
     for (const shop of [a, b]) onTestFinished(() => shop.stop());
     expect(await leftovers()).toHaveLength(6);
     expect(() => app.outboxOf(db)).toThrow('several tests');
@@ -52,31 +71,49 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
       .poll(() => b.queues.mail.listJobs({ state: 'completed' }))
       .toMatchObject({ jobs: [{ result: 'for b' }] });
     await expect.poll(rowOf(b.tables.people, '1')).toEqual({ id: 1, city: 'Prague' });
-    await b.stop();
+    await b.close();
     expect(await leftovers()).toEqual([]);
   });
 
+  test('a test uses no store and no cluster that it does not name', async () => {
+    const app = declared()
+      .topic('t', { value: z.int() })
+      .sink('own', { from: 't', postgres: { url: postgres.url } });
+    await expect(startApp(app)).rejects.toThrow('set the option database');
+    // It makes no request, and so never connects.
+    vi.stubEnv('ODRADEK_BOOTSTRAP', `ws://127.0.0.1:${postgres.port}`);
+    const early = app.connect();
+    vi.unstubAllEnvs();
+    await expect(startApp(app, { only: [] })).rejects.toThrow('was called before');
+    await early.close();
+    const shop = await startApp(app, { only: ['workers', 'sinks'] });
+    onTestFinished(() => shop.stop());
+    expect(statesOf(shop)).toEqual(['mail running']);
+  });
+
   test('a failed start leaves nothing either', async () => {
-    await expect(startApp(declared().table('absent', { value: typed() }))).rejects.toThrow('absent');
+    await expect(
+      startApp(declared().table('absent', { value: typed() }), { database: postgres.url }),
+    ).rejects.toThrow('absent');
     // This fails the start at its last step, when the slot and the publication exist.
     const info = (_: object, message: string) => {
-      if (message === 'The source is active') throw new Error('too late');
+      if (message === 'The source is active') throw new SourceError('INVALID_CONFIG', 'too late');
     };
     const failing = defineApp({
       name: 'shop',
       edition: 2027,
-      database: { url: postgres.url, startTimeoutMs: 0 },
       client: { logger: { ...silentLogger, info } },
     }).table('pets', { value: typed() });
-    await expect(startApp(failing).then((shop) => shop.stop())).rejects.toThrow(
+    await expect(startApp(failing, { database: postgres.url }).then((shop) => shop.stop())).rejects.toThrow(
       /the source shop has failed.*too late/,
     );
     expect(await leftovers()).toEqual([]);
   });
 
   test('versions with other tables and outbox targets overlap, with only the grants of apply', async () => {
-    const { deploy, root, warnings } = await securedCluster();
+    const { deploy, run, root, warnings } = await securedCluster();
     const base = declared()
+      .topic('direct', { value: z.int() })
       .view('cities', ({ people }, { count }) =>
         people.groupBy(({ city }) => city).aggregate('n', { n: count() }),
       )
@@ -91,6 +128,7 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
       .outbox({ topics: ['events'], queues: ['sms'] });
     const old = await deploy(v1);
     await expect.poll(() => postgres.sql('SELECT record_key, n FROM report')).toEqual(['Prague|1']);
+    await expect(run(v1.outbox({ topics: ['direct'] }))).rejects.toThrow('outbox target direct');
     const next = await deploy(v2);
     expect([next.health().ok, statesOf(old).at(-1), statesOf(next).at(-1)]).toEqual([
       true,
@@ -113,7 +151,7 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
     expect(warnings.filter((line) => /grant|AUTHORIZATION|may not/i.test(line))).toEqual([]);
 
     await committed(() =>
-      outbox(db, { table: 'odradek.shop_outbox' }).send({ topic: 'cities', key: 'k', value: 1 }),
+      outbox(db, { table: 'odradek.shop_outbox' }).send({ topic: 'direct', key: 'k', value: 1 }),
     );
     await expect.poll(() => warnings.join()).toContain('is not in outbox.topics');
 

@@ -4,6 +4,7 @@ import * as z from 'zod';
 import { sinkConfigOf } from '../../src/app/connector-configs.ts';
 import { stepsOf } from '../../src/app/declaration.ts';
 import { type AnyApp, defineApp, type HandlerOf, type Schema, typed } from '../../src/app/index.ts';
+import { PartState } from '../../src/app/run/part-state.ts';
 import { serdeOf } from '../../src/app/schema.ts';
 import { type Queue, string, text } from '../../src/client/node.ts';
 import type { OutboxTransaction } from '../../src/connectors/outbox/index.ts';
@@ -46,7 +47,10 @@ describe('a declaration', () => {
     expect(JSON.stringify(model)).not.toContain('secret');
     const configs = { 'cleanup.policy': 'compact', 'key.index.enable': 'true' };
     expect(model).toMatchObject({
-      topics: [{ name: 'orders' }, { name: 'prices', configs }],
+      topics: [
+        { name: 'orders', configs: { 'retention.ms': '-1' } },
+        { name: 'prices', configs },
+      ],
       externalTopics: ['clicks'],
       queues: [{ settings: { attempts: 2 }, hasWorker: true }, { hasWorker: false }],
       schedules: [{ value: { at: '1970-01-01T00:00:00.000Z' } }],
@@ -131,7 +135,8 @@ describe('a schema', () => {
       at: v.pipe(v.union([v.string(), v.date()]), v.toDate()),
     }),
   ])('stores its output, and checks again on read (%#)', (schema) => {
-    const json = written(schema, { name: ' ada ', at: new Date(0), password: 'x' });
+    const json = written(schema, { name: ' ada ', at: new Date(0) });
+    expect(() => written(schema, { name: 'a', at: new Date(0), extra: 1 })).toThrow('extra: unknown key');
     expect(json).toBe('{"name":"ada","n":1,"at":"1970-01-01T00:00:00.000Z"}');
     expect(read(schema, json)).toEqual({ name: 'ada', n: 1, at: new Date(0) });
     expect(() => written(schema, { name: 1 })).toThrow('it does not match its schema: name: ');
@@ -158,6 +163,22 @@ describe('a schema', () => {
     const huge = Array(1_000).fill('\n'.repeat(1_000));
     expect(() => written(v.array(v.number()), huge)).toThrow(/^.{1,1100}; and 995 more$/);
   });
+});
+
+test('a sink has another group for another table, but not for another password', () => {
+  const groupOf = (postgres: object) => shop.sink('a', { from: 'orders', postgres }).sinkConfigs()[0].group;
+  expect(groupOf({ table: 'b' })).not.toBe(groupOf({}));
+  expect(groupOf({ table: 'a', url: 'postgres://me:new@db.invalid/shop' })).toBe(groupOf({}));
+});
+
+test('a part is unhealthy only while its failures last', () => {
+  const part = new PartState();
+  part.report('running', undefined, 0);
+  part.report(undefined, 'down', 0);
+  expect(part.at(15_000)).toEqual({ state: 'running', problem: 'down' });
+  part.report(undefined, 'down', 15_000);
+  expect(part.at(15_000).state).toBe('retrying');
+  expect(part.at(40_000)).toEqual({ state: 'running' });
 });
 
 /** The compiler checks this function. It is never called. */

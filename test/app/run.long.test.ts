@@ -149,24 +149,92 @@ describe('overlapping versions', () => {
     await expect.poll(rowOf(back.views.totals, 'ada')).toEqual({ n: 2 });
   });
 
-  test('a view whose input has expired keeps its state: it accepts a further operator, but no rebuild', async () => {
-    const { deploy, root } = await securedCluster();
-    const old = await deploy(counting);
-    await old.topics.orders.send(order('ada'));
-    await expect.poll(rowOf(old.views.totals, 'ada')).toEqual({ n: 1 });
-    await root.admin().deleteRecords([{ topic: 'orders', partition: 0, offset: 1 }]);
-    await expect(deploy(summing)).rejects.toThrow('orders no longer has its first records');
-    const next = await deploy(
-      base.view('totals', ({ orders }, { count }) =>
+  test('an edited constant of a query applies to all records', async () => {
+    const { deploy } = await securedCluster();
+    const scaled = (factor: number) =>
+      base.view('totals', ({ orders }, { sum }) =>
         orders
           .groupBy(({ by }) => by)
-          .aggregate('total', { n: count() })
-          .keyBy('upper', (_, by) => by.toUpperCase()),
-      ),
-    );
-    expect(statesOf(next)).toEqual(['totals standby']);
+          .aggregate(
+            'total',
+            sum(({ cents }) => cents * factor),
+          ),
+      );
+    const old = await deploy(scaled(1));
+    await old.topics.orders.send(order('ada'));
+    await expect.poll(rowOf(old.views.totals, 'ada')).toBe(5);
     await old.close();
-    await expect.poll(rowOf(next.views.totals, 'ADA')).toEqual({ n: 1 });
-    await expect.poll(rowOf(next.views.totals, 'ada')).toBeUndefined();
+    await expect.poll(rowOf((await deploy(scaled(100))).views.totals, 'ada')).toBe(500);
+  });
+
+  test('state that cannot be computed again is kept', async () => {
+    const { deploy, root, warnings } = await securedCluster();
+    const kept = empty
+      .topic('orders', {
+        value: z.object({ by: z.string(), cents: z.int() }),
+        partitions: 2,
+        configs: { 'retention.ms': -1 },
+      })
+      .topic('prices', { value: z.int(), compact: true });
+    const totals = (name: string) =>
+      kept.view(name, ({ orders }, { count }) => orders.groupBy(({ by }) => by).aggregate('n', count()), {
+        revision: '1',
+      });
+    const changes = kept.view('changes', ({ prices }, { count }) =>
+      prices.toStream().groupByKey().aggregate('n', count()),
+    );
+    const old = await deploy(totals('totals').include(changes));
+    await old.topics.orders.send(order('ada'));
+    await old.topics.prices.send({ key: 'a', value: 1 });
+    await expect.poll(rowOf(old.views.totals, 'ada')).toBe(1);
+    await expect.poll(rowOf(old.views.changes, 'a')).toBe(1);
+    await root.admin().deleteRecords([{ topic: 'orders', partition: 0, offset: 1 }]);
+    const other = (name: string) =>
+      kept.view(name, ({ prices }, { sum }) =>
+        prices
+          .toStream()
+          .groupByKey()
+          .aggregate(
+            'n',
+            sum((n) => n),
+          ),
+      );
+    await expect(deploy(other('totals'))).rejects.toThrow('orders no longer has its first records');
+    await expect(deploy(other('changes'))).rejects.toThrow('past rows of a table');
+    const extended = kept.view(
+      'totals',
+      ({ orders }, { count }) =>
+        orders
+          .groupBy(({ by }) => by)
+          .aggregate('n', count())
+          .keyBy('upper', (_, by) => by.toUpperCase()),
+      { revision: '1' },
+    );
+    const next = await deploy(extended.include(totals('late')));
+    expect(statesOf(next)).toEqual(['totals standby', 'late running']);
+    expect(warnings.join()).toContain('The new view lacks the records');
+    await old.close();
+    await expect.poll(rowOf(next.views.totals, 'ADA')).toBe(1);
+  });
+
+  test('a worker waits with an unknown key, does not repeat a wrong result, and reports a lost grant', async () => {
+    const { deploy, root, warnings } = await securedCluster();
+    const seen: unknown[] = [];
+    const running = await deploy(
+      empty.queue('jobs', { value: z.object({ n: z.number() }), result: z.int() }).worker('jobs', (job) => {
+        seen.push([job.constructor.name, job.value]);
+        return job.value.n;
+      }),
+    );
+    await root.queue('jobs').add({ n: 1, dryRun: true });
+    await expect.poll(() => warnings.join()).toMatch(/waits for a worker.*dryRun/);
+    await expect(running.queues.jobs.request({ n: 0.5 })).rejects.toThrow('the result of jobs');
+    expect(seen).toEqual([['AcquiredJob', { n: 0.5 }]]);
+    await root
+      .admin()
+      .createAcls([
+        { permission: 'deny', principal: 'User:shop', resource: 'group', name: 'jobs', operation: 'read' },
+      ]);
+    await expect.poll(() => running.health()).toMatchObject({ ok: false, parts: [{ state: 'retrying' }] });
   });
 });

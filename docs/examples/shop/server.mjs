@@ -51,7 +51,7 @@ const tokenOf = (sub) =>
 const security = { acls: true, superUsers: ['User:backend'], clusterSecret, issuers };
 const sasl = { username: 'backend', password: clusterSecret, mechanism: 'ODRADEK-CLUSTER-SECRET' };
 // Starts a temporary cluster, applies the declaration with the customers' grants, and runs it.
-const shop = await startApp(app, { config: { allowedOrigins: [origin], security }, client: { sasl } });
+const shop = await startApp(app, { database: process.env.DATABASE_URL, config: { allowedOrigins: [origin], security }, client: { sasl } });
 
 async function respond(method, { pathname, searchParams }) {
   // A real application takes the user from its own session, never from the URL.

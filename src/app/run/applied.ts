@@ -3,6 +3,7 @@
 import { KafkaError, type Odradek, string } from '../../client/node.ts';
 import type { Abortable } from '../../client/waiting.ts';
 import { MARKS_TOPIC, type Mark, parseMark } from '../apply/mark.ts';
+import { outboxModelOf } from '../connector-configs.ts';
 import { type Declaration, isExternal, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 
@@ -13,6 +14,14 @@ export async function readMark(
 ): Promise<Mark | undefined> {
   const record = await client.get(MARKS_TOPIC, name, { ...options, value: string });
   return record && parseMark(record.value);
+}
+
+/** With ACLs, a target also requires its grant, or one message for it would stop the source. */
+export function mayDeliverTo({ parts, grants }: Mark, kind: 'topic' | 'queue', name: string): boolean {
+  const isGranted = grants.some(
+    (grant) => grant.role === 'outbox' && (kind === 'topic' ? grant.write : grant.queue)?.includes(name),
+  );
+  return (isGranted || grants.length === 0) && parts.some((part) => part.kind === kind && part.name === name);
 }
 
 /** Accepts retired parts and other settings, because an old version must be able to restart during a deployment. */
@@ -44,5 +53,16 @@ export async function checkApplied(
   const missing = stepsOf(declaration, 'topic', 'queue', 'table', 'view', 'sink')
     .map((step) => `${isExternal(step) ? 'external' : step.kind} ${step.name}`)
     .filter((id) => !applied.has(id));
+  const outbox = outboxModelOf(declaration);
+  if (outbox && !applied.has('outbox outbox')) missing.push('outbox');
+  for (const kind of ['topic', 'queue'] as const)
+    for (const target of outbox?.[`${kind}s`] ?? [])
+      if (!mayDeliverTo(mark, kind, target)) missing.push(`outbox target ${target}`);
   if (missing.length > 0) throw notApplied(`the cluster lacks these parts of ${name}: ${missing.join(', ')}`);
+  // A newer version may have removed these.
+  for (const step of stepsOf(declaration, 'schedule', 'worker'))
+    if (!applied.has(`${step.kind} ${step.name}`))
+      client
+        .internalCluster()
+        .warnOnce(`the ${step.kind} ${step.name} is not applied; run "odradek apply FILE"`);
 }

@@ -17,7 +17,7 @@ export interface PartContext {
   readonly stopping: Promise<unknown>;
   /** Fires when the time for the shutdown has run out. */
   readonly overdue: AbortSignal;
-  /** Sets the part's state, or keeps it if that is undefined. */
+  /** Sets the part's state, or without one records a failure that the part retries. */
   report(state: 'running' | 'standby' | undefined, problem?: string): void;
 }
 

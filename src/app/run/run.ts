@@ -8,13 +8,14 @@ import { checkedLater, object, rule, shown } from '../../client/option-rules.ts'
 import { abortable, atMostUntil, type CallOptions, onAbort } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { sinkConfigOf, sourceConfigOf } from '../connector-configs.ts';
-import { type Declaration, stepsOf } from '../declaration.ts';
+import { type Declaration, SELECTORS, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 import { handlesOf } from '../handles.ts';
 import type { PartHealth, RunningApp, RunOptions } from '../types.ts';
 import { checkApplied } from './applied.ts';
 import { runSink, runSource } from './connectors.ts';
 import type { Part, PartContext } from './part.ts';
+import { PartState } from './part-state.ts';
 import { runWorker } from './worker.ts';
 
 /**
@@ -22,7 +23,6 @@ import { runWorker } from './worker.ts';
  * for any other part, so workers go first. The others follow the flow of the data.
  */
 const SHUTDOWN = { worker: 0.8, source: 0.85, view: 0.9, sink: 0.95 };
-const SELECTORS = { worker: 'workers', source: 'source', view: 'views', sink: 'sinks' };
 const FAILED_START: CallOptions = { timeoutMs: 10_000 };
 const OPTIONS = object({
   only: rule('a list of parts', Array.isArray),
@@ -63,7 +63,7 @@ export function partsOf(declaration: Declaration, options: RunOptions): Part[] {
 }
 
 class RunningPart {
-  health: PartHealth;
+  readonly health: () => PartHealth;
   /** Resolves once the part is running or a standby. */
   readonly started: Promise<void>;
   /** Resolves once the part has stopped, and rejects if it has failed. */
@@ -80,9 +80,11 @@ class RunningPart {
     this.started = new Promise((resolve) => {
       onStarted = resolve;
     });
-    this.health = { kind, name, state: 'starting' };
-    const set = (state = this.health.state, problem?: string): void => {
-      this.health = { kind, name, state, ...(problem && { problem }) };
+    const { clock } = shared.client.internalCluster().runtime;
+    const tracked = new PartState();
+    this.health = () => ({ kind, name, ...tracked.at(clock.monotonicMs()) });
+    const set = (state: PartHealth['state'] | undefined, problem?: string): void => {
+      tracked.report(state, problem, clock.monotonicMs());
       if (state === 'running' || state === 'standby') onStarted();
     };
     this.done = run({
@@ -134,14 +136,15 @@ export async function runApp<D extends Declared>(
     const shared = { declaration, client, handles, logger, meter };
     parts.push(...selected.map((part) => new RunningPart(part, shared)));
     const done = Promise.race([closed, Promise.all(parts.map((part) => part.done)).then(() => closed)]);
-    await abortable(Promise.race([done, Promise.all(parts.map((part) => part.started))]), signal);
+    done.catch(() => {}); // The failure is logged, and `health` shows it.
+    await abortable(Promise.all(parts.map((part) => Promise.race([part.started, part.done]))), signal);
     signal?.addEventListener('abort', onSignal);
     return {
       ...handles,
       done,
       health() {
         const connection = client.status().state;
-        const healths = parts.map((part) => part.health);
+        const healths = parts.map((part) => part.health());
         const areUp = healths.every(({ state }) => state === 'running' || state === 'standby');
         return { ok: areUp && connection === 'ready' && !isClosing, connection, parts: healths };
       },
@@ -166,7 +169,7 @@ function shutDown(
   const limitOf = (ms: number) => (Number.isFinite(ms) ? { timeoutMs: Math.max(0, Math.floor(ms)) } : {});
   return closeWithin(cluster, { ...limitOf(timeoutMs), signal: limits.signal }, async (signal) => {
     for (const [kind, share] of Object.entries(SHUTDOWN)) {
-      const stage = parts.filter(({ health }) => health.kind === kind);
+      const stage = parts.filter(({ health }) => health().kind === kind);
       for (const part of stage) part.stop.abort();
       const stopped = Promise.allSettled(stage.map((part) => part.done));
       await atMostUntil(cluster.runtime, startMs + share * timeoutMs, stopped, signal);

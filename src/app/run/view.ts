@@ -1,11 +1,16 @@
 /** Runs a view, and takes it over from another version: after that has stopped, and if necessary with new state. */
 
+import type { StreamsSubtopology } from '../../client/node.ts';
+import { asError } from '../../platform/as-error.ts';
+import { portableFingerprintOf } from '../../platform/process/fingerprint.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { streams } from '../../streams/app.ts';
-import { OverlapError, StreamsError } from '../../streams/runtime/failures.ts';
-import { isKeyed, picked, STREAMS, type Step } from '../declaration.ts';
-import { applicationIdOf, buildView, type Input } from '../view-topology.ts';
+import { graphOf } from '../../streams/dsl/builder.ts';
+import { OverlapError, resetAdvice, StreamsError } from '../../streams/runtime/failures.ts';
+import { digestOf } from '../../streams/state/digest.ts';
+import { isKeyed, picked, STREAMS, type Step, stepsOf } from '../declaration.ts';
+import { applicationIdOf, buildView, OF_HISTORY, outlineOf } from '../view-topology.ts';
 import type { PartContext } from './part.ts';
 
 const POLL_MS = 1_000;
@@ -16,10 +21,22 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
   const { declaration, client, signal, logger, report } = context;
   const applicationId = applicationIdOf(declaration, view);
   const { timers } = client.internalCluster().runtime;
+  const outline = outlineOf(declaration, view);
+  const inputs = outline.inputs.map(({ name }) => name);
+  // Streams evaluates the rows of tables again by itself, but would add a changed function to the totals of a stream.
+  const revision = outline.hasStreams ? (view.options.revision ?? revisionOf(context, view)) : undefined;
+  if (revision) logger.info({ view: view.name, revision }, 'The view starts');
+  const truncated = await firstTruncated(context, inputs);
+  if (truncated && (await storedTopology(context, applicationId)).length === 0)
+    logger.warn(
+      { view: view.name, topic: truncated },
+      'The new view lacks the records that its input has already deleted',
+    );
   let isWaiting = false;
   for (let resets = 0; !signal.aborted; await sleep(timers, POLL_MS, signal)) {
     const app = streams(client, { applicationId, ...picked(view.options, STREAMS) });
-    const inputs = buildView(declaration, view, app);
+    graphOf(app).revision = revision;
+    buildView(declaration, view, app);
     app.on('state', ({ state }) => (state === 'restoring' || state === 'running') && report('running'));
     app.on('recovery', ({ error }) => report(undefined, error.message));
     try {
@@ -32,7 +49,7 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
       const fields = { view: view.name, reason: error.message };
       if (!(error instanceof OverlapError)) {
         if (resets === RESETS_MAX) throw error;
-        await checkRebuild(context, inputs, error);
+        await checkRebuild(context, applicationId, inputs, error);
         if (await reset(context, applicationId)) {
           resets++;
           logger.warn(
@@ -45,31 +62,82 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
       if (!isWaiting)
         logger.info(fields, 'The view waits until the instances of another version have stopped');
       isWaiting = true;
-      report('standby');
+      report('standby', 'instances of another version still run this view');
     }
   }
 }
 
-/** @throws StreamsError if the state reflects records that its inputs no longer have */
-async function checkRebuild(
+function revisionOf({ logger }: PartContext, { name, options: { query } }: Step<'view'>): string {
+  try {
+    return portableFingerprintOf(query);
+  } catch (error) {
+    logger.warn(
+      { view: name, reason: asError(error).message },
+      'Only changes in the text of the query are detected. Set the option revision, and change it with the code that the query uses',
+    );
+    return digestOf(String(query));
+  }
+}
+
+async function storedTopology(
   { client }: PartContext,
-  inputs: readonly Input[],
-  cause: StreamsError,
-): Promise<void> {
+  applicationId: string,
+): Promise<readonly StreamsSubtopology[]> {
+  try {
+    return (await client.admin().describeStreamsGroup(applicationId)).subtopologies;
+  } catch (error) {
+    if (isGone(error)) return [];
+    throw error;
+  }
+}
+
+const isGone = (error: unknown): boolean =>
+  error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND';
+
+/** Returns a topic that no longer has its first records, unless only its current rows matter. */
+async function firstTruncated(
+  { client, declaration }: PartContext,
+  topics: readonly string[],
+): Promise<string | undefined> {
   const admin = client.admin();
-  for (const { name: topic } of inputs.filter((input) => !isKeyed(input))) {
+  const keyed = stepsOf(declaration, 'topic', 'table', 'view').filter(isKeyed);
+  for (const topic of new Set(topics)) {
+    if (keyed.some(({ name }) => name === topic)) continue;
     const [{ partitions }] = await admin.describeTopics([topic]);
     const starts = await admin.listOffsets(
       partitions.map((_, partition) => ({ topic, partition })),
       'earliest',
     );
-    if (starts.some(({ offset }) => offset > 0))
-      throw new StreamsError(
-        cause.code,
-        `the view is not computed again by itself, because ${topic} no longer has its first records, and the results would lack them: ${cause.message}`,
-        { cause },
-      );
+    if (starts.some(({ offset }) => offset > 0)) return topic;
   }
+  return undefined;
+}
+
+/** @throws StreamsError unless both the new results and, after a rollback, the present ones can be computed in full */
+async function checkRebuild(
+  context: PartContext,
+  applicationId: string,
+  inputs: readonly string[],
+  cause: StreamsError,
+): Promise<void> {
+  const stored = await storedTopology(context, applicationId);
+  const truncated = await firstTruncated(context, [
+    ...inputs,
+    ...stored.flatMap(({ sourceTopics }) => sourceTopics),
+  ]);
+  const usesHistory = stored.some(({ changelogTopics }) =>
+    changelogTopics.some((topic) => topic.endsWith(`-to-${OF_HISTORY}-changelog`)),
+  );
+  if (!truncated && !usesHistory) return;
+  const reason = truncated
+    ? `${truncated} no longer has its first records`
+    : 'its state depends on past rows of a table';
+  throw new StreamsError(
+    cause.code,
+    `the query has changed, but the view cannot be computed again, because ${reason}. Undo the change, or give the view a new name. ` +
+      `To apply changed functions only to later records, set its option revision to the previous one. To discard its state, ${resetAdvice(applicationId)}`,
+    { cause },
+  );
 }
 
 /** Returns false while other instances run. */
@@ -80,7 +148,7 @@ async function reset({ client }: PartContext, applicationId: string): Promise<bo
     const code = error instanceof KafkaError ? error.code : '';
     if (code === 'NON_EMPTY_GROUP') return false;
     // Otherwise, another instance has been faster.
-    if (code !== 'GROUP_ID_NOT_FOUND' && !code.startsWith('UNKNOWN_TOPIC')) throw error;
+    if (!isGone(error) && !code.startsWith('UNKNOWN_TOPIC')) throw error;
   }
   return true;
 }

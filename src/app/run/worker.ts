@@ -1,10 +1,12 @@
 /** Runs a declared worker, and checks its jobs, progress and results. */
 
+import { UnrecoverableError } from '../../client/node.ts';
 import type { Job, WorkerJobContext } from '../../client/queue/types.ts';
 import { handlersWithoutSettings } from '../../client/queue/workers/job-runner.ts';
+import { asError } from '../../platform/as-error.ts';
 import { type Step, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
-import { parsed, storable, UNCHECKED } from '../schema.ts';
+import { parsed, parsedWhole, storable, UNCHECKED } from '../schema.ts';
 import type { PartContext } from './part.ts';
 
 /** The time for which a job that the schema rejects waits for a worker of another version. */
@@ -20,6 +22,11 @@ export async function runWorker(context: PartContext, step: Step<'worker'>): Pro
   handlersWithoutSettings.add(handler);
   // The handle's serde would make each job that it rejects a dead letter at once.
   const worker = context.client.queue(step.name).work(handler, options);
+  const warn = throttledWarning(context);
+  worker.on('error', ({ error }) => {
+    context.report(undefined, error.message);
+    warn({ queue: step.name, reason: error.message }, 'A worker encountered an error');
+  });
   try {
     await Promise.race([worker.ready(), context.stopping]);
     context.report('running');
@@ -29,29 +36,38 @@ export async function runWorker(context: PartContext, step: Step<'worker'>): Pro
   }
 }
 
+function throttledWarning({ client, logger }: PartContext): PartContext['logger']['warn'] {
+  const { clock } = client.internalCluster().runtime;
+  const nextMs = new Map<string, number>();
+  return (fields, message) => {
+    if (clock.monotonicMs() < (nextMs.get(message) ?? 0)) return;
+    nextMs.set(message, clock.monotonicMs() + WARNING_INTERVAL_MS);
+    logger.warn(fields, message);
+  };
+}
+
 function checkedHandler(
-  { declaration, client, handles, logger }: PartContext,
+  part: PartContext,
   { name, options: { handler } }: Step<'worker'>,
 ): (job: Job, context: WorkerJobContext) => Promise<unknown> {
+  const { declaration, client, handles } = part;
   const [queue] = stepsOf(declaration, 'queue').filter((step) => step.name === name);
   const { value, result = UNCHECKED, progress = UNCHECKED } = queue.options;
   const { clock } = client.internalCluster().runtime;
-  let warnedMs = 0;
+  const warn = throttledWarning(part);
 
   const valueIn = (job: Job, context: WorkerJobContext): unknown => {
     try {
-      return parsed(value, job.value, `a job of ${name}`);
+      return parsedWhole(value, job.value, `a job of ${name}`);
     } catch (error) {
-      const nowMs = clock.wallMs();
-      const isMismatch = error instanceof AppError && error.code === 'INVALID_VALUE';
-      if (!isMismatch || nowMs - job.timestamp > DEPLOYMENT_MS) throw error;
-      if (nowMs - warnedMs >= WARNING_INTERVAL_MS) {
-        warnedMs = nowMs;
-        logger.warn(
-          { queue: name, job: job.id, reason: error.message },
-          'A job waits for a worker of another version',
-        );
+      if (!(error instanceof AppError && error.code === 'INVALID_VALUE')) throw error;
+      const fields = { queue: name, job: job.id, reason: error.message };
+      if (clock.wallMs() - job.timestamp > DEPLOYMENT_MS) {
+        const known = parsed(value, job.value, `a job of ${name}`);
+        warn(fields, 'A job runs without the keys that its schema does not know');
+        return known;
       }
+      warn(fields, 'A job waits for a worker of another version');
       return context.postpone(POSTPONE_MS);
     }
   };
@@ -60,12 +76,21 @@ function checkedHandler(
     const own: Pick<WorkerJobContext, 'progress' | 'update'> & { app: unknown } = {
       app: handles,
       progress: (given, limits) =>
-        context.progress(parsed(progress, given, `the progress of ${name}`), limits),
+        context.progress(parsedWhole(progress, given, `the progress of ${name}`), limits),
       update: async (given, limits) => context.update(storable(value, given, `a job of ${name}`), limits),
     };
     // The members of a context are lazy getters with private fields, so it can be neither copied nor inherited from.
     const extended = new Proxy(own, { get: (_, key) => Reflect.get(key in own ? own : context, key) });
-    const returned = await handler({ ...job, value: valueIn(job, context) as never }, extended as never);
-    return parsed(result, returned, `the result of ${name}`);
+    // A transaction can acknowledge only the job itself, and not a copy.
+    const returned = await handler(
+      Object.assign(job, { value: valueIn(job, context) }) as Job<never>,
+      extended as never,
+    );
+    try {
+      return parsedWhole(result, returned, `the result of ${name}`);
+    } catch (error) {
+      // The handler has succeeded, so a retry would only repeat its side effects.
+      throw new UnrecoverableError(asError(error).message);
+    }
   };
 }

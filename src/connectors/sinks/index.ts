@@ -44,6 +44,10 @@ export interface SinkOptions {
   readonly logger?: Logger;
   /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
   readonly meter?: Meter;
+  /** @internal Ends the retries of the start. */
+  readonly signal?: AbortSignal | undefined;
+  /** @internal Called for each failure of the store that the running sink retries. */
+  readonly onRetry?: ((problem: string) => void) | undefined;
 }
 
 /**
@@ -54,7 +58,12 @@ export interface SinkOptions {
 export async function sink(
   client: Odradek,
   config: SinkConfig,
-  { logger = client.internalCluster().runtime.warnings, meter = ownMeter() }: SinkOptions = {},
+  {
+    logger = client.internalCluster().runtime.warnings,
+    meter = ownMeter(),
+    signal,
+    onRetry,
+  }: SinkOptions = {},
 ): Promise<RunningSink> {
   const { kind, settings } = await parsed(client, config);
   const cluster = client.internalCluster();
@@ -62,7 +71,7 @@ export async function sink(
   const store = await retrying(
     () => kind.open(settings, logger, meter),
     settings.retryMs,
-    new AbortController().signal,
+    signal ?? new AbortController().signal,
     (error, waitMs) => {
       logger.warn({ error: asError(error), waitMs }, 'Cannot open the store, retrying');
     },
@@ -72,7 +81,7 @@ export async function sink(
   });
   const running = new Sink(
     settings,
-    { client, store, logger, meter, inspect: tableWarner(config, logger) },
+    { client, store, logger, meter, onRetry, inspect: tableWarner(config, logger) },
     kind.acceptsPartialRows,
   );
   endpoint.isReady = true;

@@ -62,6 +62,7 @@ export interface SinkPorts {
   readonly store: Store;
   readonly logger: Logger;
   readonly meter: Meter;
+  readonly onRetry?: ((problem: string) => void) | undefined;
   /** Sees each record before it is decoded. */
   readonly inspect?: ((record: PolledRecord) => void) | undefined;
 }
@@ -552,6 +553,7 @@ export class Sink {
   #retrying<T>(work: () => Promise<T>): Promise<T> {
     return retrying(work, this.#settings.retryMs, this.#stop.signal, (error, waitMs) => {
       this.#ports.meter.counter(SINK_METRICS.retries).add();
+      this.#ports.onRetry?.(asError(error).message);
       this.#ports.logger.warn({ error: asError(error), waitMs }, 'A store operation failed, retrying');
     });
   }

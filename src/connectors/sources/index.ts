@@ -4,7 +4,7 @@
  */
 
 import type { Odradek } from '../../client/node.ts';
-import { bounded, type CallOptions } from '../../client/waiting.ts';
+import { bounded, type CallOptions, onAbort } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
@@ -40,6 +40,8 @@ export interface SourceOptions {
   readonly meter?: Meter;
   /** @internal Called when the source becomes active or a standby, and without a state when it is interrupted. */
   readonly onState?: ((state: 'running' | 'standby' | undefined, problem?: string) => void) | undefined;
+  /** @internal Stops the source, even while it starts. */
+  readonly signal?: AbortSignal | undefined;
   /** @internal Decides on an outbox target that the config does not list. */
   readonly isOutboxTarget?: ((kind: 'topic' | 'queue', name: string) => Promise<boolean>) | undefined;
 }
@@ -60,6 +62,7 @@ export async function source(
   const endpoint = await serveEndpoint(context.meter, context.settings).catch(rethrow);
   const outbox = tableOutboxOf(context.settings);
   const running = outbox ? new TableOutboxSource(context, outbox) : new PostgresSource(context);
+  onAbort(options.signal, () => void running.close());
   const started = await new Promise<RunningSource>((resolve, reject) => {
     const stop = (limit?: CallOptions): Promise<void> => {
       endpoint.isReady = false;

@@ -50,6 +50,15 @@ export function fingerprintOf(root: unknown, substitute: Substitute): string {
   });
 }
 
+/** Like `fingerprintOf`, but equal on machines with another version of Node.js, locale or time zone. */
+export function portableFingerprintOf(root: unknown): string {
+  return withClosures((scopesOf) => {
+    const walk = new Walk(scopesOf, () => undefined);
+    walk.visit(root);
+    return walk.hash.digest('base64url').slice(0, 16);
+  });
+}
+
 function contentOf(value: object): unknown {
   if (types.isMap(value) || types.isSet(value)) return [...value];
   if (types.isRegExp(value)) return [value.source, value.flags];

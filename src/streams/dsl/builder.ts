@@ -34,6 +34,8 @@ export function topologyOf(builder: StreamsBuilder): Topology {
   return (graphs.get(builder) as Graph).build();
 }
 
+export const graphOf = (builder: StreamsBuilder): Graph => graphs.get(builder) as Graph;
+
 export const tableCodeOf = (builder: StreamsBuilder): TableCode => tableCodeIn(graphs.get(builder) as Graph);
 
 /** Makes the serdes of a builder follow the options `json` and `edition` of a client. */

@@ -219,6 +219,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
 
   toStream(): ReturnType<TableTraits['streamOf']> {
     const { types } = this;
+    this.#graph.streamsTables = true;
     const port = this.#graph.consistent ? gated(this.#graph, this) : this.port;
     return this.streamOf(types ? step(this.#graph, port, toTokens(types)) : port, {
       partitioned: true,

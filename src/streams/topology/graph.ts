@@ -64,6 +64,10 @@ export class Graph {
   readonly tableOutputs = new Set<string>();
   queriesTables = false;
   inheritsLogicalTypes = false;
+  /** True once the changes of a table are used as a stream. */
+  streamsTables = false;
+  /** Becomes part of the signature of each later store, so that another revision cannot continue its state. */
+  revision: string | undefined;
   /** The name of the join behind each of `Topology.waitingTopics`. */
   readonly waitingJoins = new Map<string, string>();
   /** See `TableCode.functions`. */
@@ -107,7 +111,8 @@ export class Graph {
     const changelog = { name: this.#topicName(name, 'changelog'), configs: { 'cleanup.policy': 'compact' } };
     // Records that wait in buffers would be lost without the option, and those of other versions have no commit time.
     const full = this.consistent ? `${signature}, consistent` : signature;
-    return { name, signature: full, changelog, ...(query && { query }) };
+    const revised = this.revision === undefined ? full : `${full}, revision ${this.revision}`;
+    return { name, signature: revised, changelog, ...(query && { query }) };
   }
 
   /** Returns a store that receives the rows of an exit, which fills it when both are new. */
