@@ -9,6 +9,7 @@ import { describeTopics, successorOf } from '../../client/admin/topics.ts';
 import type { OdradekClient } from '../../client/index.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import { string } from '../../client/serde.ts';
+import { CONFIG_SOURCE } from '../../cluster/metadata/topic-config.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -137,8 +138,10 @@ async function readConfigs(
       check(result);
       const configs = result.configs.map((config) => {
         const { name, value, source } = configDescription(config);
-        // The controller chooses this one by the replication factor and the policy.
-        const fallback = name === 'min.insync.replicas' ? 'automatic' : (config.synonyms[1]?.value ?? '');
+        const next = config.synonyms.at(1);
+        // The controller chooses this one by the replication factor and the policy, until `cluster scale` stores a default.
+        const isAutomatic = name === 'min.insync.replicas' && next?.source !== CONFIG_SOURCE.dynamicDefault;
+        const fallback = isAutomatic ? 'automatic' : (next?.value ?? '');
         const isSet = source === 'topic' || source === 'group';
         return [name, { value: value ?? '', fallback: isSet ? fallback : undefined }] as const;
       });
