@@ -169,7 +169,8 @@ async function writeModules(outputFiles, outdir) {
   for (const { path, text } of outputFiles) {
     const module = forBundlers(text);
     // Compacting removes comments, which bundlers need in small browser modules and at the imports of addons.
-    const mayCompact = module.length > 60_000 && !module.includes('webpackIgnore');
+    const isLarge = module.length > (dirname(path).endsWith('chunks') ? 20_000 : 60_000);
+    const mayCompact = isLarge && !module.includes('webpackIgnore');
     write(path, mayCompact ? (await transform(module, COMPACT)).code : module);
     // Only the programs start the worker threads, always as ES modules.
     if (path.endsWith('thread.js')) continue;
@@ -182,6 +183,7 @@ async function writeCommonJs(path, module, outdir, prelude) {
     module.replace(/\b((?:from ?|import ?|import\()"\.[^"]+)\.js"/g, '$1.cjs"'),
     {
       ...COMPACT,
+      minifySyntax: true,
       format: 'cjs',
       platform: 'node',
       banner: `"use strict";${prelude}`,
