@@ -30,6 +30,9 @@ export async function modelOf(declaration: Declaration): Promise<AppModel> {
       .filter((step) => !isExternal(step))
       .map((step) => topicOf(step, viewed.has(step.name))),
     externalTopics: declaration.steps.filter(isExternal).map(({ name }) => name),
+    compactedExternals: stepsOf(declaration, 'topic')
+      .filter((step) => isExternal(step) && isKeyed(step))
+      .map(({ name }) => name),
     queues: stepsOf(declaration, 'queue').map(({ name, options }) => ({
       name,
       ...picked(options, RESOURCE),
@@ -41,6 +44,7 @@ export async function modelOf(declaration: Declaration): Promise<AppModel> {
     tables: stepsOf(declaration, 'table').map((step) => ({
       ...topicOf(step),
       table: step.options.table ?? step.name,
+      ...(step.options.columns && { columns: step.options.columns }),
     })),
     views,
     sinks: stepsOf(declaration, 'sink').map((step) => sinkOf(declaration, step)),

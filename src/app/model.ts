@@ -55,6 +55,8 @@ export interface ScheduleModel {
 
 /** A captured table, whose topic has plain rows. */
 export interface TableModel extends TopicModel {
+  /** The captured columns. By default, all are captured. */
+  readonly columns?: readonly string[] | undefined;
   /** `TABLE` or `SCHEMA.TABLE` in the database. */
   readonly table: string;
 }
@@ -101,6 +103,8 @@ export interface AppModel {
   readonly topics: readonly TopicModel[];
   /** The topics of other applications that this one reads. */
   readonly externalTopics?: readonly string[];
+  /** The external topics that are declared as compacted. */
+  readonly compactedExternals?: readonly string[];
   /** The queues. */
   readonly queues: readonly QueueModel[];
   /** The schedules. */

@@ -5,6 +5,7 @@ import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { asError } from '../../platform/as-error.ts';
 import { loadCron, nextTick } from '../../queues/scheduler/cron.ts';
 import type { AppModel } from '../model.ts';
+import { slotConfigOf, slotNote } from './database.ts';
 import { declaredOf } from './declared.ts';
 import { execute } from './execute.ts';
 import { MarkLock } from './mark-store.ts';
@@ -37,8 +38,10 @@ export async function planApp(client: Odradek, model: AppModel, options: ApplyOp
   const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;
   const plan = planOf(declaredOf(model, principal, issuer), observed, options);
   plan.problems.push(...(await cronProblems(model, client.internalCluster().runtime.clock.wallMs())));
-  if (!options.database?.url && plan.steps.some(({ type }) => type === 'dropSlot'))
-    plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
+  const drop = plan.steps.find((step) => step.type === 'dropSlot');
+  if (drop && options.database?.url)
+    plan.notes.push(await slotNote(slotConfigOf(drop.part, options.database)));
+  else if (drop) plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
   return plan;
 }
 

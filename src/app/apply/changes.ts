@@ -45,7 +45,7 @@ export function changesOf(subject: Subject, observed: Observed, consent: Consent
   if (schedule) {
     const stored = observed.schedules.get(schedule.queue)?.get(schedule.name);
     const isSame = stored === scheduleText(JSON.stringify(schedule.value), schedule.options);
-    if (!isSame || subject.earlier?.digest !== part.digest) steps.push({ type: 'schedule', part, schedule });
+    if (!isSame || subject.earlier?.timing !== part.timing) steps.push({ type: 'schedule', part, schedule });
   }
   if (!topic && !queue) return;
   const existing = observed.topics.get(part.name);
@@ -72,6 +72,11 @@ export function changesOf(subject: Subject, observed: Observed, consent: Consent
     const changes = differences(configs, Object.fromEntries([...unset, ...set]));
     if (changes.length > 0) steps.push({ type: 'alter', part, changes });
     losses.push(...lossesOf(configs, changes));
+    const { from } = changes.find(({ name, isReset }) => name === 'min.insync.replicas' && isReset) ?? {};
+    if (Number(from) > (existing.replicationFactor >= 3 ? 2 : 1))
+      problems.push(
+        `${title} has min.insync.replicas=${from}, and its default is less durable. Declare the value that you want.`,
+      );
   }
   for (const loss of losses)
     if (consent.deleteData) found.notes.push(`${title} loses data: ${loss}.`);
@@ -119,7 +124,13 @@ function planLayout(
     found.problems.push(
       `${title} has ${existing.partitions} partitions, which cannot be reduced to ${partitions}. Declare ${existing.partitions}, or choose a new name.`,
     );
-  if (partitions > existing.partitions && !consent.moveKeys)
+  const isTable =
+    topic?.configs['cleanup.policy']?.includes('compact') && (part.kind !== 'topic' || readers.length > 0);
+  if (partitions > existing.partitions && isTable)
+    found.problems.push(
+      `${title} cannot get more partitions, because a moved key would have two rows. Choose a new name.`,
+    );
+  else if (partitions > existing.partitions && !consent.moveKeys)
     found.problems.push(
       `${title} would get more partitions, which moves keys and breaks their order${readers.length > 0 ? ` for ${readers.join(', ')}` : ''}. Choose a new name, or use --move-keys.`,
     );

@@ -1,6 +1,7 @@
 /** The names and prefixes that a part occupies, and their conflicts. They count without ACLs too, which may come later. */
 
 import { semanticsTopicOf } from '../../client/admin/streams-semantics.ts';
+import { progressTopicOf } from '../../protocol/reading/progress.ts';
 import { INTERNAL_SUFFIX } from '../../protocol/topics/internal-topics.ts';
 import { MARKS_TOPIC, type Mark, type MarkedPart } from './mark.ts';
 
@@ -20,6 +21,7 @@ function claimsOf({ kind, name, topic, auxiliary = [], group, deadLetterTopic }:
     ...[topic ?? [], auxiliary].flat().map((each) => `topic ${each}`),
     ...(group === undefined ? [] : [`group ${group}`]),
     ...(kind === 'view' ? [`topic ${group}-*`, `transactional id ${group}-*`] : []),
+    ...(kind === 'view' || kind === 'table' ? [`topic ${progressTopicOf(name)}`] : []),
     ...(kind === 'queue' ? [`transactional id ${name}.worker.*`] : []),
     ...(deadLetterTopic === undefined ? [] : [`transactional id ${deadLetterTopic}-*`]),
   ];

@@ -1,6 +1,5 @@
 /** Derives the parts of an application, and the least roles that they need, from its model. Pure. */
 
-import { createHash } from 'node:crypto';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import type { AppModel, ResourceModel } from '../model.ts';
 import { MARKS_TOPIC, type MarkedGrant, type MarkedPart, type PartKind } from './mark.ts';
@@ -38,6 +37,7 @@ function partsOf(model: AppModel): DeclaredPart[] {
 
   const parts: DeclaredPart[] = externalTopics.map((name) => ({
     part: part('external', name, { topic: name }),
+    isCompacted: model.compactedExternals?.includes(name) ?? false,
   }));
   if (source !== undefined)
     parts.push({
@@ -48,7 +48,10 @@ function partsOf(model: AppModel): DeclaredPart[] {
     });
   if (outbox) parts.push({ part: part('outbox', 'outbox', { source, table: outbox.table }) });
   for (const topic of tables)
-    parts.push({ topic, part: resource('table', topic, { source, table: topic.table }) });
+    parts.push({
+      topic,
+      part: resource('table', topic, { source, table: topic.table, columns: topic.columns }),
+    });
   for (const topic of topics)
     parts.push({ topic, part: resource('topic', topic, { inputs: writersOf(topic.name) }) });
   for (const queue of queues) {
@@ -61,9 +64,8 @@ function partsOf(model: AppModel): DeclaredPart[] {
     if (queue.hasWorker) parts.push({ part: part('worker', name, { inputs: [`queue:${name}`] }) });
   }
   for (const schedule of schedules) {
-    const text = JSON.stringify(Object.entries(schedule.options).sort());
-    const digest = createHash('sha256').update(text).digest('hex').slice(0, 16);
-    parts.push({ schedule, part: part('schedule', schedule.name, { queue: schedule.queue, digest }) });
+    const timing = JSON.stringify(Object.entries(schedule.options).sort());
+    parts.push({ schedule, part: part('schedule', schedule.name, { queue: schedule.queue, timing }) });
   }
   for (const topic of views)
     parts.push({
@@ -90,7 +92,9 @@ function* rolesOf(model: AppModel): Generator<Role> {
   for (const { name } of [...model.topics, ...model.tables, ...model.views])
     yield { role: 'consumer', name, also: [{ operation: 'describeConfigs', ...on('topic', name) }] };
   for (const name of externalTopics) yield { role: 'consumer', name };
-  for (const { name, hasWorker } of model.queues) yield { role: hasWorker ? 'worker' : 'caller', name };
+  // With the option `queue`, a caller may let its status topic deliver the jobs of a flow to other queues.
+  for (const { name, hasWorker } of model.queues)
+    yield hasWorker ? { role: 'worker', name } : { role: 'caller', name, queue: [name] };
   for (const { name } of model.tables) yield { role: 'source', name: source, write: [name] };
   for (const name of outbox?.topics ?? []) yield { role: 'outbox', name: source, write: [name] };
   for (const name of outbox?.queues ?? []) yield { role: 'outbox', name: source, queue: [name] };
@@ -117,8 +121,7 @@ function endUserGrantOf({ part, topic, queue }: DeclaredPart, issuer: string): M
   if (endUsers === undefined || endUsers.length === 0) return undefined;
   const { name } = part;
   const common = { principal: `User@${issuer}:*`, exposes: name };
-  if (endUsers === 'all')
-    return { ...common, role: 'consumer', name: queue ? queueTopicNames(name).status : name };
+  if (endUsers === 'all') return { ...common, role: 'consumer', name };
   return {
     ...common,
     role: queue ? 'job-progress' : 'end-users',

@@ -37,7 +37,9 @@ export function planGrants(
   const revoked = undeclared.filter(({ exposes = '' }) => prune || parts.has(exposes));
   const kept = undeclared.filter((grant) => !revoked.includes(grant));
   if (kept.length > 0)
-    found.notes.push(`Grants that only old instances need stay until --prune: ${kept.length}.`);
+    found.notes.push(
+      `Undeclared grants stay for old instances until --prune: ${[...new Set(kept.map(({ principal }) => principal))].join(', ')}.`,
+    );
 
   const stored = byKey(acls);
   const wanted = entriesIn(declared.grants);
@@ -66,15 +68,15 @@ export function planGrants(
     if (role) for (const entry of entriesOf(record.principal, role)) surplus.delete(keyOf(entry));
   }
   if (surplus.size > 0) found.steps.push({ type: 'revoke', grants: revoked, entries: [...surplus.values()] });
-  for (const grant of revoked)
-    if (
-      grant.exposes &&
-      entriesFor(grant)
-        .map(keyOf)
-        .some((key) => manual.has(key) && !needed.has(key))
-    )
+  const owned = new Set(
+    declared.parts.flatMap(({ part }) =>
+      part.kind === 'external' ? [] : [part.topic ?? [], part.auxiliary ?? []].flat(),
+    ),
+  );
+  for (const [key, entry] of stored)
+    if (!needed.has(key) && !surplus.has(key) && opensToEndUsers(entry, owned))
       found.notes.push(
-        `Warning: ${grant.principal} can still read ${grant.name}, through a grant that was made by hand.`,
+        `Warning: an undeclared ACL entry allows ${entry.principal} to ${entry.operation} ${entry.keys ?? 'all keys'} of ${entry.name}${entry.pattern === 'prefixed' ? '*' : ''}.`,
       );
 
   const sorted = [...manual].sort();
@@ -85,6 +87,22 @@ export function planGrants(
     },
     after: { grants: [...declared.grants, ...kept], manualEntries: sorted.filter((key) => needed.has(key)) },
   };
+}
+
+function opensToEndUsers(
+  { permission, principal, operation, resource, pattern, name }: AclEntry,
+  topics: ReadonlySet<string>,
+): boolean {
+  if (
+    permission !== 'allow' ||
+    resource !== 'topic' ||
+    operation === 'describe' ||
+    !principal.startsWith('User@')
+  )
+    return false;
+  return pattern === 'prefixed'
+    ? [...topics].some((topic) => topic.startsWith(name))
+    : name === '*' || topics.has(name);
 }
 
 function* problemsOf({ parts, grants, principal, issuer }: Declared): Generator<string> {

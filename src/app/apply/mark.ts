@@ -44,10 +44,12 @@ export interface MarkedPart {
   readonly table?: string | undefined;
   /** The declared topic to which a sink writes rejected records. */
   readonly deadLetterTopic?: string | undefined;
+  /** Every column that a table's topic has ever had. Absent if it may have had any. */
+  readonly columns?: readonly string[] | undefined;
   /** The queue of a schedule. */
   readonly queue?: string | undefined;
-  /** The hash of a schedule's options. Absent while the stored schedule may differ from them. */
-  readonly digest?: string | undefined;
+  /** A schedule's options as JSON. Absent while the stored schedule may differ from them. */
+  readonly timing?: string | undefined;
   /** Set if the part is no longer declared. It stays for old instances until it is pruned. */
   readonly retired?: true | undefined;
 }

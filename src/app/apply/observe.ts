@@ -6,7 +6,7 @@ import { configDescription } from '../../client/admin/responses.ts';
 import { check } from '../../client/admin/retry.ts';
 import { listAccess } from '../../client/admin/role-changes.ts';
 import { describeTopics, successorOf } from '../../client/admin/topics.ts';
-import type { OdradekClient } from '../../client/index.ts';
+import type { Admin, OdradekClient } from '../../client/index.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import { string } from '../../client/serde.ts';
 import { CONFIG_SOURCE } from '../../cluster/metadata/topic-config.ts';
@@ -16,7 +16,7 @@ import { Metadata } from '../../protocol/messages/metadata.ts';
 import type { AppModel } from '../model.ts';
 import { scheduleText } from './changes.ts';
 import { inParallel } from './execute.ts';
-import { MARKS_TOPIC, type Mark } from './mark.ts';
+import { MARKS_TOPIC, type Mark, type MarkedPart } from './mark.ts';
 import { readMarks } from './mark-store.ts';
 import type { Observed, ObservedConfigs, ObservedTopic } from './types.ts';
 
@@ -49,6 +49,7 @@ export async function observe(
   const queues = model.queues.map(({ name }) => name);
   const declared = new Set([
     MARKS_TOPIC,
+    ...(model.externalTopics ?? []),
     ...[...model.topics, ...model.tables, ...model.views].map(({ name }) => name),
     ...queues.map(queueTopicNames).flatMap(({ dead, status }) => [dead, status]),
   ]);
@@ -76,7 +77,8 @@ export async function observe(
     ]),
   );
   const own = marks.find(({ name }) => name === model.name);
-  if (own) marks[marks.indexOf(own)] = await identify(client, calls, own, topics);
+  if (own) marks[marks.indexOf(own)] = await withCurrentIds(calls, own, topics);
+  await findUnused(client.admin({ signal }), model, own?.parts ?? [], topics);
   const scheduled = new Set([...model.schedules, ...(own?.parts ?? [])].flatMap(({ queue }) => queue ?? []));
   return {
     marks,
@@ -94,32 +96,43 @@ export async function observe(
   };
 }
 
-/** Returns the mark with the ids that its topics have after a restore or a promotion, and sets `isUnused`. */
-async function identify(
-  client: OdradekClient,
-  calls: AdminCalls,
-  mark: Mark,
-  topics: Map<string, ObservedTopic>,
-): Promise<Mark> {
+/** Returns the mark with the ids that its topics have after a restore or a promotion. */
+async function withCurrentIds(calls: AdminCalls, mark: Mark, topics: Observed['topics']): Promise<Mark> {
   const parts = [...mark.parts];
   await inParallel([...parts.entries()], async ([at, part]) => {
     const { topic: name = '', topicId } = part;
-    const topic = topics.get(name);
-    if (!topic || topic.topicId === topicId || part.kind === 'external') return;
-    if (topicId !== undefined)
+    if (topicId !== undefined && (topics.get(name)?.topicId ?? topicId) !== topicId)
       parts[at] = { ...part, topicId: (await successorOf(calls, name, topicId)) ?? topicId };
-    else {
-      const partitions = [name, ...(part.auxiliary ?? [])].flatMap((each) =>
+  });
+  return { ...mark, parts };
+}
+
+/** Sets `isUnused` where the planner needs it. */
+async function findUnused(
+  admin: Admin,
+  model: AppModel,
+  parts: Mark['parts'],
+  topics: Map<string, ObservedTopic>,
+): Promise<void> {
+  const pending = parts.filter(({ kind, topic, topicId }) => topic && !topicId && kind !== 'external');
+  const added = [...model.tables, ...model.views].filter(
+    ({ name }) => !parts.some(({ topic }) => topic === name),
+  );
+  await inParallel<Pick<MarkedPart, 'name' | 'auxiliary'>>(
+    [...pending, ...added],
+    async ({ name, auxiliary = [] }) => {
+      const topic = topics.get(name);
+      if (!topic) return;
+      const partitions = [name, ...auxiliary].flatMap((each) =>
         Array.from({ length: topics.get(each)?.partitions ?? 0 }, (_, partition) => ({
           topic: each,
           partition,
         })),
       );
-      const ends = await client.admin({ signal: calls.signal }).listOffsets(partitions, 'latest');
+      const ends = await admin.listOffsets(partitions, 'latest');
       topics.set(name, { ...topic, isUnused: ends.every(({ offset }) => offset === 0) });
-    }
-  });
-  return { ...mark, parts };
+    },
+  );
 }
 
 /** Unlike `admin.describeConfigs`, it reads many resources at once, and the value that a reset would give. */

@@ -11,6 +11,7 @@ import { string } from '../../client/serde.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
+import { slotConfigOf } from './database.ts';
 import type { Change, Step } from './types.ts';
 
 const ACLS_PER_REQUEST = 500;
@@ -72,14 +73,7 @@ export async function perform(
       break;
     case 'dropSlot': {
       const { removeSource, resyncSource } = await import('../../connectors/sources/index.ts');
-      const { source: name, table } = step.part;
-      const config = {
-        ...database,
-        kind: 'postgres',
-        name,
-        tables: [table],
-        outbox: undefined,
-      } as SourceConfig;
+      const config = slotConfigOf(step.part, database);
       await removeSource(config);
       // The stored position would stop the source when a table is declared again.
       if (step.keepsSource) await resyncSource(client, config);

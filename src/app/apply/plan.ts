@@ -63,7 +63,7 @@ class Planner {
       steps.flatMap((step) => (step.type === 'schedule' || step.type === 'unschedule' ? step.part.name : [])),
     );
     const claimed = [...parts, ...retired].map((part) =>
-      rescheduled.has(part.name) ? { ...part, digest: undefined } : part,
+      rescheduled.has(part.name) ? { ...part, timing: undefined } : part,
     );
     const claim: Mark = { ...header, parts: claimed, ...access.during };
     const after: Mark = { ...header, parts: [...parts, ...kept], ...access.after };
@@ -81,14 +81,53 @@ class Planner {
     if (part.kind === 'external') {
       if (!topic)
         problems.push(`The topic ${part.name} does not exist. Apply the application that owns it first.`);
+      else if (
+        (topic.configs?.get('cleanup.policy')?.value.includes('compact') ?? false) !== declared.isCompacted
+      )
+        problems.push(
+          `The external topic ${part.name} has another cleanup policy. Declare it with compact: ${!declared.isCompacted}.`,
+        );
       return part;
     }
     const unowned = this.#unownedOf(part, earlier);
     if (unowned && this.#consent.adopt) steps.push({ type: 'adopt', part });
     else if (unowned) problems.push(`${unowned}. Choose another name, or take it over with --adopt.`);
+    const inheritsRecords = unowned !== undefined && topic !== undefined && !topic.isUnused;
+    if (inheritsRecords && (part.kind === 'view' || part.kind === 'table') && !this.#consent.deleteData)
+      problems.push(
+        `The ${part.kind} ${part.name} would delete or overwrite the rows of the existing topic. Choose another name, or use --delete-data.`,
+      );
+    const isRedirected = (each: MarkedPart) =>
+      idOf(each) === idOf(part) && each.inputs[0]?.split(':')[1] !== part.inputs[0].split(':')[1];
+    if (part.kind === 'sink' && this.#before?.parts.some(isRedirected))
+      problems.push(
+        `The sink ${part.name} would mix two inputs in its destination. Rename the sink, and give it another destination.`,
+      );
+    const had = inheritsRecords ? undefined : topic && earlier ? earlier.columns : [];
+    const columns = had && part.columns && [...new Set([...had, ...part.columns])];
+    if (part.endUsers)
+      this.#checkExposure(part, columns, inheritsRecords || (earlier !== undefined && !earlier.endUsers));
     const readers = this.#readersOf(part);
     changesOf({ declared, earlier, readers }, this.#observed, this.#consent, this.#found);
-    return { ...part, topicId: topic?.topicId };
+    return { ...part, columns, topicId: topic?.topicId };
+  }
+
+  /** A grant opens the whole history of a topic, and whatever old instances still write to it. */
+  #checkExposure(part: MarkedPart, columns: MarkedPart['columns'], wasPrivate: boolean): void {
+    const { problems, notes } = this.#found;
+    const { kind, name } = part;
+    if (kind === 'queue' && part.endUsers === 'all')
+      problems.push(
+        `endUsers: 'all' would expose the values of the jobs of ${name}. Use 'own', or a pattern of job ids such as ['public/*'].`,
+      );
+    else if (part.columns && !columns?.every((column) => part.columns?.includes(column)))
+      problems.push(
+        `End users could read undeclared columns in the earlier records of the table ${name}. Declare it under a new name, with table: ${JSON.stringify(part.table)}.`,
+      );
+    else if (wasPrivate)
+      notes.push(
+        `Warning: end users can also read the earlier records of the ${kind} ${name}, and what old instances write.`,
+      );
   }
 
   /** Describes an existing resource that a part would use, but that the mark does not cover. */
@@ -96,7 +135,13 @@ class Planner {
     const { topics, groups, schedules } = this.#observed;
     const foreign = (what: string) =>
       `The ${what} exists, but was not created for the ${part.kind} ${part.name} of ${this.#declared.name}`;
-    if (earlier) {
+    // The topic of a retired part may have been another part's since.
+    const wasTaken =
+      earlier?.retired &&
+      this.#before?.parts.some(
+        (each) => each !== earlier && each.topic !== undefined && each.topic === part.topic,
+      );
+    if (earlier && !wasTaken) {
       if (!this.#isReplaced(earlier)) return undefined;
       return earlier.topicId === undefined
         ? `The topic ${part.topic} has records, and an interrupted run may or may not have created it`
@@ -141,7 +186,8 @@ class Planner {
         steps.push({ type: 'unschedule', part });
       return false;
     }
-    if (part.kind === 'worker') return false;
+    const isTaken = this.#live.some(({ kind, topic }) => kind !== 'external' && topic === part.name);
+    if (part.kind === 'worker' || (part.kind === 'topic' && isTaken)) return false;
     if (part.kind === 'external') return !prune;
     // The name stays reserved for as long as the application has grants on it.
     if (this.#isReplaced(part)) {
@@ -154,7 +200,9 @@ class Planner {
     if (prune && this.#observed.groups.get(deletion.group ?? '')?.isActive)
       problems.push(`${subject} is still running. Stop the old instances before you use --prune.`);
     if (!prune || !deleteData) {
-      notes.push(`${subject} is no longer declared, and stays until --prune --delete-data.`);
+      notes.push(
+        `${subject} is no longer declared, and ${isTaken ? 'its state stays' : 'stays'} until --prune --delete-data.`,
+      );
       return true;
     }
     for (const reader of deletion.topics.some(({ name }) => name === part.topic)
@@ -184,7 +232,12 @@ class Planner {
       const sharers = [...topics.keys()].filter(
         (name) => name !== progress && progressTopicOf(name) === progress,
       );
-      if (sharers.every((name) => names.includes(name))) names.unshift(progress);
+      const isLive = this.#live.some(
+        ({ kind, name }) => (kind === 'view' || kind === 'table') && progressTopicOf(name) === progress,
+      );
+      const isOwn = (name: string) =>
+        names.includes(name) || this.#before?.parts.some(({ topic }) => topic === name);
+      if (!isLive && sharers.every(isOwn)) names.unshift(progress);
     }
     const hasGroup = groups.has(part.group ?? '') && !this.#live.some(({ group }) => group === part.group);
     return {

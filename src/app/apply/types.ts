@@ -21,6 +21,8 @@ export interface DeclaredPart {
   readonly topic?: TopicModel;
   readonly queue?: QueueModel;
   readonly schedule?: ScheduleModel;
+  /** Whether the application reads an external topic as a table. */
+  readonly isCompacted?: boolean;
 }
 
 export interface Declared {
@@ -47,7 +49,7 @@ export interface ObservedTopic {
   readonly queue?: string | undefined;
   /** Read only for declared topics. */
   readonly configs?: ObservedConfigs | undefined;
-  /** True if no record was ever written. Read only for marked topics without an id. */
+  /** True if no record was ever written. Read only for marked topics without an id, and for new views and tables. */
   readonly isUnused?: boolean;
 }
 

@@ -9,7 +9,7 @@ import { MarkLock } from '../../app/apply/mark-store.ts';
 import { catchUp } from '../../app/apply/observe.ts';
 import { planLines } from '../../app/apply/plan-text.ts';
 import { ApplyError, type Plan } from '../../app/apply/types.ts';
-import type { Odradek } from '../../client/node.ts';
+import { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
@@ -42,14 +42,25 @@ export async function runApply(options: Options): Promise<void> {
     // A declaration that has lost its last table no longer has a source.
     database: source ?? { url: process.env.DATABASE_URL ?? '' },
     signal,
-    onPlan: (plan) => print(...planLines(plan)),
+    onPlan({ steps, problems, notes }) {
+      print(...planLines({ steps, problems, notes }));
+      if (json && problems.length > 0) sayJson({ application: model.name, steps, problems, notes, sql });
+    },
     onProgress: note,
   };
   const plan = await withConnection(options.bootstrap, async ({ client }): Promise<Plan> => {
     if (check) return planApp(client, model, settings);
     const applied = await applyApp(client, model, settings);
     if (credentials !== undefined)
-      print(...(await ensureUser(client, applied.claim.principal ?? '', expandHome(credentials), signal)));
+      print(
+        ...(await ensureUser(
+          client,
+          options.bootstrap,
+          applied.claim.principal ?? '',
+          expandHome(credentials),
+          signal,
+        )),
+      );
     return applied;
   }).catch((error: unknown) => {
     if (signal.aborted) throw new Error('interrupted; apply again to continue');
@@ -91,6 +102,7 @@ async function databaseProblem(config: SourceConfig, mustConnect = false): Promi
 /** Never changes the password of an existing user, which running instances use. Returns the lines to print. */
 async function ensureUser(
   client: Odradek,
+  bootstrap: string,
   principal: string,
   file: string,
   signal: AbortSignal,
@@ -123,6 +135,11 @@ async function ensureUser(
     const [, owner, password] =
       /^ODRADEK_USER=(.+)\nODRADEK_PASSWORD=(\w+)$/m.exec(readFileSync(file, 'utf8')) ?? [];
     if (owner !== user) throw rejected(`${file} is not a credentials file of ${user}`, 'Name a new file.');
+    if (exists && !(await isAccepted(bootstrap, user, password)))
+      throw rejected(
+        `the cluster rejects the password in ${file}`,
+        `Use the current file, or store this password with "odradek users set ${user}".`,
+      );
     if (exists) return [];
     await admin.setPassword(user, password);
     await catchUp(client, signal);
@@ -130,4 +147,18 @@ async function ensureUser(
   } finally {
     await lock.release();
   }
+}
+
+async function isAccepted(bootstrap: string, username: string, password: string): Promise<boolean> {
+  const client = new Odradek({ bootstrap, oneAddress: true, sasl: { username, password } });
+  const isRejection = (error: unknown): boolean =>
+    error instanceof Error &&
+    (Object(error).code === 'SASL_AUTHENTICATION_FAILED' || isRejection(error.cause));
+  return client
+    .ping()
+    .then(
+      () => true,
+      (error: unknown) => (isRejection(error) ? false : Promise.reject(error)),
+    )
+    .finally(() => client.close());
 }

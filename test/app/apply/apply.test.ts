@@ -119,7 +119,7 @@ test('a change that loses data or moves keys requires its flag', async () => {
   );
 
   const kept = (configs = {}) => appOf('b', { topics: [topic('kept', { configs })] });
-  await apply(kept({ 'retention.ms': '5000', 'min.insync.replicas': '2' }));
+  await apply(kept({ 'retention.ms': '5000', 'min.insync.replicas': '1' }));
   await admin.alterConfigs({ broker: 'all' }, { 'log.retention.ms': 2000 });
   await expect(apply(kept())).rejects.toThrow('falls from 5000 to 2000');
   await expect(apply(kept({ 'retention.mss': '1' }))).rejects.toThrow('unknown topic config');
@@ -209,6 +209,7 @@ test("another application's names and prefixes are rejected, but its topic can b
     { topics: [topic('invoices.high')] },
     { topics: [topic('shop.spending.view-eu')] },
     { queues: [queue('shop.mail')] },
+    { externalTopics: ['orders'], views: [view('eu', 'spending.eu', 'orders')] },
     { queues: [queue('invoices.worker')] },
     { externalTopics: ['orders'], views: [view('eu', 'sums', 'orders')] },
   ])
@@ -270,6 +271,77 @@ test('marks are not written to a topic whose retention would delete them', async
   const { admin, apply } = await setUp();
   await admin.createTopic({ name: MARKS_TOPIC });
   await expect(apply(SHOP)).rejects.toThrow('cleanup.policy=compact');
+});
+
+test('a view takes over the rows of a topic only with deleteData', async () => {
+  const { client, admin, apply, names } = await setUp();
+  const [c, d] = ['eu.c', 'eu.d'].map((name) => view('a', name, 't'));
+  await apply(appOf('a', { topics: [topic('t'), topic(c.name, { configs: c.configs })] }));
+  await client.producer().send({ topic: c.name, key: 'k', value: '1' });
+  const next = appOf('a', { topics: [topic('t')], views: [c, d] });
+  await expect(apply(next, { adopt: true })).rejects.toThrow('would delete or overwrite');
+  expect(await apply(next, { adopt: true, deleteData: true })).not.toContain('stays until');
+  await admin.createTopic({ name: 'eu.stream-progress' });
+  await apply(appOf('a'), ALL);
+  expect(await names()).toEqual([]);
+});
+
+test('end users get neither columns that were once captured nor the values of jobs', async () => {
+  const { admin, apply } = await setUp();
+  const users = (columns: string[] | undefined, rest = {}) =>
+    appOf('a', { source: 'a', tables: [{ ...topic('users', rest), table: 'users', columns }] });
+  const OPEN = { endUsers: 'own' };
+  await apply(users(['id']));
+  expect(await apply(users(['id', 'mail'], OPEN))).toContain('can also read the earlier records');
+  await expect(apply(users(['id'], OPEN))).rejects.toThrow('undeclared columns');
+  await apply(users(undefined));
+  await apply(users(['id', 'mail']));
+  await expect(apply(users(['id', 'mail'], OPEN))).rejects.toThrow('undeclared columns');
+  await expect(apply(appOf('b', { queues: [queue('q', { endUsers: 'all' })] }))).rejects.toThrow(
+    'values of the jobs',
+  );
+
+  await admin.createAcls([
+    {
+      permission: 'allow',
+      principal: 'User@x:*',
+      operation: 'read',
+      resource: 'topic',
+      name: 'us',
+      pattern: 'prefixed',
+    },
+  ]);
+  expect(await apply(users(['id']), { principal: 'User:new' })).toMatch(
+    /--prune: User:a\..*User@x:\* to read all keys/s,
+  );
+});
+
+test('no flag permits a change that gives wrong rows or silently lowers durability', async () => {
+  const { admin, apply } = await setUp();
+  await apply(SHOP);
+  await admin.alterConfigs('orders', { 'min.insync.replicas': 3 });
+  const changed = {
+    ...SHOP,
+    views: [{ ...SHOP.views[0], partitions: 9 }],
+    sinks: [{ ...SHOP.sinks[0], from: 'orders', group: 'shop.other.sink' }],
+  };
+  await expect(apply(changed, { ...ALL, moveKeys: true })).rejects.toThrow(
+    /less durable.*two rows.*Rename the sink/s,
+  );
+  const reader = appOf('b', { externalTopics: ['spending'] });
+  await expect(apply(reader)).rejects.toThrow('compact: true');
+  await apply({ ...reader, compactedExternals: ['spending'] });
+});
+
+test('the principal can run a flow across its queues', async () => {
+  const { cluster, client, admin, apply } = await setUp();
+  await apply(appOf('a', { queues: [queue('parent', { hasWorker: false }), queue('child')] }));
+  await admin.setPassword('a', 'a password');
+  const own = cluster.client({ sasl: { username: 'a', password: 'a password' } });
+  await own.queue('parent').addFlow({ value: 1, jobId: 'p', children: [{ queue: 'child', value: 2 }] });
+  own.queue('child').work(() => {});
+  client.queue('parent').work(() => 'done');
+  expect(await own.queue('parent').waitForJob('p')).toBe('done');
 });
 
 test('an unreadable mark stops every run', async () => {

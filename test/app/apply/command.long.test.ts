@@ -36,7 +36,10 @@ test.skipIf(!hasPostgres)(
       runBin('odradek', ['apply', file, '--bootstrap', cluster.bootstrap, ...args]);
     const printed = (status: number, pattern: RegExp) => ({ status, stdout: expect.stringMatching(pattern) });
 
-    expect(await apply()).toMatchObject({ status: 1, stderr: expect.stringContaining('--issuer') });
+    expect(await apply('--json')).toMatchObject({
+      ...printed(1, /"problems"/),
+      stderr: expect.stringContaining('--issuer'),
+    });
     expect(await apply('--check', '--issuer', 'users')).toMatchObject(printed(3, /\+ create topic sent/));
     expect(await apply('--issuer', 'users', '--credentials', credentials)).toMatchObject(
       printed(0, /Applied mail.*CREATE TABLE/s),
@@ -59,6 +62,11 @@ test.skipIf(!hasPostgres)(
       .client({ sasl: { username: 'mail', password } })
       .producer()
       .send({ topic: 'sent', value: '1' });
+    writeFileSync(credentials, 'ODRADEK_USER=mail\nODRADEK_PASSWORD=stale\n');
+    expect(await apply('--credentials', credentials)).toMatchObject({
+      status: 2,
+      stderr: expect.stringContaining('rejects the password'),
+    });
   },
 );
 
@@ -86,12 +94,15 @@ test.skipIf(!hasPostgres)(
     const left = () =>
       postgres.sql('SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication');
 
+    await prune(one);
+    expect((await prune(empty)).notes.join()).toContain('has no slot');
     for (const smaller of [one, none, empty]) {
       const running = await deploy(both);
       await expect.poll(rowOf(running.views.sizes, 'all')).toEqual({ rows: 1 });
       await expect(prune(smaller)).rejects.toThrow('The view sizes is still running');
       await running.close();
-      await prune(smaller);
+      const { notes } = await prune(smaller);
+      expect(notes.join().includes('is in the database postgres at 127.0.0.1')).toBe(smaller !== one);
       expect((await left()).length > 0).toBe(smaller === one);
     }
     expect(await client.admin().listTopics()).toMatchObject([{ name: '_applications' }]);
