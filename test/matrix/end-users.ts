@@ -19,6 +19,7 @@ export function openPage(site: Site, sub: string): OdradekLive {
   const token = () =>
     new SignJWT({ sub, aud: 'odradek' })
       .setProtectedHeader({ alg: 'HS256' })
+      .setIssuedAt()
       .setExpirationTime('1h')
       .sign(Buffer.from(SECRET));
   const page = new OdradekLive({ edition: 2027, bootstrap: site.bootstrap, sasl: { token } });

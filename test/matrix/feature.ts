@@ -13,8 +13,12 @@ export interface Feature {
   readonly lagging?: readonly string[];
   /** The roles of its users. */
   readonly grants: readonly (Grant & { readonly user: string })[];
+  /** Further users, which have only the permissions that `setUp` grants them. */
+  readonly users?: readonly string[];
   /** The node config that its guide requires. */
   readonly config?: ClusterOptions['config'];
+  /** The commit from which `upgrade` starts, if the newest release lacks something that the feature requires. */
+  readonly upgradesFrom?: string;
   readonly needsPostgres?: true;
   /** Its guide says that retention deletes its inputs, even unread ones. */
   readonly inputsExpire?: true;
@@ -25,6 +29,10 @@ export interface Feature {
   /** Returns what survives every event: the application's code, and the state that it keeps outside the cluster. */
   create(ledger: Ledger): Application | Promise<Application>;
 }
+
+export const usersOf = ({ grants, users = [] }: Feature): string[] => [
+  ...new Set([...grants.map(({ user }) => user), ...users]),
+];
 
 /** Resolves once item `n` is acknowledged. */
 export type Write = (n: number, hasReaders: boolean) => Promise<unknown>;
@@ -49,6 +57,8 @@ export interface Application {
   addPerson(site: Site): Person | Promise<Person>;
   /** Deletes everything that the feature has stored. */
   remove(site: Site): Promise<unknown>;
+  /** The manual's steps after an operator has removed grants or changed topic configs. */
+  afterDrift?(site: Site): Promise<unknown>;
   /** The manual's steps after a restore, while the application is stopped. */
   afterRestore?(site: Site): unknown;
   /** Likewise after a forced promotion. A planned switch requires none. */

@@ -1,7 +1,7 @@
 /** The application's users are removed while its readers are connected. Later, the users are created again. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import type { Event } from '../feature.ts';
+import { type Event, usersOf } from '../feature.ts';
 import { PASSWORD } from '../site.ts';
 import { SECURITY } from './acls.ts';
 
@@ -14,7 +14,7 @@ const REJECTION = /authentica|credentials|password/i;
 
 export const removal: Event = async (cell) => {
   const { ledger, feature } = cell;
-  const users = [...new Set(feature.grants.map(({ user }) => user))];
+  const users = usersOf(feature);
   const principals = users.map((user) => `User:${user}`);
   // A super user has no grants to lose, so only the end of its sessions can stop it.
   const security = { ...SECURITY, superUsers: [...SECURITY.superUsers, ...principals] };
@@ -49,6 +49,7 @@ export const removal: Event = async (cell) => {
   for (const user of users) await admin.setPassword(user, PASSWORD);
   await checked;
   await cell.connect(access);
+  await cell.app.afterDrift?.(cell.operator);
   for (const problem of ledger.problems) if (REJECTION.test(problem)) ledger.problems.delete(problem);
   await cell.startReaders();
   await cell.write();

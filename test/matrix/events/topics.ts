@@ -68,5 +68,6 @@ export const changedCompression: Event = async (cell) => {
       for (const { name } of await admin.listTopics())
         if (name !== '__consumer_offsets') await admin.alterConfigs(name, { 'compression.type': codec });
     });
+  await cell.app.afterDrift?.(cell.operator);
   await cell.write();
 };
