@@ -9,7 +9,7 @@ import { CAPTURE, type Declaration, isKeyed, picked, type Step, stepsOf, storesO
 import type { OutboxModel } from './model.ts';
 import type { DatabaseOptions } from './options.ts';
 
-export function databaseOf({ options: { database } }: Declaration): DatabaseOptions & { url: string } {
+function databaseOf({ options: { database } }: Declaration): DatabaseOptions & { url: string } {
   const given = typeof database === 'string' ? { url: database } : database;
   return { ...given, url: given?.url ?? environment().DATABASE_URL ?? '' };
 }

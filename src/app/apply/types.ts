@@ -33,7 +33,7 @@ export interface Declared {
   readonly grants: readonly MarkedGrant[];
 }
 
-export interface ObservedConfig {
+interface ObservedConfig {
   readonly value: string;
   /** The value after a reset. It is present only if the resource sets the config itself. */
   readonly fallback?: string | undefined;

@@ -107,13 +107,11 @@ async function prepare(
   }
   // The application that owns such a topic does not run on this node.
   for (const name of model.externalTopics ?? [])
-    await client
-      .admin()
-      .createTopic({
-        name,
-        ifNotExists: true,
-        configs: model.compactedExternals?.includes(name) ? { 'cleanup.policy': 'compact' } : {},
-      });
+    await client.admin().createTopic({
+      name,
+      ifNotExists: true,
+      configs: model.compactedExternals?.includes(name) ? { 'cleanup.policy': 'compact' } : {},
+    });
   // This node creates topics on use, so a page may have created one before it was declared.
   await applyApp(client, model, { ...options, database, adopt: true });
   await prepareDatabase(model, database);

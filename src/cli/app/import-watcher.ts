@@ -5,8 +5,9 @@
 
 import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type * as Esbuild from 'esbuild';
+import { sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
 import { fileAbove } from './load.ts';
 
 const POLL_MS = 200;
@@ -32,7 +33,7 @@ export async function watchImports(
     if (current !== last) onChange();
     last = current;
     for (let polls = 0; !hasErrors || polls < POLLS_PER_SCAN; polls++) {
-      await sleep(POLL_MS);
+      await sleep(nodeTimers, POLL_MS);
       if ([...stamps].some(([file, stamp]) => stampOf(file) !== stamp)) break;
     }
   }

@@ -1,11 +1,12 @@
 /** `odradek run`: runs an application until a signal stops it or all of its parts have failed. */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { AppHealth } from '../../app/types.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
 import { asError } from '../../platform/as-error.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
 import { connectionProblem } from '../connection.ts';
 import { type EndpointOptions, withHealthCheck } from '../connector.ts';
 import { credentialsOf } from '../credentials.ts';
@@ -44,7 +45,7 @@ export async function serve(options: ServeOptions): Promise<void> {
       if (parts.length > 0) logger.info({ parts }, 'The application is running');
       // A record that stops a view or a sink must not stop the workers too.
       while (!signal.aborted && health().parts.some(({ state }) => state !== 'failed'))
-        await sleep(HEALTH_POLL_MS, undefined, { signal }).catch(() => {});
+        await sleep(nodeTimers, HEALTH_POLL_MS, signal);
       await running.close({ timeoutMs: shutdownTimeoutMs });
       if (parts.length === 0)
         throw new UsageError(`${app.name} has no ${only?.join(' or ') ?? 'part'} to run`);

@@ -23,7 +23,7 @@ export const testOf = (
   specifier: string,
 ): string => `import { deepStrictEqual, strictEqual } from 'node:assert';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setTimeout } from 'node:timers/promises';
 import { startApp } from 'odradek/testing';
 import app from '${specifier}';
 
@@ -36,7 +36,7 @@ test('a visitor is greeted and counted', { timeout: 60_000 }, async (context) =>
 
   strictEqual(await greetings.waitForJob('first'), 'Hello, Ada!');
   // A view follows its input asynchronously.
-  while (!(await running.views.visitors.get('Ada'))) await sleep(50);
+  while (!(await running.views.visitors.get('Ada'))) await setTimeout(50);
   deepStrictEqual((await running.views.visitors.get('Ada'))?.value, { visits: 1 });
 });
 `;
