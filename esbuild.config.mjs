@@ -369,8 +369,10 @@ function copyTypes(outdir = 'dist') {
     copied.add(file);
     const origin = join(file.startsWith('zod/') ? 'node_modules' : 'dist/declarations', file);
     const text = readFileSync(origin, 'utf8').replace(
-      /(?<=\bfrom ['"]|\bimport[ (]['"])(zod|\.[^'"]+\.c?[jt]s)(?=['"][;)])/g,
-      (name) => {
+      // Comments match too, so that an import in an example is skipped.
+      /^ *\/\*.*?\*\/|(?<=\bfrom ['"]|\bimport[ (]['"])(zod|\.[^'"]+\.c?[jt]s)(?=['"][;)])/gms,
+      (match, name) => {
+        if (name === undefined) return match;
         const target = name === 'zod' ? 'zod/index.cjs' : posix.join(posix.dirname(file), name);
         copy(target.replace(/\.(c?)[jt]s$/, '.d.$1ts'));
         return specifier(file, target.replace(/\.ts$/, '.js'));

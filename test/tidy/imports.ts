@@ -13,6 +13,7 @@ const IMPORT = /(?:\bfrom|^\s*import|\bimport\()\s*'(\.{1,2}\/[^']+)'/;
 
 export function importsOf(path: string, lines: readonly string[]): Import[] {
   return lines.flatMap((text, index) => {
+    if (/^\s*(\*|\/[*/])/.test(text)) return [];
     const [, name] = IMPORT.exec(text) ?? [];
     return name === undefined ? [] : [{ line: index + 1, target: posix.join(posix.dirname(path), name) }];
   });

@@ -68,6 +68,7 @@ test('the rules detect multi-line, type-only and dynamic imports, and cycles', (
   ).toHaveLength(1);
   expect(layerViolations('src/client/a/x.ts', ["await import('../../server/a.ts')"])).toHaveLength(1);
   expect(layerViolations('src/storage/log/x.ts', ["import '../../protocol/core.ts';"])).toEqual([]);
+  expect(layerViolations('src/client/x.ts', [" * import a from '../server/a.ts';"])).toEqual([]);
   const imports = { a: ['b'], b: ['c', 'd'], c: ['b'], d: [] };
   expect(cyclesOf(new Map(Object.entries(imports)))).toEqual([['b', 'c', 'b']]);
 });

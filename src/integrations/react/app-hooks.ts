@@ -35,6 +35,7 @@ export interface AppHooks<D extends Declared> {
  * Returns the hooks with the types of an application. Only the resources with `endUsers` compile.
  *
  * ```ts
+ * import type app from './app.ts';
  * const { useTable, useJob } = hooksOf<typeof app>();
  * ```
  */
