@@ -44,7 +44,7 @@ const REASONS = {
     'the partition or its list of removed dead letters cannot be read; check that both have a leader',
   cleaner:
     'removed jobs have not been erased yet; check for a running backup, an open transaction or a full disk',
-  retention: 'queue.finished.retention.ms keeps removed jobs too; lower it to half of erasureDeadlineMs',
+  retention: 'queue.finished.retention.ms keeps removed jobs too; lower it to a sixth of erasureDeadlineMs',
   group: 'another group has not processed finished records; let it catch up, or delete it',
   list: 'the list of removed dead letters is not recognized; set segment.bytes=16777216 on the topic that ends in .removed',
   newer:

@@ -115,15 +115,16 @@ test('a running backup gets the dead letters of its cut', async () => {
 });
 
 test.each([
-  ['feature level', { catalogueVersion: 23 }, {}],
-  ['queue.finished.retention.ms', {}, { 'queue.finished.retention.ms': 3_600_000 }],
-])('what must stay because of the %s is reported', (cause, config, configs) =>
+  ['feature level', 'complete the upgrade', { catalogueVersion: 23 }, {}],
+  ['queue.finished.retention.ms', 'a sixth', {}, { 'queue.finished.retention.ms': 3_600_000 }],
+])('what must stay because of the %s is reported', (cause, remedy, config, configs) =>
   inCluster({ config: { ...ERASING, ...config } }, async (scene) => {
     await fail(scene, [MARKER]);
     await scene.admin.alterConfigs({ topic: 'jobs' }, configs);
     await scene.machine.sleep(DEADLINE_MS);
     expect(await scene.read('jobs')).toHaveLength(2);
     expect(overdueIn(scene.world)).toContain(cause);
+    expect(overdueIn(scene.world)).toContain(remedy);
   }),
 );
 
