@@ -54,6 +54,7 @@ const IN_NODE = {
   stored: 4,
   runs: 1,
   shout: 'TEA',
+  declared: { sold: 1 },
   statements: 1,
   postgres: expect.stringMatching(/^STORE_UNAVAILABLE /),
   s3: 'MISSING_PACKAGE this connector needs the package @aws-sdk/client-s3: npm install @aws-sdk/client-s3',

@@ -1,4 +1,5 @@
 export * as odradek from 'odradek';
+export * as app from 'odradek/app';
 export * as bullmq from 'odradek/bullmq';
 export * as live from 'odradek/live';
 export * as nest from 'odradek/nest';

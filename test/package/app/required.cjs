@@ -1,4 +1,5 @@
 exports.odradek = require('odradek');
+exports.app = require('odradek/app');
 exports.bullmq = require('odradek/bullmq');
 exports.live = require('odradek/live');
 exports.nest = require('odradek/nest');

@@ -74,6 +74,21 @@ async function streamed(client, { streams, odradek }) {
   return shout;
 }
 
+/** Runs a declared application, and returns the first row of its view. */
+async function declared({ app: { defineApp, typed }, testing }) {
+  const app = defineApp({ name: 'till', edition: 2027 })
+    .topic('sales', { value: typed(), partitions: 1 })
+    .view('totals', ({ sales }, { count }) => sales.groupBy(({ item }) => item).aggregate('items', { sold: count() }));
+  const till = await testing.startApp(app);
+  const totals = till.views.totals.table();
+  await totals.ready;
+  const changed = new Promise((resolve) => totals.on('change', ({ value }) => resolve(value)));
+  await till.topics.sales.send({ key: 'k', value: { item: 'tea' } });
+  const row = await Promise.race([changed, till.done]);
+  await till.stop();
+  return row;
+}
+
 /** Starts a sink whose store does not exist, and returns how it fails. */
 const sinkFailure = (sinks, client, config) =>
   sinks
@@ -108,6 +123,7 @@ exports.inNode = async (modules) => {
     stored: (await read(client, 'node-codecs', odradek.string, 4)).length,
     runs: await runsOfUnrecoverableJob(client, thrower.UnrecoverableError),
     shout: await streamed(client, modules),
+    declared: await declared(modules),
     statements: statements.length,
     postgres: await sinkFailure(sinks, client, { kind: 'postgres', url: bootstrap.replace('ws:', 'postgres:') }),
     s3: await sinkFailure(sinks, client, { kind: 's3', bucket: 'b', region: 'r', endpoint }),
