@@ -1,7 +1,7 @@
 /**
  * The schema language for protocol messages. Each message is declared once in `messages/`. Its TypeScript
- * type is inferred from the declaration, and both encodings are compiled from it: msgpack (`codec.ts`) and
- * Kafka's (`kafka-codec.ts`).
+ * type is inferred from the declaration, and both encodings are compiled from it: msgpack (`encoding/codec.ts`) and
+ * Kafka's (`encoding/kafka-codec.ts`).
  *
  * Integers are JavaScript numbers, since offsets, epochs and timestamps stay below 2^53. A `uuid` is a
  * 22-character base64url string, and `bytes` is a small inline Uint8Array. `records` is a list of runs, each

@@ -1,4 +1,5 @@
-// Requires `npm install pg`. This is the declaration that server.mjs runs, and that `odradek apply` and `odradek run` deploy.
+// Requires `npm install pg`.
+// This is the declaration that server.mjs runs, and that `odradek apply` and `odradek run` deploy.
 import { defineApp, typed } from 'odradek/app';
 import pg from 'pg';
 

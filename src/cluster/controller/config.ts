@@ -37,7 +37,7 @@ export interface ControllerConfig {
    * replication factor (`minIsrForReplicas`).
    */
   readonly defaultMinInsyncReplicas: number | undefined;
-  /** If true, an existing topic without `min.insync.replicas` gets it too (`unset-min-isr.ts`). */
+  /** If true, an existing topic without `min.insync.replicas` gets it too (`topics/unset-min-isr.ts`). */
   readonly raisesMinIsr: boolean;
   /** If true, replacing a password ends its sessions, once the feature level allows it. */
   readonly endsReplacedSessions: boolean;

@@ -1,7 +1,7 @@
 /**
  * The controller layer manages brokers, topics, replicas and partition leaders on the Raft leader. It may
  * import `cluster/metadata/` and lower layers, and uses no sockets or files. Start with `ControllerCore`, which maps
- * each request to its handler, then read the election rules in `partition-change.ts`. `controller.ts` writes
+ * each request to its handler, then read the election rules in `partitions/partition-change.ts`. `controller.ts` writes
  * the resulting decisions to the Raft log.
  *
  * Handlers do no I/O. Each reads the speculative image, which includes uncommitted entries, and returns a

@@ -1,10 +1,10 @@
 /**
  * The entry point of the storage layer: all partition logs in one directory on one disk. Read next
- * `partition-log.ts` (one log), `log-state.ts` (its in-memory state), `log-writer.ts` (writing to disk) and
- * `log-recovery.ts` (recovery at startup). This layer may import `protocol/` and `platform/`. The files on
+ * `partition-log.ts` (one log), `log-state.ts` (its in-memory state), `writing/log-writer.ts` (writing to disk) and
+ * `recovery/log-recovery.ts` (recovery at startup). This layer may import `protocol/` and `platform/`. The files on
  * disk are described in docs/internals/storage.md.
  *
- * Appends reach the disk by group commit (`group-commit.ts`): each log has at most one flush in flight, and
+ * Appends reach the disk by group commit (`writing/group-commit.ts`): each log has at most one flush in flight, and
  * appends that arrive during a flush share the next one. Small writes of all logs share a journal (`journal/`).
  */
 

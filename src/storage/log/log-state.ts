@@ -1,6 +1,6 @@
 /**
  * The in-memory state of a partition log: its appends, how much of them is on disk, and any pending
- * truncation. All methods are synchronous and do no I/O. `log-writer.ts` writes the state to disk and reports
+ * truncation. All methods are synchronous and do no I/O. `writing/log-writer.ts` writes the state to disk and reports
  * its progress through `published`.
  */
 
