@@ -29,8 +29,9 @@ export const TIME_BOUNDED: readonly string[] = [
   'test/connectors/mirror/switch.long.test.ts',
   'test/connectors/postgres/connections.long.test.ts',
   'test/console/console.long.test.ts',
-  // Its erasure cell keeps a whole core busy.
+  // Their erasure cells keep a whole core busy.
   'test/matrix/features/pipeline.long.test.ts',
+  'test/matrix/features/shop.long.test.ts',
   // A released test cannot be given more time.
   'test/releases/tests.long.test.ts',
 ];

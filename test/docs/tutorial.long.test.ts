@@ -90,8 +90,7 @@ test.skipIf(!chromium || !hasPostgres)(
       await expect.poll(shown).toContain(total);
     }
     let from = 0;
-    const printed = (line: string) =>
-      expect.poll(() => shell.output.slice(from), { timeout: 120_000 }).toContain(line);
+    const printed = (line: string) => expect.poll(() => shell.output.slice(from)).toContain(line);
     /** What the text after a block tells the reader to do or to expect, by a line of that block. */
     const steps = new Map<string, () => Promise<void>>([
       [
@@ -99,6 +98,7 @@ test.skipIf(!chromium || !hasPostgres)(
         async () => {
           await open();
           await order(1, 'Orders: 1. Total: €12.');
+          await shell.run('odradek queues job invoices ada/1 | grep /invoices/1.pdf');
         },
       ],
       [

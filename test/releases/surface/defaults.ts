@@ -4,7 +4,15 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 
-const LIBRARY = ['client', 'streams', 'integrations', 'testing', 'schemas/serdes', 'connectors/outbox'];
+const LIBRARY = [
+  'app',
+  'client',
+  'streams',
+  'integrations',
+  'testing',
+  'schemas/serdes',
+  'connectors/outbox',
+];
 const IS_TABLE = /^([A-Z_]+_)?DEFAULTS?(_[A-Z_]+)?$/;
 const IS_OPTIONS = /options(<.*>)?$/i;
 
