@@ -19,15 +19,23 @@ export async function lockDirectory(path: string): Promise<() => void> {
   return lock === 'unsupported' ? () => {} : () => closeSync(lock);
 }
 
+/** The socket files of this process. They share one listener, because Node.js warns of more than ten. */
+const socketFiles = new Set<string>();
+
+function removeSocketFiles(): void {
+  for (const file of socketFiles) rmSync(file, { force: true });
+}
+
 /** Node.js cannot lock a file on Linux. The lock is a Unix socket address, which only one socket can bind. */
 async function lockWithSockets(path: string): Promise<() => void> {
   const { dev, ino } = await stat(path, { bigint: true });
   // The descriptor stays open, because closing the socket removes its file by a path that contains it.
   const directory = openSync(path, 'r');
+  const file = `/proc/self/fd/${directory}/.lock`;
   const sockets: Server[] = [];
-  const removeFile = () => rmSync(join(path, '.lock'), { force: true });
   const release = () => {
-    process.off('exit', removeFile);
+    socketFiles.delete(file);
+    if (socketFiles.size === 0) process.off('exit', removeSocketFiles);
     for (const socket of sockets) socket.close();
     closeSync(directory);
   };
@@ -35,7 +43,6 @@ async function lockWithSockets(path: string): Promise<() => void> {
     // Two sockets form the lock. An abstract socket is visible only within one network namespace, but two
     // containers may share the directory, so there is also a socket file. A stale file is recognized because
     // it refuses connections. The path goes through `/proc` because socket paths must be short.
-    const file = `/proc/self/fd/${directory}/.lock`;
     if (await isListening(file)) throw inUse(path);
     sockets.push(await claim(`\0odradek-${dev}-${ino}`, path));
     await rm(file, { force: true });
@@ -43,7 +50,8 @@ async function lockWithSockets(path: string): Promise<() => void> {
     // Ignore errors: on a file system that does not support sockets, `claim` has created no file.
     await chmod(file, FILE_MODE).catch(() => {});
     // Remove the file on exit, since some tools cannot copy a directory that contains a socket.
-    process.once('exit', removeFile);
+    if (socketFiles.size === 0) process.once('exit', removeSocketFiles);
+    socketFiles.add(file);
     return release;
   } catch (error) {
     release();

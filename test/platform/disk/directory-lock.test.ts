@@ -42,3 +42,13 @@ test.runIf(canUnshare)(
     await rm(dir, { recursive: true });
   },
 );
+
+test('many locks share one exit listener', async () => {
+  const before = process.listenerCount('exit');
+  const directories = await Promise.all([1, 2, 3].map(() => mkdtemp(join(tmpdir(), 'odradek-'))));
+  const releases = await Promise.all(directories.map(lockDirectory));
+  expect(process.listenerCount('exit')).toBeLessThanOrEqual(before + 1);
+  for (const release of releases) release();
+  expect(process.listenerCount('exit')).toBe(before);
+  for (const directory of directories) await rm(directory, { recursive: true });
+});
