@@ -7,6 +7,7 @@ import { shown } from '../client/option-rules.ts';
 import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
 import { asError } from '../platform/as-error.ts';
 import { environment } from '../platform/process/environment.ts';
+import { environmentToken } from '../platform/process/token.ts';
 import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
@@ -18,9 +19,14 @@ export function clientOf({ options, testId }: Declaration, overrides?: ConnectOp
   const { name: clientId, client, edition } = options;
   const defined = (given = {}) =>
     Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  const env = testId ? {} : environment();
+  const hasCredentials = overrides?.sasl || env.ODRADEK_USER;
+  const token =
+    !hasCredentials && environmentToken(env, (problem) => new AppError('INVALID_CONFIG', problem));
   return new Odradek({
     clientId,
-    ...clientOptionsOf(testId ? {} : environment()),
+    ...clientOptionsOf(env),
+    ...(token && { sasl: { token } }),
     ...defined(client),
     ...defined(overrides),
     edition,

@@ -6,9 +6,9 @@ import { ConnectorError } from '../connectors/runtime/errors.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger } from '../platform/ports.ts';
 import { printable } from '../platform/text/printable.ts';
+import { textOf } from '../platform/text/text-encoding.ts';
 import { commandEdition, expandHome, integer, NUMERIC, oneText } from './options.ts';
 import { MultilineError, UsageError } from './run.ts';
-import { textOf } from './text-encoding.ts';
 
 export interface EndpointOptions {
   readonly metricsPort?: number | undefined;

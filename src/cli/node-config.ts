@@ -3,11 +3,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
+import { textOf } from '../platform/text/text-encoding.ts';
 import type { DirectoryKind } from '../server/config/config-placeholders.ts';
 import type { ResolvedConfig } from '../server/config/config-sources.ts';
 import { expandHome } from './options.ts';
 import { UsageError } from './run.ts';
-import { textOf } from './text-encoding.ts';
 
 export interface ConfigArguments {
   readonly config: string | undefined;

@@ -1,11 +1,11 @@
 /** Parses and validates option values. An invalid value causes a usage error that states what is expected. */
 
-import { homedir } from 'node:os';
 import { bootstrapOf, EDITION_ENV } from '../client/environment.ts';
 import { EDITION } from '../platform/editions.ts';
 import { UsageError } from './run.ts';
 
 export { BOOTSTRAP_ENV, EDITION_ENV, ONE_ADDRESS_ENV } from '../client/environment.ts';
+export { expandHome } from '../platform/process/environment.ts';
 
 /** The default value of --bootstrap. */
 export const DEFAULT_BOOTSTRAP = bootstrapOf(process.env);
@@ -24,11 +24,6 @@ export function commandEdition(
   if (text === undefined) return undefined;
   if (text !== `${EDITION}`) throw new UsageError(`${source} must be ${EDITION}, not "${text}"`);
   return EDITION;
-}
-
-/** Expands a leading `~` to the home directory. Shells do not expand it in quotes or in --config=~/node.yaml. */
-export function expandHome(path: string): string {
-  return /^~(?=$|[/\\])/.test(path) ? homedir() + path.slice(1) : path;
 }
 
 /** Returns a yargs `coerce` function for a string option that must not be repeated. */

@@ -5,9 +5,9 @@
 
 import { readFileSync } from 'node:fs';
 import { applyEdits, format, stripComments } from 'jsonc-parser';
+import { textOf } from '../platform/text/text-encoding.ts';
 import type { SchemaType } from '../schemas/registry/formats/format.ts';
 import { UsageError } from './run.ts';
-import { textOf } from './text-encoding.ts';
 
 /**
  * Reads the text of a schema from a file.

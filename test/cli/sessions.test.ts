@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { defineApp } from '../../src/app/index.ts';
 import { tokenReader } from '../../src/cli/credentials.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { oauthBearer, tokenOf } from '../server/http/support.ts';
@@ -34,6 +35,17 @@ test('a token works for the registry, and ACLs that cannot match are reported', 
   await run('schemas list');
   for (const line of ['acls deny user:sam read --topic t', 'acls list'])
     expect(await run(line)).toContain('warning: an ACL of user:sam does not match');
+});
+
+test('an application connects with the token, unless it has other credentials', async () => {
+  const { bootstrap } = (await start()).cluster;
+  const app = defineApp({ name: 'shop', edition: 2027 });
+  const connected = app.connect({ bootstrap });
+  onTestFinished(() => connected.close());
+  await connected.client.admin().createTopic({ name: 'orders' });
+  vi.stubEnv('ODRADEK_TOKEN_FILE', 'token');
+  await expect(app.run({ client: { bootstrap } })).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
+  await app.connect({ bootstrap, sasl: { token: () => 'other' } }).close();
 });
 
 test('a password is rotated, and its user is removed', async () => {

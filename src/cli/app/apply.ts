@@ -13,7 +13,7 @@ import { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { type CommonOptions, expandHome } from '../options.ts';
+import { type CommonOptions, expandHome, ONE_ADDRESS_ENV } from '../options.ts';
 import { note, say, sayJson } from '../output.ts';
 import { MultilineError, UsageError } from '../run.ts';
 import { loadApp } from './load.ts';
@@ -92,6 +92,7 @@ async function databaseProblem(config: SourceConfig, mustConnect = false): Promi
     return undefined;
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
+    if (error.code === 'INVALID_CONFIG') return `${error.message}. ${error.advice}`;
     if (error.code !== 'UNAVAILABLE') return error.message;
     const message = `the database could not be checked: ${error.message}`;
     if (mustConnect) throw new Error(message, { cause: error });
@@ -150,7 +151,11 @@ async function ensureUser(
 }
 
 async function isAccepted(bootstrap: string, username: string, password: string): Promise<boolean> {
-  const client = new Odradek({ bootstrap, oneAddress: true, sasl: { username, password } });
+  const client = new Odradek({
+    bootstrap,
+    oneAddress: process.env[ONE_ADDRESS_ENV] === 'true',
+    sasl: { username, password },
+  });
   const isRejection = (error: unknown): boolean =>
     error instanceof Error &&
     (Object(error).code === 'SASL_AUTHENTICATION_FAILED' || isRejection(error.cause));

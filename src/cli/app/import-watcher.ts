@@ -3,7 +3,7 @@
  * shared volumes. esbuild, the compiler of tsx, finds the imports. Its own watch mode can outlive a killed parent.
  */
 
-import { statSync } from 'node:fs';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type * as Esbuild from 'esbuild';
 import { sleep } from '../../platform/time/retry.ts';
@@ -42,10 +42,13 @@ export async function watchImports(
 async function scan(esbuild: typeof Esbuild, path: string): Promise<Imports> {
   const configs = ['package.json', 'tsconfig.json'].flatMap((name) => fileAbove(dirname(path), name) ?? []);
   const stamps = new Map([path, ...configs].map((file) => [file, stampOf(file)]));
-  const onLoad = ({ path: file }: Esbuild.OnLoadArgs): Esbuild.OnLoadResult | undefined => {
+  const onLoad = ({ path: file }: Esbuild.OnLoadArgs): Esbuild.OnLoadResult => {
     stamps.set(file, stampOf(file));
+    const real = realpathSync(file);
     // The real path of a workspace's package is outside node_modules, so its imports are followed.
-    return /[\\/]node_modules[\\/]|\.node$/.test(file) ? { contents: '', loader: 'js' } : undefined;
+    return /[\\/]node_modules[\\/]|\.node$/.test(real)
+      ? { contents: '', loader: 'js' }
+      : { contents: readFileSync(real), loader: 'default', resolveDir: dirname(real) };
   };
   try {
     await esbuild.build({
@@ -57,6 +60,8 @@ async function scan(esbuild: typeof Esbuild, path: string): Promise<Imports> {
       external: ['odradek'],
       // Unlike a bundler, Node.js ignores the condition `module`.
       conditions: [],
+      // A stamp of the link's own path also changes when the link gets another target.
+      preserveSymlinks: true,
       logLevel: 'silent',
       plugins: [
         { name: 'stamps', setup: (build) => build.onLoad({ filter: /^/, namespace: 'file' }, onLoad) },

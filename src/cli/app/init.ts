@@ -5,8 +5,8 @@ import { basename, dirname, join, posix, resolve } from 'node:path';
 import { asError } from '../../platform/as-error.ts';
 import { packageRoot } from '../../platform/process/package.ts';
 import { PEER_RANGES } from '../../platform/process/peers.ts';
+import { textOf } from '../../platform/text/text-encoding.ts';
 import { UsageError } from '../run.ts';
-import { textOf } from '../text-encoding.ts';
 import { fileAbove } from './load.ts';
 import { declaration, GITIGNORE, TSCONFIG, testOf } from './template.ts';
 

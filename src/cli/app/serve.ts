@@ -16,6 +16,7 @@ import { MultilineError, UsageError } from '../run.ts';
 import { exitSoon, loadApp } from './load.ts';
 
 const HEALTH_POLL_MS = 1_000;
+const POLLS_PER_REMINDER = 60;
 const STARTING: AppHealth = { ok: false, connection: 'connecting', parts: [] };
 
 interface ServeOptions extends CommonOptions, EndpointOptions {
@@ -44,8 +45,16 @@ export async function serve(options: ServeOptions): Promise<void> {
       const { parts } = health();
       if (parts.length > 0) logger.info({ parts }, 'The application is running');
       // A record that stops a view or a sink must not stop the workers too.
-      while (!signal.aborted && health().parts.some(({ state }) => state !== 'failed'))
+      for (let polls = 1; !signal.aborted; polls++) {
+        const failed = health().parts.filter(({ state }) => state === 'failed');
+        if (failed.length === parts.length) break;
+        if (failed.length > 0 && polls % POLLS_PER_REMINDER === 0)
+          logger.error(
+            { parts: failed },
+            'These parts stay stopped. Remove the cause, and restart the process',
+          );
         await sleep(nodeTimers, HEALTH_POLL_MS, signal);
+      }
       await running.close({ timeoutMs: shutdownTimeoutMs });
       if (parts.length === 0)
         throw new UsageError(`${app.name} has no ${only?.join(' or ') ?? 'part'} to run`);

@@ -5,11 +5,11 @@
 
 import { readFileSync } from 'node:fs';
 import type { TopicPartition } from '../../client/node.ts';
+import { textOf } from '../../platform/text/text-encoding.ts';
 import { type CellOptions, countsIn } from '../../values/cell-reader.ts';
 import { expandHome } from '../options.ts';
 import { cellsOfLine, SEPARATORS } from '../produce/csv-records.ts';
 import { UsageError } from '../run.ts';
-import { textOf } from '../text-encoding.ts';
 
 export interface FileOffset extends TopicPartition {
   readonly offset: number;

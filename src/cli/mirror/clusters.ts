@@ -6,10 +6,10 @@ import { addressesOf } from '../../client/options.ts';
 import { kafkaSource } from '../../connectors/mirror/kafka-source.ts';
 import { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
 import { asError } from '../../platform/as-error.ts';
+import { textOf } from '../../platform/text/text-encoding.ts';
 import { withConnection } from '../connection.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';
-import { textOf } from '../text-encoding.ts';
 import { type TokenOptions, tokenSourceOf } from './source-token.ts';
 
 export interface SourceOptions extends TokenOptions {

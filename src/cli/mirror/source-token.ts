@@ -4,10 +4,10 @@ import { exec } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { asError } from '../../platform/as-error.ts';
+import { textOf } from '../../platform/text/text-encoding.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';
-import { textOf } from '../text-encoding.ts';
 
 export interface TokenOptions {
   readonly sourceTokenFile?: string | undefined;

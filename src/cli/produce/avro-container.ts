@@ -2,12 +2,12 @@
 
 import { crc32, inflateRawSync } from 'node:zlib';
 import { asError } from '../../platform/as-error.ts';
+import { textOf } from '../../platform/text/text-encoding.ts';
 import { snappyLength, snappyUncompress } from '../../protocol/codecs/snappy-block.ts';
 import { avroDecoder } from '../../schemas/serdes/avro/codec.ts';
 import { Input } from '../../schemas/serdes/bytes.ts';
 import type { Value } from '../../values/value.ts';
 import { asBuffer } from '../record-json.ts';
-import { textOf } from '../text-encoding.ts';
 import { BLOCK_BYTES_MAX, checkBlockBytes, ROWS_PER_BATCH, unzstd } from './binary-blocks.ts';
 import type { Chunks } from './input-source.ts';
 import type { Batches, Positioned } from './line-record.ts';

@@ -1,10 +1,10 @@
 /** Splits the input into records: by line, by a custom delimiter, or not at all. */
 
 import { isUtf8 } from 'node:buffer';
+import { TEXT_ENCODINGS, type TextEncoding, unmarked, utf8Of } from '../../platform/text/text-encoding.ts';
 import { unescaped } from '../escapes.ts';
 import { asBuffer } from '../record-json.ts';
 import { UsageError } from '../run.ts';
-import { TEXT_ENCODINGS, type TextEncoding, unmarked, utf8Of } from '../text-encoding.ts';
 import { type Encoding, hasRows, type InputFormat } from './line-parser.ts';
 import { linesOf, wholeOf } from './lines.ts';
 

@@ -1,10 +1,10 @@
 /** Reads the input of `produce` in the selected format. The readers of row formats are loaded on demand. */
 
 import { nearest } from '../../platform/text/nearest.ts';
+import { utf8Of } from '../../platform/text/text-encoding.ts';
 import type { Type } from '../../values/type.ts';
 import { bare, isFields } from '../../values/value.ts';
 import { UsageError } from '../run.ts';
-import { utf8Of } from '../text-encoding.ts';
 import type { CsvInputOptions } from './csv-rows.ts';
 import { isVerbatim, type PiecesOptions, piecesOf, textEncodingOf } from './input-pieces.ts';
 import { type Chunks, decompressed, type InputSource, peek } from './input-source.ts';

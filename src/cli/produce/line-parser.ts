@@ -1,9 +1,9 @@
 /** Parses each line (or other delimited piece) of the input of `produce` into a record. */
 
+import { TEXT_ENCODINGS } from '../../platform/text/text-encoding.ts';
 import { unescaped } from '../escapes.ts';
 import { asBuffer } from '../record-json.ts';
 import { UsageError } from '../run.ts';
-import { TEXT_ENCODINGS } from '../text-encoding.ts';
 import { jsonRecord } from './json-input.ts';
 import { keyInField } from './key-field.ts';
 import type { InputHeader, LineParser, RecordParser } from './line-record.ts';

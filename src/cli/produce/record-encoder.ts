@@ -1,6 +1,7 @@
 /** Turns the keys and values of the input into bytes: with a schema of the registry, or as text. */
 
 import { asError } from '../../platform/as-error.ts';
+import { textOf, unmarked } from '../../platform/text/text-encoding.ts';
 import type { SubjectEncoder, TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { headerName, type SchemaId } from '../../schemas/serdes/wire-format.ts';
 import { type CellOptions, CellReader } from '../../values/cell-reader.ts';
@@ -10,7 +11,6 @@ import type { Type } from '../../values/type.ts';
 import { bare, isFields, isList, type Value } from '../../values/value.ts';
 import { type SchemaName, utf8Bytes, utf8Text } from '../record-json.ts';
 import { UsageError } from '../run.ts';
-import { textOf, unmarked } from '../text-encoding.ts';
 import { headerOf } from './line-parser.ts';
 import {
   type Batches,

@@ -32,8 +32,9 @@ test.skipIf(!hasPostgres)(
     export default defineApp({ name: 'mail', edition: 2027, database: '${postgres.url}' })
       .topic('sent', { value: typed(), endUsers: 'own' }).outbox({ topics: ['sent'] });`,
     );
+    const addresses = `${cluster.bootstrap},${cluster.bootstrap.replace('127.0.0.1', 'localhost')}`;
     const apply = (...args: string[]) =>
-      runBin('odradek', ['apply', file, '--bootstrap', cluster.bootstrap, ...args]);
+      runBin('odradek', ['apply', file, '--bootstrap', addresses, ...args]);
     const printed = (status: number, pattern: RegExp) => ({ status, stdout: expect.stringMatching(pattern) });
 
     expect(await apply('--json')).toMatchObject({

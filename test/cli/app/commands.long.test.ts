@@ -1,6 +1,6 @@
 /** Runs `odradek init`, `dev FILE` and `run FILE` as processes, in projects outside the checkout. */
 
-import { cpSync } from 'node:fs';
+import { cpSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
@@ -112,6 +112,15 @@ test('dev reloads imported files, survives their mistakes, and leaves no process
   await dev.printed(STOPPED);
   await edit('later/word.ts', 'three');
   expect(await queue.waitForJob('one')).toMatchObject({ word: 'one' });
+
+  const link = join(project.directory, 'lib/word.ts');
+  for (const word of ['four', 'five']) {
+    project.save(`later/${word}.ts`, `export { word } from './word'; console.log('${word}');`);
+    symlinkSync(`../later/${word}.ts`, `${link}~`);
+    renameSync(`${link}~`, link);
+    await dev.printed(new RegExp(`${word}.*is running`, 's'));
+  }
+  await edit('later/word.ts', 'six');
 
   dev.child.kill('SIGKILL');
   expect((await dev.ended).output.match(/Odradek is ready/g)).toHaveLength(1);
