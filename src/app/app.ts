@@ -1,6 +1,7 @@
 /** The builder of a declaration. It loads streams and connectors only when they are needed. */
 
 import type { Declared, Json, Named, NameOf } from '../client/declared.ts';
+import type { Odradek } from '../client/node.ts';
 import type { OutboxTransaction } from '../connectors/outbox/index.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
@@ -12,7 +13,18 @@ import { AppError } from './errors.ts';
 import { clientOf, handlesOf, outboxOf } from './handles.ts';
 import type { AppModel, EndUsers } from './model.ts';
 import type * as O from './options.ts';
-import type { AppOutbox, ConnectedApp, Handler, RunningApp, RunOptions, ViewInputs } from './types.ts';
+import type {
+  AppOutbox,
+  ConnectedApp,
+  Handler,
+  KeyOfTemplate,
+  RunningApp,
+  RunOptions,
+  TopicKind,
+  Unused,
+  ViewInputs,
+  Written,
+} from './types.ts';
 
 /**
  * Starts the declaration of an application. It connects to nothing.
@@ -38,7 +50,7 @@ export class App<in out D extends Declared> {
   readonly declaration: Declaration;
   /** @internal The variants that `startApp` is running. All steps from one `defineApp` share the set. */
   readonly tests: Set<Declaration>;
-  /** @internal The open clients of `connect` whose cluster comes from the environment. It is shared likewise. */
+  /** @internal The open clients whose cluster comes from the environment. It is shared likewise. */
   readonly connections: Set<object>;
 
   /** @internal Use `defineApp`. */
@@ -52,37 +64,76 @@ export class App<in out D extends Declared> {
   }
 
   /** Declares a topic with text keys and JSON values. */
-  topic<N extends string, V, U extends EndUsers | undefined = undefined, C extends boolean = false>(
-    name: N,
-    options: O.TopicDeclaration<V, U, C>,
-  ): App<D | Declared<C extends true ? 'compacted' : 'topic', N, V, U, string>> {
+  topic<
+    N extends string,
+    V,
+    U extends EndUsers | undefined = undefined,
+    C extends boolean = false,
+    X extends boolean = false,
+    I = V,
+  >(
+    name: N & NoInfer<Unused<D, N>>,
+    options: O.TopicDeclaration<V, U, C, X, I>,
+  ): App<
+    | D
+    | Declared<
+        `${X extends true ? 'external ' : ''}${C extends true ? 'compacted' : 'topic'}`,
+        N,
+        V,
+        U,
+        string,
+        unknown,
+        unknown,
+        Written<V, I>
+      >
+  > {
     return this.#with('topic', name, options);
   }
 
   /** Declares a job queue and its settings. */
-  queue<N extends string, V, R = unknown, P = unknown, U extends EndUsers | undefined = undefined>(
-    name: N,
-    options: O.QueueDeclaration<V, R, P, U>,
-  ): App<D | Declared<'queue', N, V, U, string, R, P>> {
+  queue<N extends string, V, R = unknown, P = unknown, U extends EndUsers | undefined = undefined, I = V>(
+    name: N & NoInfer<Unused<D, N>>,
+    options: O.QueueDeclaration<V, R, P, U, I>,
+  ): App<D | Declared<'queue', N, V, U, string, R, P, Written<V, I>>> {
     return this.#with('queue', name, options);
   }
 
   /** Declares a schedule, which adds a job at each tick. */
   schedule<Q extends NameOf<D, 'queue'>>(
     name: string,
-    options: O.ScheduleDeclaration<Q, Named<D, Q>['value']>,
+    options: O.ScheduleDeclaration<Q, Named<D, Q>['written']>,
   ): App<D> {
     return this.#with('schedule', name, options);
   }
 
   /**
    * Captures a PostgreSQL table into the topic `name`. Views see a primary key of several columns as an object; state
-   * it in `primaryKey` to get that type.
+   * it in `primaryKey` to get that type. A `key` template changes the keys of handles and pages, but not those in views.
    */
-  table<N extends string, V, U extends EndUsers | undefined = undefined, const K extends string[] = [string]>(
-    name: N,
-    options: Omit<O.TableDeclaration<V, U>, 'primaryKey'> & Partial<Record<'primaryKey', K>>,
-  ): App<D | Declared<'table', N, V, U, K extends [string] ? string : Json<Pick<V, K[number] & keyof V>>>> {
+  table<
+    N extends string,
+    V,
+    U extends EndUsers | undefined = undefined,
+    const K extends (unknown extends V ? string : keyof V & string)[] = [never],
+    T extends string = string,
+  >(
+    name: N & NoInfer<Unused<D, N>>,
+    options: Omit<O.TableDeclaration<V, U>, 'primaryKey' | 'key'> &
+      Partial<Record<'primaryKey', K> & Record<'key', T>>,
+  ): App<
+    | D
+    | Declared<
+        'table',
+        N,
+        V,
+        U,
+        K extends [string] ? string : Json<Pick<V, K[number] & keyof V>>,
+        unknown,
+        unknown,
+        never,
+        KeyOfTemplate<T>
+      >
+  > {
     return this.#with('table', name, options);
   }
 
@@ -98,7 +149,7 @@ export class App<in out D extends Declared> {
    * earlier topics, tables and views, and the aggregates and windows of `odradek/streams`. It may be called repeatedly.
    */
   view<N extends string, V, K, U extends EndUsers | undefined = undefined>(
-    name: N,
+    name: N & NoInfer<Unused<D, N>>,
     query: (inputs: ViewInputs<D>, streams: typeof operators) => operators.Table<V, K>,
     options?: O.ViewDeclaration<U>,
   ): App<D | Declared<'view', N, Json<V>, U, string>> {
@@ -107,8 +158,8 @@ export class App<in out D extends Declared> {
 
   /** Copies the records of a topic, or the current rows of a table or view, to a store. `name` is its default table or index. */
   sink<N extends string>(
-    name: N,
-    options: O.SinkDeclaration<NameOf<D, 'topic' | 'compacted' | 'table' | 'view'>, NameOf<D, 'topic'>>,
+    name: N & NoInfer<Unused<D, N>>,
+    options: O.SinkDeclaration<NameOf<D, TopicKind | 'table' | 'view'>, NameOf<D, 'topic'>> & O.SomeStore,
   ): App<D | Declared<'sink', N>> {
     return this.#with('sink', name, options);
   }
@@ -156,11 +207,7 @@ export class App<in out D extends Declared> {
   /** Returns the handles on a new client, which connects on its first request. Call it once, and reuse the result. */
   connect(options?: O.ConnectOptions): ConnectedApp<D> {
     const declaration = this.#current();
-    const client = clientOf(declaration, options);
-    if (!declaration.testId && !options?.bootstrap) {
-      this.connections.add(client);
-      client.attach({ closed: false, close: async () => void this.connections.delete(client) });
-    }
+    const client = this.#clientOf(declaration, options);
     return {
       ...handlesOf<D>(declaration, client),
       close: ({ timeoutMs, signal } = {}) =>
@@ -177,7 +224,16 @@ export class App<in out D extends Declared> {
   async run(options: RunOptions<NameOf<D, 'queue' | 'view' | 'sink'>> = {}): Promise<RunningApp<D>> {
     const declaration = this.#current();
     const { runApp } = await import('./run/run.ts');
-    return runApp(declaration, clientOf(declaration, options.client), options);
+    return runApp(declaration, this.#clientOf(declaration, options.client), options);
+  }
+
+  #clientOf(declaration: Declaration, options: O.ConnectOptions | undefined): Odradek<2027> {
+    const client = clientOf(declaration, options);
+    if (!declaration.testId && !options?.bootstrap) {
+      this.connections.add(client);
+      client.attach({ closed: false, close: async () => void this.connections.delete(client) });
+    }
+    return client;
   }
 
   #with<Next extends Declared>(kind: Step['kind'], name: string, options: object): App<Next> {

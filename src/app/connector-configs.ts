@@ -66,6 +66,12 @@ export function sinkConfigOf(declaration: Declaration, step: Step<'sink'>): Sink
   } as SinkConfig;
 }
 
+/** Names the sinks that do not write to the application's database. */
+export const sinksWithOwnStore = (declaration: Declaration): string[] =>
+  stepsOf(declaration, 'sink').flatMap(({ name, options: { postgres } }) =>
+    postgres && !('url' in postgres) ? [] : name,
+  );
+
 /** A store gets the history of a topic, but the current rows of a table or view. */
 function sinkDefaults(declaration: Declaration, { name, options }: Step<'sink'>): object {
   const [input] = stepsOf(declaration, 'topic', 'table', 'view').filter((step) => step.name === options.from);

@@ -84,7 +84,7 @@ async function viewOf(declaration: Declaration, step: Step<'view'>): Promise<Vie
   return {
     ...topicOf(step),
     applicationId: applicationIdOf(declaration, step),
-    inputs: outlineOf(declaration, step).inputs.map(({ name }) => name),
+    inputs: outlineOf(declaration, step).inputs,
   };
 }
 

@@ -8,7 +8,7 @@ import type { StreamsOptions } from '../streams/runtime/options.ts';
 import type { EndUsers, ResourceModel, ScheduleTiming } from './model.ts';
 import type { Schema } from './schema.ts';
 
-/** Client options. They override `ODRADEK_BOOTSTRAP`, `ODRADEK_ONE_ADDRESS`, `ODRADEK_USER` and `ODRADEK_PASSWORD`. */
+/** Client options. They override `ODRADEK_BOOTSTRAP`, `ODRADEK_ONE_ADDRESS` and the credentials in the environment. */
 export type ConnectOptions = Partial<Omit<OdradekOptions, 'edition' | 'json'>>;
 
 /** The keys of a source that a declaration does not derive. */
@@ -51,22 +51,27 @@ export interface StoredOptions<Users = EndUsers> extends ResourceOptions<Users> 
 }
 
 /** The options of `app.topic`. */
-export interface TopicDeclaration<V = unknown, Users = EndUsers, Compact = boolean>
-  extends StoredOptions<Users> {
+export interface TopicDeclaration<
+  V = unknown,
+  Users = EndUsers,
+  Compact = boolean,
+  External = boolean,
+  Input = unknown,
+> extends StoredOptions<Users> {
   /** The schema of the values. */
-  readonly value: Schema<V>;
+  readonly value: Schema<V, Input>;
   /** Keeps the newest value of each key, without a time limit. Views and sinks then read it as a table. Default false. */
   readonly compact?: Compact;
   /** The topic belongs to another application, so `apply` only grants reading it. `startApp` creates it. Default false. */
-  readonly external?: boolean;
+  readonly external?: External;
 }
 
 /** The options of `app.queue`. A setting that is omitted has its default. */
-export interface QueueDeclaration<V = unknown, R = unknown, P = unknown, Users = EndUsers>
+export interface QueueDeclaration<V = unknown, R = unknown, P = unknown, Users = EndUsers, Input = unknown>
   extends ResourceOptions<Users>,
     QueueSettings {
   /** The schema of a job's value. */
-  readonly value: Schema<V>;
+  readonly value: Schema<V, Input>;
   /** The schema of the worker's results. */
   readonly result?: Schema<R>;
   /** The schema of the worker's progress. */
@@ -113,7 +118,7 @@ export interface ViewDeclaration<Users = EndUsers>
   /** The handling of a record that its schema rejects, or that makes a function throw. Default `stop`. */
   readonly onError?: 'stop' | 'skip';
   /**
-   * A view of a stream is computed again when this text changes. It defaults to a digest of the query and of the
+   * The view is computed again when this text changes. It defaults to a digest of the query and of the
    * variables and functions that it uses, which each start logs.
    */
   readonly revision?: string;
@@ -128,6 +133,9 @@ export type SinkStores = {
     ? Partial<Omit<Config, DerivedSinkKey>>
     : Omit<Config, DerivedSinkKey>;
 };
+
+/** Requires one of the stores. */
+export type SomeStore = { [Kind in keyof SinkStores]-?: Required<Pick<SinkStores, Kind>> }[keyof SinkStores];
 
 /** The options of `app.sink`. It requires exactly one store. */
 export interface SinkDeclaration<From = string, Topic = string> extends SinkStores {

@@ -21,13 +21,13 @@ export interface SchemaResult {
 }
 
 /** A Standard Schema whose output is `T`, such as one of zod or Valibot, or `typed<T>()`. */
-export interface Schema<T = unknown> {
+export interface Schema<T = unknown, Input = unknown> {
   /** The properties of the standard. */
   readonly '~standard': {
     /** Validates a value. An application rejects a schema that returns a promise. */
     readonly validate: (value: unknown) => SchemaResult | Promise<SchemaResult>;
-    /** Carries the type of the output. */
-    readonly types?: Readonly<Record<'output', T>> | undefined;
+    /** Carries the types of the input and the output. */
+    readonly types?: Readonly<Record<'output', T> & Partial<Record<'input', Input>>> | undefined;
   };
 }
 

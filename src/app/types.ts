@@ -28,11 +28,48 @@ import type { Stream, Table as StreamTable } from '../streams/dsl/api.ts';
 import type { AppModel } from './model.ts';
 import type { ConnectOptions } from './options.ts';
 
+/** The kinds of declared topics. */
+export type TopicKind = 'topic' | 'compacted' | 'external topic' | 'external compacted';
+
+/** Rejects a name that one of the resources `D` has. Computed names are checked only at run time. */
+export type Unused<D extends Declared, Name> = string extends D['name']
+  ? unknown
+  : Name extends D['name']
+    ? Record<'the name is already declared', Name>
+    : unknown;
+
+/** The keys that a template such as `{customer}/{id}` yields. */
+export type KeyOfTemplate<T extends string> = T extends `${infer Before}{${string}}${infer After}`
+  ? `${Before}${string}${KeyOfTemplate<After>}`
+  : T;
+
+/** The output `V` of a schema, in which the fields that its `Input` may omit are optional. */
+export type Written<V, Input> = unknown extends Input
+  ? V
+  : [Input] extends [Shape<V>]
+    ? V
+    : V | (Input & Sparse<V>);
+
+/** Any value with the required fields of `V`. */
+export type Shape<V> = V extends Date
+  ? unknown
+  : V extends object
+    ? { [K in keyof V]: Shape<V[K]> }
+    : unknown;
+
+/** `V` with optional fields at any depth. */
+export type Sparse<V> = V extends Date ? V : { [K in keyof V]?: Sparse<V[K]> | undefined };
+
+/** A queue that also accepts jobs of the type `W`, without the fields that have defaults. */
+export type QueueHandle<V, R, W> = [W] extends [V]
+  ? Queue<V, R>
+  : Queue<V, R> & Pick<Queue<W, R>, 'add' | 'addMany' | 'addFlow' | 'addChildren' | 'request' | 'schedule'>;
+
 /** Reads a topic, table or view with the client's own objects. Keys are text. */
-export interface Reader<V> {
+export interface Reader<V, Key extends string = string> {
   /** Returns the newest record of a key, as `client.get` does. */
   get(
-    key: string,
+    key: Key,
     options?: Omit<LookupOptions<string, V>, 'key' | 'value'>,
   ): Promise<CurrentRecord<string, V> | undefined>;
   /** Returns a live map of the newest value of each key, as `client.table` does. */
@@ -52,9 +89,9 @@ export interface TopicSendOptions extends SendOptions {
 }
 
 /** Reads and writes a topic. */
-export interface TopicHandle<V> extends Reader<V> {
+export interface TopicHandle<V, W = V> extends Reader<V> {
   /** Sends a record, as `producer.send` does. An invalid value is rejected with `SERIALIZATION_FAILED`. */
-  send(record: Omit<ProducerRecord<string, V>, 'topic'>, options?: TopicSendOptions): Promise<RecordMetadata>;
+  send(record: Omit<ProducerRecord<string, W>, 'topic'>, options?: TopicSendOptions): Promise<RecordMetadata>;
 }
 
 /** The outbox of one database transaction. Its calls reject an invalid value with `INVALID_VALUE`. */
@@ -63,18 +100,18 @@ export interface AppOutbox<D extends Declared> {
   send<N extends NameOf<D, 'outbox topic'>>(
     record: Omit<OutboxRecord, 'topic' | 'value'> &
       Record<'topic', N> &
-      Record<'value', Named<D, N>['value'] | null>,
+      Record<'value', Named<D, N>['written'] | null>,
   ): Promise<void>;
   /** Adds a job if the transaction commits. */
   add<N extends NameOf<D, 'outbox queue'>>(
     queue: N,
-    value: Named<D, N>['value'],
+    value: Named<D, N>['written'],
     options?: JobOptions<JobPriority | number>,
   ): Promise<void>;
   /** Like `add`, but tracks the job, and returns a receipt for `queue.waitForJob`. */
   addWithReceipt<N extends NameOf<D, 'outbox queue'>>(
     queue: N,
-    value: Named<D, N>['value'],
+    value: Named<D, N>['written'],
     options?: Omit<JobOptions<JobPriority | number>, 'deduplication' | 'id' | 'deduplicationMs'>,
   ): Promise<string>;
 }
@@ -83,12 +120,18 @@ export interface AppOutbox<D extends Declared> {
 export interface Handles<D extends Declared> {
   /** The client, for everything that is not declared. */
   readonly client: Odradek<2027>;
-  /** The topics, by name. */
-  readonly topics: { readonly [R in OfKind<D, 'topic' | 'compacted'> as R['name']]: TopicHandle<R['value']> };
+  /** The topics, by name. External ones can only be read. */
+  readonly topics: {
+    readonly [R in OfKind<D, TopicKind> as R['name']]: R['kind'] extends `external ${string}`
+      ? Reader<R['value']>
+      : TopicHandle<R['value'], R['written']>;
+  };
   /** The queues, by name. */
-  readonly queues: { readonly [R in OfKind<D, 'queue'> as R['name']]: Queue<R['value'], Json<R['result']>> };
+  readonly queues: {
+    readonly [R in OfKind<D, 'queue'> as R['name']]: QueueHandle<R['value'], Json<R['result']>, R['written']>;
+  };
   /** The captured tables, by name. */
-  readonly tables: { readonly [R in OfKind<D, 'table'> as R['name']]: Reader<R['value']> };
+  readonly tables: { readonly [R in OfKind<D, 'table'> as R['name']]: Reader<R['value'], R['recordKey']> };
   /** The views, by name. */
   readonly views: { readonly [R in OfKind<D, 'view'> as R['name']]: Reader<R['value']> };
   /** Returns the outbox of an open database transaction. */
@@ -105,7 +148,9 @@ export interface ConnectedApp<D extends Declared = never> extends Handles<D> {
 
 /** What a view can read: each earlier topic as a stream, and each compacted topic, table and view as a table. */
 export type ViewInputs<D extends Declared> = {
-  readonly [R in OfKind<D, 'topic' | 'compacted' | 'table' | 'view'> as R['name']]: R['kind'] extends 'topic'
+  readonly [R in OfKind<D, TopicKind | 'table' | 'view'> as R['name']]: R['kind'] extends
+    | 'topic'
+    | 'external topic'
     ? Stream<R['value']>
     : StreamTable<R['value'], R['key']>;
 };
@@ -169,7 +214,7 @@ export interface AppHealth {
 
 /** The result of `app.run()`. */
 export interface RunningApp<D extends Declared = never> extends ConnectedApp<D> {
-  /** Resolves after a shutdown. Rejects with `PART_FAILED` once a part has failed; the others run until `close`. */
+  /** Resolves after a shutdown. Rejects with `PART_FAILED` once a part has failed permanently; the others run until `close`. */
   readonly done: Promise<void>;
   /** Returns the state of all parts, without a request. */
   health(): AppHealth;

@@ -3,11 +3,21 @@
 import { asError } from '../platform/as-error.ts';
 import { graphOf } from '../streams/dsl/builder.ts';
 import * as operators from '../streams/dsl/index.ts';
+import type { Operator } from '../streams/topology/node.ts';
 import { type Declaration, isKeyed, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 import { parsed, serdeOf, UNCHECKED } from './schema.ts';
 
-export type Input = Step<'topic' | 'table' | 'view'>;
+type Input = Step<'topic' | 'table' | 'view'>;
+
+export type Position = Readonly<{ topic: string; partition: number; offset: number }>;
+
+interface Outline {
+  /** The inputs that the query has used. */
+  readonly inputs: string[];
+  /** Those of which only the newest record of each key matters. */
+  readonly compactable: string[];
+}
 
 /** The name of the output of a view that depends on a table's history. A later version finds it in the stored topology. */
 export const OF_HISTORY = '_history';
@@ -16,12 +26,12 @@ export const OF_HISTORY = '_history';
 export const applicationIdOf = ({ options }: Declaration, { name }: Step<'view'>): string =>
   `${options.name}.${name}.view`;
 
-/** Adds a view to `builder`, and returns the inputs that its query has used. */
+/** Adds a view to `builder`. */
 export function buildView(
   declaration: Declaration,
   view: Step<'view'>,
   builder: operators.StreamsBuilder,
-): Input[] {
+): Outline {
   const readable = stepsOf(declaration, 'topic', 'table', 'view');
   const used = new Map<Input, unknown>();
   const inputs = {};
@@ -44,7 +54,32 @@ export function buildView(
   const { streamsTables, nodes } = graphOf(builder);
   const usesHistory = [...used.keys()].some(isKeyed) && (streamsTables || nodes.some(({ keyed }) => keyed));
   table.to(view.name, { exclusive: true, ...(usesHistory && { name: OF_HISTORY }) });
-  return [...used.keys()];
+  // A row with a placeholder is completed from its predecessor, and a consistent view shows past commits.
+  const isCompactable = (input: Input) =>
+    isKeyed(input) &&
+    !usesHistory &&
+    !view.options.consistent &&
+    !(input.kind === 'table' && input.options.unchangedToast === 'placeholder');
+  return {
+    inputs: [...used.keys()].map(({ name }) => name),
+    compactable: [...used.keys()].filter(isCompactable).map(({ name }) => name),
+  };
+}
+
+/** Drops records of `topics` before any operator sees them. */
+export function skipRecords(
+  builder: operators.StreamsBuilder,
+  topics: readonly string[],
+  isSkipped: (record: Position) => boolean,
+): void {
+  for (const node of graphOf(builder).nodes.filter(({ source }) => source && topics.includes(source.topic))) {
+    const inner = node.operator;
+    const operator: Operator = (context, ...outputs) =>
+      inner(context, ...outputs).map((emit) => (key, value, timestamp) => {
+        if (!isSkipped(context.record)) emit(key, value, timestamp);
+      });
+    Object.assign(node, { operator });
+  }
 }
 
 function read(builder: operators.StreamsBuilder, input: Input): unknown {
@@ -58,13 +93,9 @@ function read(builder: operators.StreamsBuilder, input: Input): unknown {
   return schema === UNCHECKED ? rows : rows.map((row) => parsed(schema, row, `a row of ${name}`));
 }
 
-/** Returns the inputs of a view, and whether it accumulates any stream, without a cluster. */
-export function outlineOf(
-  declaration: Declaration,
-  view: Step<'view'>,
-): { inputs: Input[]; hasStreams: boolean } {
+/** Names the inputs of a view, without a cluster. */
+export function outlineOf(declaration: Declaration, view: Step<'view'>): Outline {
   const mode = { views: true, consistent: view.options.consistent ?? false };
   const builder = new operators.StreamsBuilder(applicationIdOf(declaration, view), mode);
-  const inputs = buildView(declaration, view, builder);
-  return { inputs, hasStreams: graphOf(builder).streamsTables || !inputs.every(isKeyed) };
+  return buildView(declaration, view, builder);
 }

@@ -12,6 +12,8 @@ export interface Declared<
   Key = unknown,
   Result = unknown,
   Progress = unknown,
+  Written = unknown,
+  RecordKey extends string = string,
 > {
   /** The kind of resource. */
   readonly kind: Kind;
@@ -27,6 +29,10 @@ export interface Declared<
   readonly result: Result;
   /** The type of a job's progress. */
   readonly progress: Progress;
+  /** The type that a write accepts, in which fields with defaults are optional. */
+  readonly written: Written;
+  /** The type of its keys in a lookup. */
+  readonly recordKey: RecordKey;
 }
 
 /** The resources of some kinds. */

@@ -2,13 +2,11 @@
 
 import { randomBytes } from 'node:crypto';
 import type { App } from '../app/app.ts';
-import { sourceConfigOf } from '../app/connector-configs.ts';
+import { sinksWithOwnStore, sourceConfigOf } from '../app/connector-configs.ts';
 import { type Declaration, isExternal, stepsOf } from '../app/declaration.ts';
 import { AppError } from '../app/errors.ts';
-import type { SinkDeclaration } from '../app/options.ts';
-import type { RunningApp, RunOptions } from '../app/types.ts';
-import type { Declared, NameOf } from '../client/declared.ts';
-import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { RunningApp, RunOptions, TopicHandle, TopicKind } from '../app/types.ts';
+import type { Declared, NameOf, OfKind } from '../client/declared.ts';
 import type { TestCluster } from './cluster.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import { startCluster } from './start-cluster.ts';
@@ -22,7 +20,11 @@ export interface TestAppOptions<Name = string>
 }
 
 /** An application that runs on its own cluster. */
-export interface TestApp<D extends Declared> extends RunningApp<D> {
+export interface TestApp<D extends Declared> extends Omit<RunningApp<D>, 'topics'> {
+  /** The topics, by name. The test stands in for the owners of external topics, so it can write those too. */
+  readonly topics: {
+    readonly [R in OfKind<D, TopicKind> as R['name']]: TopicHandle<R['value'], R['written']>;
+  };
   /** The cluster, whose nodes the test can kill, and whose time it can advance. */
   readonly cluster: TestCluster<2027>;
   /**
@@ -59,15 +61,9 @@ export async function startApp<D extends Declared>(
     import('../app/apply/apply.ts'),
   ]);
   const { options, steps } = app.declaration;
-  const isShared = ({ postgres }: SinkDeclaration) => postgres !== undefined && !('url' in postgres);
-  const ownStores = stepsOf(app.declaration, 'sink').flatMap((step) =>
-    isShared(step.options) ? [] : step.name,
-  );
-  const named: readonly string[] = only ?? [];
-  const parts = partsOf(app.declaration, { only }).filter(
-    ({ kind, name }) => kind !== 'sink' || !ownStores.includes(name) || named.includes(name),
-  );
-  const selected = parts.map(({ kind, name }) => (kind === 'source' ? kind : name));
+  const testId = `startapp_test_${randomBytes(6).toString('hex')}`;
+  const ownStores = sinksWithOwnStore(app.declaration);
+  const parts = partsOf({ options, steps, testId }, { only });
   if (
     !database &&
     parts.some(({ kind, name }) => kind === 'source' || (kind === 'sink' && !ownStores.includes(name)))
@@ -79,13 +75,13 @@ export async function startApp<D extends Declared>(
   if (app.connections.size > 0)
     throw new AppError(
       'INVALID_CONFIG',
-      'startApp: app.connect() was called before, so that connection leads to another cluster; close it, or import its module after startApp',
+      'startApp: app.connect() or app.run() was called before, so that connection leads to another cluster; close it, or import its module after startApp',
     );
   const cluster = await startCluster({ ...clusterOptions, edition: options.edition });
   const client = { ...options.client, ...clientOptions, bootstrap: cluster.bootstrap, oneAddress: false };
   const declaration: Declaration = {
     steps,
-    testId: `test_${randomBytes(6).toString('hex')}`,
+    testId,
     // A guard would require a superuser, and would watch the migrations of other tests.
     options: {
       ...options,
@@ -93,10 +89,14 @@ export async function startApp<D extends Declared>(
       database: { url: database ?? '', guard: false },
     },
   };
-  const source = selected.includes('source') ? sourceConfigOf(declaration) : undefined;
+  const source = parts.some(({ kind }) => kind === 'source') ? sourceConfigOf(declaration) : undefined;
+  const alive = new AbortController();
   const release = async (): Promise<void> => {
     app.tests.delete(declaration);
-    await cluster.stop().finally(() => source?.url && dropSource(source));
+    await cluster
+      .stop()
+      .finally(async () => source && (await import('./app-database.ts')).dropSource(source))
+      .finally(() => alive.abort());
   };
   try {
     app.tests.add(declaration);
@@ -106,8 +106,11 @@ export async function startApp<D extends Declared>(
       await own.admin().createTopic({ name: step.name, configs: topicOf(step).configs, ifNotExists: true });
     const [issuer] = Object.keys(clusterOptions.config?.security?.issuers ?? {});
     await applyApp(own, model, { adopt: true, issuer });
-    if (source?.url) await (await import('../app/apply/database.ts')).prepareDatabase(model, source);
-    const running = await runApp<D>(declaration, own, { only: selected });
+    if (source) {
+      await (await import('./app-database.ts')).enterDatabase(source, alive.signal);
+      await (await import('../app/apply/database.ts')).prepareDatabase(model, source);
+    }
+    const running = await runApp<D>(declaration, own, { only });
     let stopping: Promise<void> | undefined;
     const stop = (): Promise<void> => {
       stopping ??= running
@@ -116,25 +119,17 @@ export async function startApp<D extends Declared>(
         .then(() => running.done);
       return stopping;
     };
-    return { ...running, cluster, stop, close: stop, [Symbol.asyncDispose]: stop };
+    return {
+      ...running,
+      topics: running.topics as never,
+      cluster,
+      stop,
+      close: stop,
+      [Symbol.asyncDispose]: stop,
+    };
   } catch (error) {
     // An unreachable database also fails the cleanup, but the first error explains more.
     await release().catch(() => {});
     throw error;
-  }
-}
-
-async function dropSource(config: SourceConfig): Promise<void> {
-  const [{ removeSource }, { settingsOf }, { withDatabase }] = await Promise.all([
-    import('../connectors/sources/index.ts'),
-    import('../connectors/sources/settings.ts'),
-    import('../connectors/sources/postgres/connection.ts'),
-  ]);
-  try {
-    if (config.tables) await removeSource(config);
-  } finally {
-    await withDatabase(settingsOf(config), (database) =>
-      database.rows(`DROP SCHEMA IF EXISTS ${config.name} CASCADE`),
-    );
   }
 }

@@ -1,24 +1,61 @@
 import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { pipeline } from 'node:stream';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as z from 'zod';
 import { defineApp, typed } from '../../src/app/index.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
+import { ownMeter } from '../../src/connectors/runtime/endpoint.ts';
 import { SourceError } from '../../src/connectors/sources/errors.ts';
-import { source } from '../../src/connectors/sources/index.ts';
+import { checkSource, removeSource, type SourceConfig, source } from '../../src/connectors/sources/index.ts';
 import { startApp } from '../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { rowOf, securedCluster, statesOf } from './support.ts';
 
+/** Forwards connections to a port of this machine, or drops them while it is down. */
+async function gateTo(port?: number) {
+  const sockets: Socket[] = [];
+  let isUp = true;
+  const server = createServer((socket) => {
+    if (!isUp || !port) return void socket.destroy();
+    sockets.push(socket);
+    pipeline(socket, connect(port, '127.0.0.1'), socket, () => {});
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  return {
+    server,
+    port: (server.address() as AddressInfo).port,
+    set(state: 'up' | 'down') {
+      isUp = state === 'up';
+      for (const socket of sockets.splice(0)) socket.destroy();
+    },
+  };
+}
+
+const copyTo = (postgres: { url: string; retryMs?: number }) =>
+  defineApp({ name: 'shop', edition: 2027 })
+    .topic('events', { value: z.object({ n: z.int() }) })
+    .sink('archive', { from: 'events', postgres });
+
+test('a sink that cannot reach its store stops during its start, and fails it after retryMs', async () => {
+  const { deploy, run, warnings } = await securedCluster();
+  const { server, port } = await gateTo();
+  const url = `postgres://me@127.0.0.1:${port}/shop`;
+  const stop = new AbortController();
+  server.once('connection', () => stop.abort());
+  await expect(deploy(copyTo({ url }), { signal: stop.signal })).rejects.toMatchObject({ code: 'ABORTED' });
+  // Each retry would have logged a warning.
+  expect(warnings).toEqual([]);
+  await expect(run(copyTo({ url, retryMs: 0 }))).rejects.toMatchObject({ code: 'PART_FAILED' });
+});
+
 test('a source that cannot reach its database stops during its start', async () => {
   const { root } = await securedCluster();
   const stop = new AbortController();
-  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
-  onTestFinished(() => void server.close());
-  await once(server, 'listening');
-  const url = `postgres://me@127.0.0.1:${(server.address() as AddressInfo).port}/shop`;
+  const url = `postgres://me@127.0.0.1:${(await gateTo()).port}/shop`;
   const options = { signal: stop.signal, onState: () => stop.abort(), logger: silentLogger };
   const { done } = await source(root, { kind: 'postgres', name: 'shop', url, tables: ['pets'] }, options);
   await expect(done).resolves.toBeUndefined();
@@ -89,6 +126,119 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
     const shop = await startApp(app, { only: ['workers', 'sinks'] });
     onTestFinished(() => shop.stop());
     expect(statesOf(shop)).toEqual(['mail running']);
+    const ofServer = await app.run({ only: ['workers', 'sinks'] });
+    onTestFinished(() => ofServer.close());
+    expect(statesOf(ofServer)).toEqual(['mail running']);
+  });
+
+  test('a test drops what a killed one has left, and nothing else', async () => {
+    const [killed, foreign] = ['startapp_test_0123456789ab', 'test_0123456789ab'];
+    await db.query(`SELECT pg_create_logical_replication_slot('odradek_${killed}', 'pgoutput')`);
+    await db.query(`CREATE PUBLICATION odradek_${killed}; CREATE SCHEMA ${killed}; CREATE SCHEMA ${foreign}`);
+    onTestFinished(async () => void (await db.query(`DROP SCHEMA ${foreign}`)));
+    const app = defineApp({ name: 'shop', edition: 2027 })
+      .topic('t', { value: z.int() })
+      .outbox({ topics: ['t'] });
+    const first = await startApp(app, { database: postgres.url });
+    onTestFinished(() => first.stop());
+    await (await startApp(app, { database: postgres.url })).stop();
+    await committed(() => first.outboxOf(db).send({ topic: 't', value: 1 }));
+    await first.stop();
+    expect(await leftovers()).toEqual([foreign]);
+  });
+
+  test('a sink comes back after an outage that outlasts retryMs', async () => {
+    const { deploy, warnings } = await securedCluster();
+    const gate = await gateTo(postgres.port);
+    const meter = ownMeter();
+    const url = postgres.url.replace(`:${postgres.port}`, `:${gate.port}`);
+    const running = await deploy(copyTo({ url, retryMs: 100 }), { meter });
+    const copied = () => postgres.sql('SELECT n FROM archive ORDER BY n');
+    await running.topics.events.send({ value: { n: 1 } });
+    await expect.poll(copied).toEqual(['1']);
+    gate.set('down');
+    await running.topics.events.send({ value: { n: 2 } });
+    await expect.poll(() => warnings.join()).toMatch(/has failed|Cannot open the store/);
+    expect(running.health()).toMatchObject({ ok: false, parts: [{ state: 'retrying' }] });
+    gate.set('up');
+    await expect.poll(copied).toEqual(['1', '2']);
+    expect(running.health().ok).toBe(true);
+    expect((await meter.scrape()).body.match(/^\w+lag\w*\{.*partition="0"/gm)).toHaveLength(1);
+    await running.close();
+    await running.done;
+  });
+
+  test.each([false, true])(
+    'a late message for a pruned target does not hold up the outbox (deleted: %s)',
+    async (deleteData) => {
+      const { apply, deploy, root, warnings } = await securedCluster();
+      const value = z.int();
+      const v2 = defineApp({ name: 'shop', edition: 2027, database: postgres.url })
+        .topic('kept', { value })
+        .outbox({ topics: ['kept'], table: `odradek.pruned_${deleteData}` });
+      const v1 = v2
+        .topic('former', { value })
+        .queue('sms', { value })
+        .outbox({ topics: ['former'], queues: ['sms'] });
+      await apply(v1);
+      const running = await deploy(v2);
+      async function deliver(n: number): Promise<void> {
+        await committed(async () => {
+          await v1.outboxOf(db).send({ topic: 'former', key: 'k', value: n });
+          await v1.outboxOf(db).add('sms', n);
+          await v1.outboxOf(db).send({ topic: 'kept', key: 'k', value: n });
+        });
+        await Promise.race([running.done, expect.poll(rowOf(running.topics.kept, 'k')).toBe(n)]);
+      }
+      await deliver(1);
+      await expect.poll(() => root.get('former', 'k')).toMatchObject({ value: 1 });
+      await apply(v2, { prune: true, deleteData });
+      await deliver(2);
+      expect(warnings.join()).toContain('is not in outbox.topics');
+      expect(running.health().ok).toBe(true);
+    },
+  );
+
+  test('changed and new views use a new column, although past rows lack it', async () => {
+    const { deploy, root } = await securedCluster();
+    await db.query(
+      'CREATE TABLE tasks (id int PRIMARY KEY); INSERT INTO tasks SELECT generate_series(1, 100)',
+    );
+    const empty = defineApp({ name: 'shop', edition: 2027, database: postgres.url });
+    const Task = z.object({ id: z.int() });
+    const v1 = empty.table('tasks', { value: Task }).view('ranks', ({ tasks }) => tasks.map(() => 0));
+    const v2 = empty
+      .table('tasks', { value: Task.extend({ rank: z.int() }) })
+      .view('ranks', ({ tasks }) => tasks.map(({ rank }) => rank))
+      .view('total', ({ tasks }, { sum }) =>
+        tasks
+          .groupBy(() => 'all')
+          .aggregate(
+            'n',
+            sum(({ rank }) => rank),
+          ),
+      );
+    onTestFinished(() => removeSource(v1.sourceConfig() as SourceConfig));
+    const old = await deploy(v1);
+    await expect.poll(rowOf(old.views.ranks, '100')).toBe(0);
+    await db.query(
+      'DELETE FROM tasks WHERE id = 1; ALTER TABLE tasks ADD rank int; UPDATE tasks SET rank = 3',
+    );
+    await expect.poll(() => root.get('tasks', '100')).toMatchObject({ value: { rank: 3 } });
+    const next = await deploy(v2);
+    await Promise.race([next.done, expect.poll(rowOf(next.views.total, 'all')).toBe(297)]);
+    await old.close();
+    await Promise.race([next.done, expect.poll(rowOf(next.views.ranks, '100')).toBe(3)]);
+  });
+
+  test('a slot name that is taken on the server is reported with the remedy', async () => {
+    await db.query("SELECT pg_create_physical_replication_slot('odradek_taken')");
+    const app = defineApp({ name: 'taken', edition: 2027, database: postgres.url }).table('pets', {
+      value: typed(),
+    });
+    await expect(checkSource(app.sourceConfig() as SourceConfig)).rejects.toMatchObject({
+      advice: expect.stringContaining('application another name'),
+    });
   });
 
   test('a failed start leaves nothing either', async () => {

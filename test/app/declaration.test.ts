@@ -64,6 +64,7 @@ describe('a declaration', () => {
     ['lowercase', () => defineApp({ name: 'My shop', edition: 2027 })],
     // @ts-expect-error
     ['edition must be 2027', () => defineApp({ name: 'shop' })],
+    // @ts-expect-error
     ['conflicts with the topic "orders"', () => shop.queue('orders', { value })],
     ['conflicts with the queue "invoices"', () => shop.topic('invoices.status', { value })],
     ['conflicts with the worker', () => shop.worker('invoices', handler)],
@@ -77,11 +78,13 @@ describe('a declaration', () => {
     ['no queue "invoice" is declared', () => base.worker('invoice', handler)],
     // @ts-expect-error
     ['no topic "spending"', () => shop.outbox({ topics: ['spending'] })],
+    // @ts-expect-error
     ['can only be read', () => shop.outbox({ topics: ['clicks'] })],
     ['set by its owner', () => shop.topic('a', { value, external: true, partitions: 2 })],
     // @ts-expect-error
     ['does not match its schema', () => shop.schedule('a', { queue: 'invoices', everyMs: 1000, value: {} })],
     ['either cron or everyMs', () => shop.schedule('a', { queue: 'invoices', value: order })],
+    // @ts-expect-error
     ['exactly one of', () => shop.sink('a', { from: 'orders' })],
     ['list the columns', () => shop.table('a', { value, endUsers: 'all' })],
     [
@@ -211,6 +214,27 @@ async function _types(): Promise<void> {
   base
     .table('lines', { value, primaryKey: ['id', 'seen'] })
     .view('ids', ({ lines }) => lines.map((_, key) => key.id satisfies number));
+  // @ts-expect-error
+  base.table('lines', { value, primaryKey: ['idd'] });
+  const keyed = base.table('lines', { value, key: '{seen}/{id}' });
+  await keyed.connect().tables.lines.get('today/1');
+  // @ts-expect-error
+  await keyed.connect().tables.lines.get('1');
+  expectTypeOf(topics.clicks).not.toHaveProperty('send');
+  base.view('last', ({ clicks }) => clicks.toTable('last')).sink('all', { from: 'clicks', postgres: {} });
+
+  const Note = z.object({ at: z.coerce.date(), tags: z.array(z.object({ weight: z.int().default(1) })) });
+  const notes = base
+    .topic('notes', { value: Note })
+    .queue('drafts', { value: Note })
+    .worker('drafts', (job) => job.value.tags[0].weight satisfies number)
+    .connect();
+  await notes.topics.notes.send({ value: { at: new Date(), tags: [{}] } });
+  await notes.queues.drafts.add({ at: new Date(), tags: [{}] });
+  // @ts-expect-error
+  await notes.queues.drafts.add({ at: true, tags: [] });
+  // @ts-expect-error
+  await notes.queues.drafts.add({ at: new Date() });
 
   const hooks = hooksOf<typeof shop>();
   expectTypeOf(hooks.useJob('invoices', 'a').job?.result).toEqualTypeOf<{ at: string } | undefined>();

@@ -46,6 +46,7 @@ describe('run', () => {
       .topic('clicks', { value: z.int(), external: true })
       .connect({ bootstrap: cluster.bootstrap });
     onTestFinished(() => shop.close());
+    // @ts-expect-error
     await expect(shop.topics.clicks.send({ value: 1 })).rejects.toThrow('can only be read');
   });
 
@@ -165,6 +166,47 @@ describe('overlapping versions', () => {
     await expect.poll(rowOf(old.views.totals, 'ada')).toBe(5);
     await old.close();
     await expect.poll(rowOf((await deploy(scaled(100))).views.totals, 'ada')).toBe(500);
+  });
+
+  test('a new column is used after a join, whose stored rows lack it', async () => {
+    const { deploy } = await securedCluster();
+    const Ticket = z.object({ agent: z.string() });
+    const version = <T extends { agent: string }>(value: z.ZodType<T>, weight: (ticket: T) => number) =>
+      empty
+        .topic('agents', { value: z.string(), compact: true })
+        .topic('tickets', { value: value as z.ZodType<{ agent: string }>, compact: true })
+        .view('load', ({ tickets, agents }, { sum }) =>
+          tickets
+            .join('j', agents, (ticket, name) => ({ ticket, name }), { on: ({ agent }) => agent })
+            .groupBy(({ name }) => name)
+            .aggregate(
+              'n',
+              sum(({ ticket }) => weight(ticket as T) * 2),
+            ),
+        );
+    const old = await deploy(version(Ticket, () => 1));
+    await old.topics.agents.send({ key: 'a', value: 'ada' });
+    await old.topics.tickets.send({ key: '1', value: { agent: 'a' } });
+    await expect.poll(rowOf(old.views.load, 'ada')).toBe(2);
+    const next = await deploy(version(Ticket.extend({ rank: z.int().default(3) }), ({ rank }) => rank));
+    await old.close();
+    await Promise.race([next.done, expect.poll(rowOf(next.views.load, 'ada')).toBe(6)]);
+    await next.close();
+    const strict = deploy(version(Ticket.extend({ size: z.int() }), ({ size }) => size));
+    await expect(strict.then(({ done }) => done)).rejects.toThrow(/size: .*give a new field a default/);
+  });
+
+  test('a view whose former input was pruned names the remedy', async () => {
+    const { apply, deploy, run } = await securedCluster();
+    const old = await deploy(counting);
+    await old.topics.orders.send(order('ada'));
+    await expect.poll(rowOf(old.views.totals, 'ada')).toEqual({ n: 1 });
+    await old.close();
+    const v2 = empty
+      .topic('sales', { value: z.string() })
+      .view('totals', ({ sales }, { count }) => sales.groupByKey().aggregate('total', { n: count() }));
+    await apply(v2, { prune: true, deleteData: true });
+    await expect(run(v2)).rejects.toThrow(/was pruned.*give the view a new name/);
   });
 
   test('state that cannot be computed again is kept', async () => {

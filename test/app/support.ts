@@ -1,6 +1,6 @@
 /** Deploys versions of an application to a cluster with ACLs, where they have only the grants that `apply` makes. */
 import { onTestFinished } from 'vitest';
-import { applyApp } from '../../src/app/apply/apply.ts';
+import { type ApplyOptions, applyApp } from '../../src/app/apply/apply.ts';
 import { prepareDatabase } from '../../src/app/apply/database.ts';
 import type { AnyApp, App, Declared, Reader, RunningApp } from '../../src/app/index.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
@@ -18,9 +18,9 @@ export async function securedCluster() {
   const log = (fields: object, message: string) => void warnings.push(`${message} ${JSON.stringify(fields)}`);
   const logger: Logger = { ...silentLogger, warn: log, error: log, child: () => logger };
   const client = { bootstrap: cluster.bootstrap, sasl, logger };
-  const apply = async (app: AnyApp) => {
+  const apply = async (app: AnyApp, options?: ApplyOptions) => {
     const model = await app.describe();
-    await applyApp(root, model);
+    await applyApp(root, model, options);
     await prepareDatabase(model, app.sourceConfig());
   };
   const run = async <D extends Declared>(app: App<D>, options?: Parameters<App<D>['run']>[0]) => {

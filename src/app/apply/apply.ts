@@ -1,10 +1,11 @@
 /** Brings a cluster to the declaration of an application: observes, plans and executes. */
 
-import type { Odradek } from '../../client/node.ts';
+import type { Admin, Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { asError } from '../../platform/as-error.ts';
 import { loadCron, nextTick } from '../../queues/scheduler/cron.ts';
 import type { AppModel } from '../model.ts';
+import { firstTruncated } from '../truncated.ts';
 import { slotConfigOf, slotNote } from './database.ts';
 import { declaredOf } from './declared.ts';
 import { execute } from './execute.ts';
@@ -12,7 +13,7 @@ import { MarkLock } from './mark-store.ts';
 import { catchUp, observe } from './observe.ts';
 import { perform } from './perform.ts';
 import { planOf } from './plan.ts';
-import { ApplyError, type Consent, type Plan, type Step } from './types.ts';
+import { ApplyError, type Consent, type Observed, type Plan, type Step } from './types.ts';
 
 const STEPS_PER_REPORT = 100;
 
@@ -38,11 +39,25 @@ export async function planApp(client: Odradek, model: AppModel, options: ApplyOp
   const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;
   const plan = planOf(declaredOf(model, principal, issuer), observed, options);
   plan.problems.push(...(await cronProblems(model, client.internalCluster().runtime.clock.wallMs())));
+  plan.notes.push(...(await rebuildWarnings(client.admin({ signal: options.signal }), model, observed)));
   const drop = plan.steps.find((step) => step.type === 'dropSlot');
   if (drop && options.database?.url)
     plan.notes.push(await slotNote(slotConfigOf(drop.part, options.database)));
   else if (drop) plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
   return plan;
+}
+
+/** Only `run` knows whether a query has changed, so the warning comes with every plan. */
+async function rebuildWarnings(admin: Admin, { views }: AppModel, { topics }: Observed): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const topic of new Set(views.flatMap(({ inputs }) => inputs))) {
+    const isStream = topics.get(topic)?.configs?.get('cleanup.policy')?.value === 'delete';
+    if (isStream && (await firstTruncated(admin, [topic])))
+      warnings.push(
+        `Warning: ${topic} no longer has its first records. If you have changed the query of a view of it, the application will not start, unless that view has a new name or keeps its revision.`,
+      );
+  }
+  return warnings;
 }
 
 /** The cluster would reject these schedules only after the earlier steps. */

@@ -117,7 +117,7 @@ function planLayout(
   // A restore into a smaller cluster lowers the factor, and that must not prevent a deployment.
   if (replicationFactor !== undefined && replicationFactor !== existing.replicationFactor)
     found.notes.push(
-      `${title} keeps its replication factor of ${existing.replicationFactor}, not ${replicationFactor}. Change it with "odradek reassignments".`,
+      `Warning: the ${part.kind} ${name} keeps its replication factor of ${existing.replicationFactor}, not ${replicationFactor}. Change it with "odradek topics move ${queue ? '--queue ' : ''}${name} --replication-factor ${replicationFactor}".`,
     );
   if (partitions === undefined) return;
   if (partitions < existing.partitions)

@@ -46,6 +46,8 @@ export interface MarkedPart {
   readonly deadLetterTopic?: string | undefined;
   /** Every column that a table's topic has ever had. Absent if it may have had any. */
   readonly columns?: readonly string[] | undefined;
+  /** Set while a topic keeps all records only because a view once read it. */
+  readonly wasViewed?: true | undefined;
   /** The queue of a schedule. */
   readonly queue?: string | undefined;
   /** A schedule's options as JSON. Absent while the stored schedule may differ from them. */

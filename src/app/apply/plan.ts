@@ -51,7 +51,7 @@ class Planner {
       former.delete(identityOf(each.part));
       const conflict = claims.conflictOf(each.part);
       if (conflict) problems.push(conflict);
-      return conflict ? each.part : this.#declare(each, earlier);
+      return conflict ? each.part : this.#declare(this.#withRetention(each, earlier), earlier);
     });
     const retired = [...former.values()].map((part): MarkedPart => ({ ...part, retired: true }));
     const kept = retired.filter((part) => this.#retire(part));
@@ -71,6 +71,27 @@ class Planner {
     if (steps.length === 0 && JSON.stringify(mark) !== JSON.stringify(this.#before))
       steps.push({ type: 'record' });
     return { ...this.#found, claim, mark };
+  }
+
+  /** A rollback to a version with a view of the topic may have to compute that view again, from all records. */
+  #withRetention(declared: DeclaredPart, earlier: MarkedPart | undefined): DeclaredPart {
+    const { part, topic } = declared;
+    if (!topic || 'retention.ms' in topic.configs || (this.#consent.prune && this.#consent.deleteData))
+      return declared;
+    const { value, fallback = value } =
+      this.#observed.topics.get(part.name)?.configs?.get('retention.ms') ?? {};
+    const wasViewed =
+      earlier?.wasViewed ??
+      this.#before?.parts.some(({ kind, inputs }) => kind === 'view' && inputs.includes(idOf(part)));
+    if (!wasViewed || value !== '-1' || fallback === '-1' || 'cleanup.policy' in topic.configs)
+      return declared;
+    this.#found.notes.push(
+      `The topic ${part.name} keeps all records for its former views, until --prune --delete-data.`,
+    );
+    return {
+      part: { ...part, wasViewed },
+      topic: { ...topic, configs: { ...topic.configs, 'retention.ms': '-1' } },
+    };
   }
 
   /** Plans a declared part, and returns its mark. */

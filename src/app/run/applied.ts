@@ -42,7 +42,7 @@ export async function checkApplied(
       const code = cause instanceof KafkaError && cause.code;
       if (code === 'UNKNOWN_TOPIC_OR_PARTITION') return undefined;
       if (code !== 'TOPIC_AUTHORIZATION_FAILED') throw cause;
-      throw notApplied(`the principal of ODRADEK_USER lacks the grants of the application ${name}`, {
+      throw notApplied(`the client's principal lacks the grants of the application ${name}`, {
         cause,
       });
     });

@@ -18,10 +18,10 @@ export interface PartContext {
   /** Fires when the time for the shutdown has run out. */
   readonly overdue: AbortSignal;
   /** Sets the part's state, or without one records a failure that the part retries. */
-  report(state: 'running' | 'standby' | undefined, problem?: string): void;
+  report(state: 'running' | 'standby' | 'retrying' | undefined, problem?: string): void;
 }
 
 export interface Part extends Pick<PartHealth, 'kind' | 'name'> {
-  /** Resolves after the shutdown, and rejects if the part fails permanently. */
+  /** Resolves after the shutdown, and rejects if the part fails. After an outage, it is called again. */
   run(context: PartContext): Promise<void>;
 }

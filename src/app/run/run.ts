@@ -7,13 +7,14 @@ import type { Odradek } from '../../client/node.ts';
 import { checkedLater, object, rule, shown } from '../../client/option-rules.ts';
 import { abortable, atMostUntil, type CallOptions, onAbort } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
-import { sinkConfigOf, sourceConfigOf } from '../connector-configs.ts';
+import { sinkConfigOf, sinksWithOwnStore, sourceConfigOf } from '../connector-configs.ts';
 import { type Declaration, SELECTORS, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 import { handlesOf } from '../handles.ts';
 import type { PartHealth, RunningApp, RunOptions } from '../types.ts';
 import { checkApplied } from './applied.ts';
 import { runSink, runSource } from './connectors.ts';
+import { runThroughOutages } from './outages.ts';
 import type { Part, PartContext } from './part.ts';
 import { PartState } from './part-state.ts';
 import { runWorker } from './worker.ts';
@@ -52,7 +53,13 @@ export function partsOf(declaration: Declaration, options: RunOptions): Part[] {
   const unknown = only.find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new AppError('INVALID_CONFIG', `only: there is no part ${shown(unknown)}; use ${known.join(', ')}`);
-  const selected = parts.filter(({ kind, name }) => only.includes(SELECTORS[kind]) || only.includes(name));
+  // In a test, such a store may be that of production.
+  const optional = declaration.testId ? sinksWithOwnStore(declaration) : [];
+  const selected = parts.filter(({ kind, name }) =>
+    optional.includes(name)
+      ? options.only?.includes(name)
+      : only.includes(SELECTORS[kind]) || only.includes(name),
+  );
   if (source && only.includes('source'))
     selected.push({
       kind: 'source',
@@ -87,13 +94,16 @@ class RunningPart {
       tracked.report(state, problem, clock.monotonicMs());
       if (state === 'running' || state === 'standby') onStarted();
     };
-    this.done = run({
-      ...shared,
-      signal,
-      stopping: new Promise<void>((resolve) => onAbort(signal, resolve)),
-      overdue: this.overdue.signal,
-      report: set,
-    }).then(
+    this.done = runThroughOutages(
+      { kind, name, run },
+      {
+        ...shared,
+        signal,
+        stopping: new Promise<void>((resolve) => onAbort(signal, resolve)),
+        overdue: this.overdue.signal,
+        report: set,
+      },
+    ).then(
       () => set('stopped'),
       (cause: unknown) => {
         const { message } = asError(cause);

@@ -10,8 +10,10 @@ import { graphOf } from '../../streams/dsl/builder.ts';
 import { OverlapError, resetAdvice, StreamsError } from '../../streams/runtime/failures.ts';
 import { digestOf } from '../../streams/state/digest.ts';
 import { isKeyed, picked, STREAMS, type Step, stepsOf } from '../declaration.ts';
-import { applicationIdOf, buildView, OF_HISTORY, outlineOf } from '../view-topology.ts';
+import { firstTruncated, isPruned } from '../truncated.ts';
+import { applicationIdOf, buildView, OF_HISTORY, outlineOf, skipRecords } from '../view-topology.ts';
 import type { PartContext } from './part.ts';
+import { findReplacedRows } from './replaced-rows.ts';
 
 const POLL_MS = 1_000;
 /** The resets of several instances can undo each other's start. More than these mean that a reset does not help. */
@@ -21,32 +23,37 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
   const { declaration, client, signal, logger, report } = context;
   const applicationId = applicationIdOf(declaration, view);
   const { timers } = client.internalCluster().runtime;
-  const outline = outlineOf(declaration, view);
-  const inputs = outline.inputs.map(({ name }) => name);
-  // Streams evaluates the rows of tables again by itself, but would add a changed function to the totals of a stream.
-  const revision = outline.hasStreams ? (view.options.revision ?? revisionOf(context, view)) : undefined;
-  if (revision) logger.info({ view: view.name, revision }, 'The view starts');
-  const truncated = await firstTruncated(context, inputs);
+  const { inputs, compactable } = outlineOf(declaration, view);
+  // Otherwise, new functions would receive the totals and the joined rows that the old ones have stored.
+  const revision = view.options.revision ?? revisionOf(context, view);
+  logger.info({ view: view.name, revision }, 'The view starts');
+  const truncated = await firstTruncatedStream(context, inputs);
   if (truncated && (await storedTopology(context, applicationId)).length === 0)
     logger.warn(
       { view: view.name, topic: truncated },
       'The new view lacks the records that its input has already deleted',
     );
+  const committed = await client.admin().fetchOffsets(applicationId);
+  let isReplaced = await findReplacedRows(client, compactable, committed, signal);
   let isWaiting = false;
   for (let resets = 0; !signal.aborted; await sleep(timers, POLL_MS, signal)) {
     const app = streams(client, { applicationId, ...picked(view.options, STREAMS) });
     graphOf(app).revision = revision;
     buildView(declaration, view, app);
+    skipRecords(app, compactable, isReplaced);
     app.on('state', ({ state }) => (state === 'restoring' || state === 'running') && report('running'));
     app.on('recovery', ({ error }) => report(undefined, error.message));
     try {
       return await app.run({ signal });
     } catch (error) {
-      if (!(error instanceof StreamsError)) throw error;
+      if (!(error instanceof StreamsError)) throw withSchemaAdvice(error);
       // The reset of a slower instance can delete the state that this one has just begun.
       const isOfReset = error.code === 'STATE_LOST' && (isWaiting || resets > 0);
       if (error.code !== 'INCOMPATIBLE_CHANGE' && !isOfReset) throw error;
       const fields = { view: view.name, reason: error.message };
+      // This instance or another will reset the view, which then reads its inputs from their start.
+      if (!isWaiting && resets === 0) isReplaced = await findReplacedRows(client, compactable, [], signal);
+      if (signal.aborted) return;
       if (!(error instanceof OverlapError)) {
         if (resets === RESETS_MAX) throw error;
         await checkRebuild(context, applicationId, inputs, error);
@@ -65,6 +72,13 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
       report('standby', 'instances of another version still run this view');
     }
   }
+}
+
+function withSchemaAdvice(error: unknown): unknown {
+  if (error instanceof Error && Object(error.cause).code === 'INVALID_VALUE')
+    error.message +=
+      '. A view also reads records from before a change, so give a new field a default in its schema';
+  return error;
 }
 
 function revisionOf({ logger }: PartContext, { name, options: { query } }: Step<'view'>): string {
@@ -94,23 +108,16 @@ async function storedTopology(
 const isGone = (error: unknown): boolean =>
   error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND';
 
-/** Returns a topic that no longer has its first records, unless only its current rows matter. */
-async function firstTruncated(
+/** Of a table, only the current rows matter. */
+function firstTruncatedStream(
   { client, declaration }: PartContext,
   topics: readonly string[],
 ): Promise<string | undefined> {
-  const admin = client.admin();
   const keyed = stepsOf(declaration, 'topic', 'table', 'view').filter(isKeyed);
-  for (const topic of new Set(topics)) {
-    if (keyed.some(({ name }) => name === topic)) continue;
-    const [{ partitions }] = await admin.describeTopics([topic]);
-    const starts = await admin.listOffsets(
-      partitions.map((_, partition) => ({ topic, partition })),
-      'earliest',
-    );
-    if (starts.some(({ offset }) => offset > 0)) return topic;
-  }
-  return undefined;
+  return firstTruncated(
+    client.admin(),
+    topics.filter((topic) => !keyed.some(({ name }) => name === topic)),
+  );
 }
 
 /** @throws StreamsError unless both the new results and, after a rollback, the present ones can be computed in full */
@@ -120,24 +127,25 @@ async function checkRebuild(
   inputs: readonly string[],
   cause: StreamsError,
 ): Promise<void> {
-  const stored = await storedTopology(context, applicationId);
-  const truncated = await firstTruncated(context, [
+  const rejection = (reason: string) =>
+    new StreamsError(
+      cause.code,
+      `the query has changed, but the view cannot be computed again, because ${reason}. Undo the change, or give the view a new name. ` +
+        `To apply changed functions only to later records, set its option revision to the previous one. To discard its state, ${resetAdvice(applicationId)}`,
+      { cause },
+    );
+  const stored = await storedTopology(context, applicationId).catch((error: unknown) => {
+    throw isPruned(error) ? rejection('a former input was pruned') : error;
+  });
+  const truncated = await firstTruncatedStream(context, [
     ...inputs,
     ...stored.flatMap(({ sourceTopics }) => sourceTopics),
   ]);
   const usesHistory = stored.some(({ changelogTopics }) =>
     changelogTopics.some((topic) => topic.endsWith(`-to-${OF_HISTORY}-changelog`)),
   );
-  if (!truncated && !usesHistory) return;
-  const reason = truncated
-    ? `${truncated} no longer has its first records`
-    : 'its state depends on past rows of a table';
-  throw new StreamsError(
-    cause.code,
-    `the query has changed, but the view cannot be computed again, because ${reason}. Undo the change, or give the view a new name. ` +
-      `To apply changed functions only to later records, set its option revision to the previous one. To discard its state, ${resetAdvice(applicationId)}`,
-    { cause },
-  );
+  if (truncated) throw rejection(`${truncated} no longer has its first records`);
+  if (usesHistory) throw rejection('its state depends on past rows of a table');
 }
 
 /** Returns false while other instances run. */

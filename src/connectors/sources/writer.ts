@@ -91,7 +91,7 @@ export class Writer {
   readonly #context: SourceContext;
   readonly #producer: TransactionalProducer;
   readonly #queues: Map<string, OutboxQueue>;
-  /** The outbox topics that `admit` has added. */
+  /** The targets that `admit` has accepted in the open transaction. They may be revoked before the next. */
   readonly #admitted = new Set<string>();
   readonly #limits = new Map<string, { readonly bytesMax: number; readonly isCompacted: boolean }>();
   /** The number of records in the open transaction, by topic. */
@@ -175,13 +175,11 @@ export class Writer {
   /** Returns whether the outbox may write a target that its settings do not list, and prepares that target. */
   async admit(kind: 'topic' | 'queue', name: string): Promise<boolean> {
     const { client, settings, isOutboxTarget } = this.#context;
-    if ((kind === 'queue' ? this.#queues : this.#admitted).has(name)) return true;
-    if (!(await isOutboxTarget?.(kind, name))) return false;
-    if (kind === 'queue') this.#queues.set(name, new OutboxQueue(client, name));
-    else {
-      await this.#create(name, settings.partitions, {});
-      this.#admitted.add(name);
-    }
+    const id = `${kind} ${name}`;
+    if (!this.#admitted.has(id) && !(await isOutboxTarget?.(kind, name))) return false;
+    this.#admitted.add(id);
+    if (kind === 'queue' && !this.#queues.has(name)) this.#queues.set(name, new OutboxQueue(client, name));
+    if (kind === 'topic' && !this.#limits.has(name)) await this.#create(name, settings.partitions, {});
     return true;
   }
 
@@ -424,6 +422,7 @@ export class Writer {
         meter.counter(SOURCE_METRICS.records, settings.name, topic).add(count);
     }
     this.#counts.clear();
+    this.#admitted.clear();
     await this.#producer.begin();
   }
 

@@ -350,3 +350,37 @@ test('an unreadable mark stops every run', async () => {
   await client.producer().send({ topic: MARKS_TOPIC, key: 'b', value: '{"version":2}' });
   await expect(apply(appOf('a'))).rejects.toMatchObject({ code: 'INVALID_MARK' });
 });
+
+test.each([
+  ['is removed', []],
+  ['reads another topic', [view('a', 'totals', 'other')]],
+])('a topic whose last view %s keeps its records until --prune --delete-data', async (_, views) => {
+  const { admin, apply } = await setUp();
+  const configs = { 'retention.ms': '-1' };
+  const retention = async () =>
+    (await admin.describeConfigs({ topic: 'orders' })).find(({ name }) => name in configs)?.value;
+  await apply(appOf('a', { topics: [topic('orders', { configs })], views: [view('a', 'totals', 'orders')] }));
+  const next = appOf('a', { topics: [topic('orders'), topic('other', { configs })], views });
+  for (const flags of [{}, { prune: true }, { deleteData: true }])
+    expect(await apply(next, flags)).toContain('orders keeps all records');
+  expect(await retention()).toBe('-1');
+  expect(await apply(next, ALL)).toContain('falls from unlimited');
+  expect(await retention()).toBe('604800000');
+});
+
+test('another replication factor is reported with the command that changes it', async () => {
+  const { apply } = await setUp();
+  const model = (replicationFactor: number) => appOf('a', { topics: [topic('t', { replicationFactor })] });
+  await apply(model(1));
+  expect(await apply(model(3))).toMatch(/^Warning: .*"odradek topics move t --replication-factor 3"/);
+});
+
+test('a view that could not be computed again is reported before the deployment', async () => {
+  const { client, admin, apply } = await setUp();
+  const model = appOf('a', { topics: [topic('t')], views: [view('a', 'totals', 't')] });
+  await apply(model);
+  await client.producer().send({ topic: 't', partition: 0, value: '1' });
+  expect(await apply(model)).toBe('');
+  await admin.deleteRecords([{ topic: 't', partition: 0, offset: 1 }]);
+  expect(await apply(model)).toContain('Warning: t no longer has its first records');
+});

@@ -26,7 +26,10 @@ export async function readSlot(database: Connection, { slot: name }: Settings): 
     [name],
   );
   if (slot && !slot.isOurs)
-    throw new SourceError('INVALID_CONFIG', `name: the slot ${name} belongs to another database or plugin`);
+    throw new SourceError('INVALID_CONFIG', `name: the slot ${name} belongs to another database or plugin`, {
+      advice:
+        'The databases of a server share the names of slots. Give this source or application another name, or drop that slot if nothing uses it.',
+    });
   return slot;
 }
 
