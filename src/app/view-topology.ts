@@ -66,7 +66,7 @@ export function buildView(
   };
 }
 
-/** Drops records of `topics` before any operator sees them. */
+/** Drops rows of `topics` before any operator sees them. */
 export function skipRecords(
   builder: operators.StreamsBuilder,
   topics: readonly string[],
@@ -76,7 +76,8 @@ export function skipRecords(
     const inner = node.operator;
     const operator: Operator = (context, ...outputs) =>
       inner(context, ...outputs).map((emit) => (key, value, timestamp) => {
-        if (!isSkipped(context.record)) emit(key, value, timestamp);
+        // The tombstones that repair missed deletions have the offset of an unrelated record.
+        if (value === null || !isSkipped(context.record)) emit(key, value, timestamp);
       });
     Object.assign(node, { operator });
   }

@@ -9,6 +9,9 @@ import type { Position } from '../view-topology.ts';
 const POLL_MS = 100;
 /** Limits the memory of a scan. The past rows of a partition's further keys are not skipped. */
 const KEYS_MAX = 1_000_000;
+/** Longer scans take turns, or each view would hold the keys of the same table at once. */
+const PARALLEL_RECORDS_MAX = 10_000;
+const lastScans = new WeakMap<Odradek, Promise<unknown>>();
 const WORD_BITS = 32;
 const latin1 = new TextDecoder('latin1');
 /** A key that is not UTF-8 is left to the view's `onError`. */
@@ -31,13 +34,20 @@ export async function findReplacedRows(
       isolationLevel: 'read_committed',
     })) {
       const offset = from.find((each) => each.topic === topic && each.partition === partition)?.offset ?? 0;
-      if (end - offset > 1)
-        bitmaps[partition] = await scan(client, { topic, partition, offset }, end, signal);
+      if (end - offset <= 1) continue;
+      const read = () => scan(client, { topic, partition, offset }, end, signal);
+      bitmaps[partition] = await (end - offset > PARALLEL_RECORDS_MAX ? inTurn(client, read) : read());
     }
     found.set(topic, bitmaps);
   }
   return ({ topic, partition, offset }) =>
     ((found.get(topic)?.[partition]?.get(wordOf(offset)) ?? 0) & bitOf(offset)) !== 0;
+}
+
+function inTurn<T>(client: Odradek, read: () => Promise<T>): Promise<T> {
+  const result = (lastScans.get(client) ?? Promise.resolve()).then(read, read);
+  lastScans.set(client, result);
+  return result;
 }
 
 const wordOf = (offset: number): number => Math.floor(offset / WORD_BITS);
