@@ -5,7 +5,7 @@ import { readMarks } from '../../src/app/apply/mark-store.ts';
 import type { AppModel } from '../../src/app/model.ts';
 import type { AclEntry } from '../../src/client/admin/types.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { appOf } from '../app/apply/models.ts';
+import { appOf, topic } from '../app/apply/models.ts';
 import stored from './application-mark-1.json' with { type: 'json' };
 
 test('a mark of version 1 still owns its topics and its grants', async () => {
@@ -37,4 +37,19 @@ test('a mark of version 1 still owns its topics and its grants', async () => {
 
   await applyApp(client, appOf('shop'), { prune: true });
   expect(await admin.listAcls()).toMatchObject([{ name: 'orders', operation: 'write' }]);
+});
+
+test('a mark with wasViewed still keeps the records of its topic', async () => {
+  await using cluster = await startCluster({
+    topics: [{ name: '_applications', partitions: 1, configs: { 'cleanup.policy': 'compact' } }],
+  });
+  const client = cluster.client();
+  const value = JSON.stringify(stored.markAfterLastView).replace(
+    stored.markAfterLastView.parts[0].topicId,
+    await client.admin().createTopic({ name: 'orders', configs: { 'retention.ms': '-1' } }),
+  );
+  await client.producer().send({ topic: '_applications', key: 'shop', value });
+  const { steps, notes } = await applyApp(client, appOf('shop', { topics: [topic('orders')] }));
+  expect(steps).toEqual([]);
+  expect(notes.join()).toContain('orders keeps all records');
 });
