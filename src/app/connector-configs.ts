@@ -36,11 +36,12 @@ export function sourceConfigOf(declaration: Declaration): SourceConfig | undefin
     topic: name,
   }));
   if (!outbox && tables.length === 0) return undefined;
+  const { sourceName = declaration.options.name, ...database } = databaseOf(declaration);
   return {
-    ...databaseOf(declaration),
+    ...database,
     kind: 'postgres',
     edition: declaration.options.edition,
-    name: declaration.testId ?? declaration.options.name,
+    name: declaration.testId ?? sourceName,
     format: 'rows',
     ...(tables.length > 0 && { tables }),
     ...(outbox && {

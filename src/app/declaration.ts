@@ -130,15 +130,17 @@ const RULES: { [K in Kind]: Rules<StepOptions[K]> } = {
     tracePerRun: WORKER.tracePerRun,
   },
 };
+const identifier = rule(
+  'up to 40 lowercase letters, digits and underscores, starting with a letter',
+  (value) => typeof value === 'string' && /^[a-z][a-z0-9_]{0,39}$/.test(value),
+);
 const DATABASE: Rules<O.DatabaseOptions> = {
+  sourceName: identifier,
   ...forwarded('url', 'password', 'passwordFile', 'guard'),
   ...forwarded('onSlotLost', 'standbyMirror', 'walRetentionMs', 'startTimeoutMs'),
 };
 const APP: Rules<O.AppOptions> = {
-  name: rule(
-    'up to 40 lowercase letters, digits and underscores, starting with a letter',
-    (value) => typeof value === 'string' && /^[a-z][a-z0-9_]{0,39}$/.test(value),
-  ),
+  name: identifier,
   edition: editionRule,
   database: (value, path) => (typeof value === 'string' ? undefined : object(DATABASE)(value, path)),
   // Otherwise `apply`, `run`, `dev` and a test could each reach another cluster.

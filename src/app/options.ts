@@ -24,7 +24,13 @@ export type DatabaseOptions = Partial<
     | 'walRetentionMs'
     | 'startTimeoutMs'
   >
->;
+> & {
+  /**
+   * Names the source, and so its replication slot `odradek_NAME`, which must be unique on a PostgreSQL server. It defaults
+   * to the application's name, and cannot change once the source has run.
+   */
+  readonly sourceName?: string | undefined;
+};
 
 /** The options of `defineApp`. */
 export interface AppOptions {

@@ -241,6 +241,30 @@ describe.skipIf(!hasPostgres)('an application with a database (needs PostgreSQL)
     });
   });
 
+  test('sourceName avoids the slot of another database, and cannot change once the source has run', async () => {
+    const { apply, deploy, run } = await securedCluster();
+    await db.query("SELECT pg_create_physical_replication_slot('odradek_shop')");
+    const named = (sourceName?: string) =>
+      defineApp({ name: 'shop', edition: 2027, database: { url: postgres.url, sourceName } }).table('pets', {
+        value: typed(),
+      });
+    onTestFinished(async () => {
+      await db.query("SELECT pg_drop_replication_slot('odradek_shop')");
+    });
+    await expect(deploy(named())).rejects.toThrow('belongs to another database');
+    await expect(run(named('staging'))).rejects.toThrow('applied with the source shop');
+    const running = await deploy(named('staging'));
+    await expect.poll(rowOf(running.tables.pets, '7')).toEqual({ id: 7 });
+    await expect(run(named())).rejects.toThrow('applied with the source staging');
+    await expect(apply(named())).rejects.toThrow("sourceName: 'staging'");
+    await running.close();
+    const database = { url: postgres.url };
+    await apply(defineApp({ name: 'shop', edition: 2027 }), { prune: true, deleteData: true, database });
+    expect(
+      await postgres.sql("SELECT 1 FROM pg_replication_slots WHERE slot_name = 'odradek_staging'"),
+    ).toEqual([]);
+  });
+
   test('a failed start leaves nothing either', async () => {
     await expect(
       startApp(declared().table('absent', { value: typed() }), { database: postgres.url }),

@@ -16,6 +16,8 @@ import { planOf } from './plan.ts';
 import { ApplyError, type Consent, type Observed, type Plan, type Step } from './types.ts';
 
 const STEPS_PER_REPORT = 100;
+/** The keys under which a source stores its position in a slot and in an outbox table. A failed start stores neither. */
+const POSITION_KEYS = ['state', 'outbox'];
 
 export interface ApplyOptions extends Consent {
   /** Stops the run after the steps that have started. */
@@ -39,12 +41,31 @@ export async function planApp(client: Odradek, model: AppModel, options: ApplyOp
   const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;
   const plan = planOf(declaredOf(model, principal, issuer), observed, options);
   plan.problems.push(...(await cronProblems(model, client.internalCluster().runtime.clock.wallMs())));
+  plan.problems.push(...(await renameProblems(client, model, observed, options.signal)));
   plan.notes.push(...(await rebuildWarnings(client.admin({ signal: options.signal }), model, observed)));
   const drop = plan.steps.find((step) => step.type === 'dropSlot');
   if (drop && options.database?.url)
     plan.notes.push(await slotNote(slotConfigOf(drop.part, options.database)));
   else if (drop) plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
   return plan;
+}
+
+/** Another source would miss the deletions that the old slot holds, repeat outbox messages, and leave that slot behind. */
+async function renameProblems(
+  client: Odradek,
+  { name, source }: AppModel,
+  { marks, topics }: Observed,
+  signal: AbortSignal | undefined,
+): Promise<string[]> {
+  const former = marks.find((mark) => mark.name === name)?.parts.find(({ kind }) => kind === 'source')?.name;
+  const topic = `${former}.source-state`;
+  if (!source || !former || former === source || !topics.has(topic)) return [];
+  for (const key of POSITION_KEYS)
+    if (await client.get(topic, key, { signal }))
+      return [
+        `The source ${former} has already run, so it cannot be renamed to ${source}. Declare database: { sourceName: '${former}' }.`,
+      ];
+  return [];
 }
 
 /** Only `run` knows whether a query has changed, so the warning comes with every plan. */

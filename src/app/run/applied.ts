@@ -3,7 +3,7 @@
 import { KafkaError, type Odradek, string } from '../../client/node.ts';
 import type { Abortable } from '../../client/waiting.ts';
 import { MARKS_TOPIC, type Mark, parseMark } from '../apply/mark.ts';
-import { outboxModelOf } from '../connector-configs.ts';
+import { outboxModelOf, sourceConfigOf } from '../connector-configs.ts';
 import { type Declaration, isExternal, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 
@@ -47,6 +47,13 @@ export async function checkApplied(
       });
     });
   if (!mark) throw notApplied(`the cluster does not have the application ${name}`);
+  const source = sourceConfigOf(declaration)?.name;
+  // Declared parts precede retired ones.
+  const marked = mark.parts.find(({ kind }) => kind === 'source')?.name;
+  if (source && marked && source !== marked)
+    throw notApplied(
+      `${name} was applied with the source ${marked}, but database.sourceName selects ${source}`,
+    );
   // An interrupted apply may have claimed a topic without creating it.
   const created = mark.parts.filter(({ kind, topic, topicId }) => kind === 'external' || !topic || topicId);
   const applied = new Set(created.map((part) => `${part.kind} ${part.name}`));

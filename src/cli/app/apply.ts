@@ -92,6 +92,8 @@ async function databaseProblem(config: SourceConfig, mustConnect = false): Promi
     return undefined;
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
+    if (error.message.includes('belongs to another database'))
+      return `${error.message}. Give this environment its own slot with database: { sourceName }, and apply again.`;
     if (error.code === 'INVALID_CONFIG') return `${error.message}. ${error.advice}`;
     if (error.code !== 'UNAVAILABLE') return error.message;
     const message = `the database could not be checked: ${error.message}`;
