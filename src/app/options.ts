@@ -133,12 +133,24 @@ export interface ViewDeclaration<Users = EndUsers>
 /** The keys of a sink that a declaration derives. */
 export type DerivedSinkKey = 'kind' | 'edition' | 'topics' | 'group' | 'deadLetterTopic';
 
-/** The stores of a sink, with the keys of their config files. PostgreSQL defaults to the application's database. */
-export type SinkStores = {
-  readonly [Config in SinkConfig as Config['kind']]?: Config['kind'] extends 'postgres'
-    ? Partial<Omit<Config, DerivedSinkKey>>
-    : Omit<Config, DerivedSinkKey>;
-};
+/** The keys of each kind of sink that a declaration can set. */
+export type SinkKeys = { [Config in SinkConfig as Config['kind']]: Omit<Config, DerivedSinkKey> };
+
+/** The stores of a sink, with the keys of their config files. */
+export interface SinkStores {
+  /** A PostgreSQL table, by default in the application's database. */
+  readonly postgres?: Partial<SinkKeys['postgres']>;
+  /** An OpenSearch index. */
+  readonly opensearch?: SinkKeys['opensearch'];
+  /** An Elasticsearch index. */
+  readonly elasticsearch?: SinkKeys['elasticsearch'];
+  /** Files in Amazon S3 or a compatible store. */
+  readonly s3?: SinkKeys['s3'];
+  /** Files in Google Cloud Storage. */
+  readonly gcs?: SinkKeys['gcs'];
+  /** Files in HDFS. */
+  readonly hdfs?: SinkKeys['hdfs'];
+}
 
 /** Requires one of the stores. */
 export type SomeStore = { [Kind in keyof SinkStores]-?: Required<Pick<SinkStores, Kind>> }[keyof SinkStores];

@@ -184,6 +184,8 @@ export interface RunOptions<Name = string> {
   readonly only?: readonly ('workers' | 'source' | 'views' | 'sinks' | Name)[] | undefined;
   /** Starts a graceful shutdown. During the start, it makes `run` reject with `ABORTED`. */
   readonly signal?: AbortSignal | undefined;
+  /** Limits the start: `run` then stops all parts, and rejects with `TIMED_OUT`. */
+  readonly timeoutMs?: number | undefined;
   /** Overrides the declared client options. All parts log to its `logger`. */
   readonly client?: ConnectOptions | undefined;
   /** Receives the metrics of the source and the sinks. */

@@ -7,6 +7,7 @@ import { type Declaration, isExternal, stepsOf } from '../app/declaration.ts';
 import { AppError } from '../app/errors.ts';
 import type { RunningApp, RunOptions, TopicHandle, TopicKind } from '../app/types.ts';
 import type { Declared, NameOf, OfKind } from '../client/declared.ts';
+import type { CallOptions } from '../client/waiting.ts';
 import type { TestCluster } from './cluster.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import { startCluster } from './start-cluster.ts';
@@ -31,7 +32,7 @@ export interface TestApp<D extends Declared> extends Omit<RunningApp<D>, 'topics
    * Stops the application and the cluster, and drops the test's replication slot, publication and outbox table. `close`
    * and the end of an `await using` scope do the same. Rejects if a part has failed, so that the test fails too.
    */
-  stop(): Promise<void>;
+  stop(options?: CallOptions): Promise<void>;
 }
 
 const STOP_TIMEOUT_MS = 5_000;
@@ -112,9 +113,9 @@ export async function startApp<D extends Declared>(
     }
     const running = await runApp<D>(declaration, own, { only });
     let stopping: Promise<void> | undefined;
-    const stop = (): Promise<void> => {
+    const stop = ({ timeoutMs = STOP_TIMEOUT_MS, signal }: CallOptions = {}): Promise<void> => {
       stopping ??= running
-        .close({ timeoutMs: STOP_TIMEOUT_MS })
+        .close({ timeoutMs, signal })
         .finally(release)
         .then(() => running.done);
       return stopping;

@@ -5,7 +5,7 @@ import type { Cluster } from '../../client/cluster/cluster.ts';
 import type { Declared } from '../../client/declared.ts';
 import type { Odradek } from '../../client/node.ts';
 import { checkedLater, object, rule, shown } from '../../client/option-rules.ts';
-import { abortable, atMostUntil, type CallOptions, onAbort } from '../../client/waiting.ts';
+import { atMostUntil, bounded, type CallOptions, onAbort } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { sinkConfigOf, sinksWithOwnStore, sourceConfigOf } from '../connector-configs.ts';
 import { type Declaration, SELECTORS, stepsOf } from '../declaration.ts';
@@ -28,6 +28,7 @@ const FAILED_START: CallOptions = { timeoutMs: 10_000 };
 const OPTIONS = object({
   only: rule('a list of parts', Array.isArray),
   signal: checkedLater,
+  timeoutMs: checkedLater,
   client: checkedLater,
   meter: checkedLater,
 });
@@ -141,13 +142,16 @@ export async function runApp<D extends Declared>(
     const selected = partsOf(declaration, options);
     // The client tracks its status from the first call on.
     client.status();
-    await checkApplied(declaration, client, signal);
     const handles = handlesOf<D>(declaration, client);
     const shared = { declaration, client, handles, logger, meter };
-    parts.push(...selected.map((part) => new RunningPart(part, shared)));
+    await bounded(cluster, options, async (limit) => {
+      await checkApplied(declaration, client, limit.signal);
+      limit.signal?.throwIfAborted();
+      parts.push(...selected.map((part) => new RunningPart(part, shared)));
+      await Promise.all(parts.map((part) => Promise.race([part.started, part.done])));
+    });
     const done = Promise.race([closed, Promise.all(parts.map((part) => part.done)).then(() => closed)]);
     done.catch(() => {}); // The failure is logged, and `health` shows it.
-    await abortable(Promise.all(parts.map((part) => Promise.race([part.started, part.done]))), signal);
     signal?.addEventListener('abort', onSignal);
     return {
       ...handles,
