@@ -79,6 +79,8 @@ class Walk {
     this.#substitute = substitute;
     for (const name of STANDARD) this.#seen.set(Reflect.get(globalThis, name), name);
     for (const { name, prototype } of TRANSPARENT) this.#seen.set(prototype, `${name}.prototype`);
+    // tsx names functions through a helper that holds this in a variable.
+    this.#seen.set(Object.defineProperty, 'Object.defineProperty');
   }
 
   visit(value: unknown): void {
