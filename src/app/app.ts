@@ -15,11 +15,11 @@ import type { AppModel, EndUsers } from './model.ts';
 import type * as O from './options.ts';
 import type {
   AppOutbox,
+  AppRunOptions,
   ConnectedApp,
   Handler,
   KeyOfTemplate,
   RunningApp,
-  RunOptions,
   TopicKind,
   Unused,
   ViewInputs,
@@ -221,7 +221,7 @@ export class App<in out D extends Declared> {
    * Several processes share the work.
    * @throws AppError `NOT_APPLIED` if the cluster lacks a declared resource, `PART_FAILED` if a part cannot start
    */
-  async run(options: RunOptions<NameOf<D, 'queue' | 'view' | 'sink'>> = {}): Promise<RunningApp<D>> {
+  async run(options: AppRunOptions<NameOf<D, 'queue' | 'view' | 'sink'>> = {}): Promise<RunningApp<D>> {
     const declaration = this.#current();
     const { runApp } = await import('./run/run.ts');
     return runApp(declaration, this.#clientOf(declaration, options.client), options);

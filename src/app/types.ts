@@ -179,7 +179,7 @@ export type HandlerOf<
 > = Handler<A['declared'], Named<A['declared'], N>>;
 
 /** The options of `app.run`. */
-export interface RunOptions<Name = string> {
+export interface AppRunOptions<Name = string> {
   /** The parts to run, by kind or by the name of their queue, view or sink. By default, all run. */
   readonly only?: readonly ('workers' | 'source' | 'views' | 'sinks' | Name)[] | undefined;
   /** Starts a graceful shutdown. During the start, it makes `run` reject with `ABORTED`. */
@@ -233,5 +233,5 @@ export interface AnyApp {
   /** See `App.sinkConfigs`. */
   sinkConfigs(): SinkConfig[];
   /** See `App.run`. */
-  run(options?: RunOptions): Promise<Pick<RunningApp, 'client' | 'done' | 'health' | 'close'>>;
+  run(options?: AppRunOptions): Promise<Pick<RunningApp, 'client' | 'done' | 'health' | 'close'>>;
 }

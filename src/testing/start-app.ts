@@ -5,7 +5,7 @@ import type { App } from '../app/app.ts';
 import { sinksWithOwnStore, sourceConfigOf } from '../app/connector-configs.ts';
 import { type Declaration, isExternal, stepsOf } from '../app/declaration.ts';
 import { AppError } from '../app/errors.ts';
-import type { RunningApp, RunOptions, TopicHandle, TopicKind } from '../app/types.ts';
+import type { AppRunOptions, RunningApp, TopicHandle, TopicKind } from '../app/types.ts';
 import type { Declared, NameOf, OfKind } from '../client/declared.ts';
 import type { CallOptions } from '../client/waiting.ts';
 import type { TestCluster } from './cluster.ts';
@@ -15,7 +15,7 @@ import { startCluster } from './start-cluster.ts';
 /** The options of `startApp`, in addition to those of `startCluster`. */
 export interface TestAppOptions<Name = string>
   extends Omit<ClusterOptions, 'edition' | 'dataDir'>,
-    Pick<RunOptions<Name>, 'only' | 'client'> {
+    Pick<AppRunOptions<Name>, 'only' | 'client'> {
   /** The URL of the test's database, for the source and the sinks. A test never uses the declared one or `DATABASE_URL`. */
   readonly database?: string | undefined;
 }

@@ -11,7 +11,7 @@ import { sinkConfigOf, sinksWithOwnStore, sourceConfigOf } from '../connector-co
 import { type Declaration, SELECTORS, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 import { handlesOf } from '../handles.ts';
-import type { PartHealth, RunningApp, RunOptions } from '../types.ts';
+import type { AppRunOptions, PartHealth, RunningApp } from '../types.ts';
 import { checkApplied } from './applied.ts';
 import { runSink, runSource } from './connectors.ts';
 import { runThroughOutages } from './outages.ts';
@@ -34,7 +34,7 @@ const OPTIONS = object({
 });
 
 /** Returns the parts that `only` selects. @throws AppError for an invalid option */
-export function partsOf(declaration: Declaration, options: RunOptions): Part[] {
+export function partsOf(declaration: Declaration, options: AppRunOptions): Part[] {
   const problem = OPTIONS(options, '');
   if (problem) throw new AppError('INVALID_CONFIG', `run: ${problem}`);
   const source = sourceConfigOf(declaration);
@@ -120,7 +120,7 @@ class RunningPart {
 export async function runApp<D extends Declared>(
   declaration: Declaration,
   client: Odradek<2027>,
-  options: RunOptions,
+  options: AppRunOptions,
 ): Promise<RunningApp<D>> {
   const { signal, meter } = options;
   const cluster = client.internalCluster();
