@@ -13,7 +13,7 @@ test.skipIf(!hasPostgres || !executablePath)(
     const postgres = await Postgres.start();
     onTestFinished(() => postgres.stop());
     const shop = spawn(process.execPath, ['docs/examples/shop/server.mjs'], {
-      env: { ...process.env, DATABASE_URL: postgres.url },
+      env: { ...process.env, POSTGRES: postgres.url },
     });
     onTestFinished(() => void shop.kill('SIGKILL'));
     let output = '';

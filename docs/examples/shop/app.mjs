@@ -4,6 +4,8 @@ import { defineApp, typed } from 'odradek/app';
 import pg from 'pg';
 
 export const CREDIT = 10_000; // Each customer starts with these cents.
+if (process.env.POSTGRES) process.env.DATABASE_URL = process.env.POSTGRES;
+process.env.DATABASE_URL ??= 'postgres://postgres:secret@127.0.0.1/postgres';
 export const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL }).on('error', ({ message }) => console.error(message));
 
 export default defineApp({ name: 'shop', edition: 2027 })

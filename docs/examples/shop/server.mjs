@@ -12,7 +12,6 @@ import { SignJWT } from 'jose';
 import { startApp } from 'odradek/testing';
 import app, { CREDIT, pool } from './app.mjs';
 
-if (!process.env.DATABASE_URL) throw new Error('Set DATABASE_URL, such as postgres://postgres:secret@127.0.0.1/postgres');
 const USERS = ['ada', 'bob'];
 const PRICES = new Map([['Thread', 350], ['Spool', 1200], ['Cogs', 2499]]);
 await pool.query(`
