@@ -143,7 +143,6 @@ test.skipIf(!chromium || !hasPostgres)(
     expect([...steps.keys()]).toEqual([]);
     expect(errors).toEqual([]);
     expect(shell.output).not.toContain('aborts the open transaction');
-    // A request to the killed node "may or may not" have taken effect, which is no denial.
-    expect(shell.output).not.toMatch(/AUTHORIZATION_FAILED|(?<!may or )may not /);
+    expect(shell.output).not.toMatch(/AUTHORIZATION_FAILED|may not /);
   },
 );

@@ -41,8 +41,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   UNKNOWN_TOPIC_OR_PARTITION: 'Check the topic name and the partition number, or create the topic.',
   MESSAGE_TOO_LARGE: 'Send smaller records, or raise max.message.bytes of the topic.',
   OFFSET_METADATA_TOO_LARGE: 'Commit with a shorter metadata string, or raise limits.offsetMetadataBytesMax.',
-  NETWORK_EXCEPTION:
-    'Check that the broker is up and reachable. The request may or may not have taken effect.',
+  NETWORK_EXCEPTION: 'Check that the broker is up and reachable. The request may still have taken effect.',
   INVALID_TOPIC_EXCEPTION: 'Use at most 249 letters, digits, dots, dashes and underscores.',
   RECORD_LIST_TOO_LARGE: 'Send smaller batches, or raise segment.bytes of the topic.',
   NOT_ENOUGH_REPLICAS:
