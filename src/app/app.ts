@@ -2,9 +2,12 @@
 
 import type { Declared, Json, Named, NameOf } from '../client/declared.ts';
 import type { Odradek } from '../client/node.ts';
+import { bounded, type CallOptions } from '../client/waiting.ts';
 import type { OutboxTransaction } from '../connectors/outbox/index.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
+import { nodeClock } from '../platform/time/clock.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import type * as operators from '../streams/dsl/index.ts';
 import { sinkConfigOf, sourceConfigOf } from './connector-configs.ts';
 import { type Declaration, newDeclaration, type Step, stepsOf, withStep } from './declaration.ts';
@@ -185,8 +188,9 @@ export class App<in out D extends Declared> {
   }
 
   /** Returns the declaration as plain data, without secrets. It calls the queries of the views to find their inputs. */
-  describe(): Promise<AppModel> {
-    return modelOf(this.declaration);
+  describe(options?: CallOptions): Promise<AppModel> {
+    const runtime = { clock: nodeClock, timers: nodeTimers };
+    return bounded({ runtime }, options, () => modelOf(this.declaration));
   }
 
   /** Returns the config of the source, for functions such as `resyncSource`. Its `url` is empty if no database is set. */

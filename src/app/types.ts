@@ -227,7 +227,7 @@ export interface AnyApp {
   /** The name of the application. */
   readonly name: string;
   /** See `App.describe`. */
-  describe(): Promise<AppModel>;
+  describe(options?: CallOptions): Promise<AppModel>;
   /** See `App.sourceConfig`. */
   sourceConfig(): SourceConfig | undefined;
   /** See `App.sinkConfigs`. */
