@@ -92,7 +92,7 @@ tests = npx --no-install vitest run $(if $(ONLY),$(only),--exclude 'test/tidy/**
 test: $(if $(ONLY),layer build,build check) ## Run the checks and the test suite (ONLY=raft for one layer, SEED=7 for other random inputs)
 	@$(tests) --exclude '**/*.long.test.ts'
 
-test-all: $(if $(ONLY),layer build) ## Install the test tools, and run everything with new seeds and no skips (three hours; ONLY=cli for one layer)
+test-all: $(if $(ONLY),layer build) ## Install the test tools, and run everything with new seeds and no skips (several hours; ONLY=cli for one layer)
 	@$(if $(ONLY),$(tests),.ci/run --all)
 
 dist/test/ci/main.js: build

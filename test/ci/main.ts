@@ -1,7 +1,9 @@
 /** Runs the stages of `.ci/run`, which passes the seconds that the build and the installation took, and its own arguments. */
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
+import { KEPT_FILE } from '../../chaos/plans/kept.ts';
 import { longTestFiles, readDurations, recordDurations } from './long-tests.ts';
+import { Progress } from './progress.ts';
 import { SHARDS } from './selection.ts';
 import { runStage, type Stage, type StageResult } from './stage.ts';
 import { allStages, shardStages } from './stages.ts';
@@ -29,8 +31,10 @@ const {
   tests,
   simulations,
   alone,
-} = isAll ? allStages(files, seed) : shardStages(files, readDurations(), shard, seed);
+} = isAll ? allStages(files, readDurations(), seed) : shardStages(files, readDurations(), shard, seed);
 
+const commit = isAll ? cleanCommit() : undefined;
+const progress = commit ? new Progress(`node_modules/.cache/test-all/${commit}-${seed}.json`) : undefined;
 const results: StageResult[] = [];
 console.log(repeatLine);
 await runInOrder(first.map(inBackground));
@@ -44,13 +48,21 @@ if (RECORD) {
   recordDurations(Object.fromEntries(measured.map(({ path, ms }) => [path, Math.ceil(ms / 1000)])));
 }
 process.exitCode = report() ? 0 : 1;
+progress?.remove();
 
 function inBackground(stage: Stage): Stage {
   return { ...stage, isBackground: true };
 }
 
 async function runInOrder(stages: readonly Stage[]): Promise<void> {
-  for (const stage of stages) results.push(await runStage(stage, env, !isAll));
+  for (const stage of stages) {
+    const earlier = progress?.resultOf(stage);
+    const result = earlier ?? (await runStage(stage, env, !isAll));
+    results.push(result);
+    if (earlier)
+      console.log(`\n== ${stage.title}: finished before the interruption (${earlier.failed} failed)`);
+    else if (progress && cleanCommit() === commit) progress.add(result);
+  }
 }
 
 /** Prints the summary, and returns true if nothing failed. */
@@ -93,6 +105,12 @@ function failedParts({ title, files, isBackground }: StageResult): string[] {
 function hashOf(name: string): string {
   const { status, stdout } = spawnSync('git', ['rev-parse', name], { encoding: 'utf8' });
   return status === 0 ? stdout.trim() : '0';
+}
+
+/** Returns the commit, unless files differ from it. A run itself adds its failed plans to the kept ones. */
+function cleanCommit(): string | undefined {
+  const { status, stdout } = spawnSync('git', ['status', '--porcelain', '--', '.', `:!${KEPT_FILE}`]);
+  return status === 0 && stdout.length === 0 ? hashOf('HEAD') : undefined;
 }
 
 function wholeNumber(name: string, text: string, max: number): number {

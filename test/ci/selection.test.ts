@@ -7,6 +7,7 @@ const files = [...longTestFiles(), 'test/unrecorded.long.test.ts'].sort();
 const numbers = Array.from({ length: SHARDS }, (_, at) => at + 1);
 const shards = numbers.map((shard) => shardStages(files, readDurations(), shard, 7));
 const stagesOf = ({ tests, simulations, alone }: Stages) => [...tests, ...simulations, ...alone];
+const all = stagesOf(allStages(files, readDurations(), 7));
 const filesIn = (stages: Stages['tests']) =>
   stages
     .filter(({ title }) => title !== POSTGRES_18)
@@ -19,7 +20,7 @@ test('the shards together, and make test-all, run every long test', () => {
   expect(filesIn(shards.flatMap(stagesOf))).toEqual(
     [...files, ...numbers.slice(1).flatMap(() => ALWAYS_RUN)].sort(),
   );
-  expect(filesIn(stagesOf(allStages(files, 7)))).toEqual(files);
+  expect(filesIn(all)).toEqual(files);
 });
 
 test.each(['make test', 'stored-data/', 'replay.long', 'KEPT=1', 'make chaos MINUTES=1', 'SCENARIO=all'])(
@@ -28,8 +29,11 @@ test.each(['make test', 'stored-data/', 'replay.long', 'KEPT=1', 'make chaos MIN
 );
 
 test.each(['make fuzz', 'postgres18', ...numbers.map((shard) => `SHARD=${shard}/${SHARDS}`)])(
-  'one shard runs %s',
-  (text) => expect(shardsWith(text)).toBe(1),
+  'one shard, and make test-all, run %s',
+  (text) => {
+    expect(shardsWith(text)).toBe(1);
+    expect(all.filter(({ command }) => command.includes(text))).toHaveLength(1);
+  },
 );
 
 test.each(['NODE=22', 'NODE=24'])('a third of the shards use %s', (text) =>

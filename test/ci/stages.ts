@@ -1,5 +1,6 @@
 /** Lists the commands of a CI run, and those of `make test-all`. */
 import {
+  ALWAYS_RUN,
   type Durations,
   FUZZING,
   isSourceTest,
@@ -34,18 +35,25 @@ export function shardStages(
 ): Stages {
   const { names } = splitIntoShards(files, durations)[shard - 1];
   return {
-    tests: [quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]), ...longStages(files, names, seed)],
+    tests: [
+      quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]),
+      ...longStages(files, [names], seed),
+    ],
     simulations: [
       KEPT_PLANS,
       { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
       scenarios(1, seed),
-      { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${shard}/${SHARDS}` },
+      plantedBugs(shard, seed),
     ],
     alone: timeBoundedStages(names, seed),
   };
 }
 
-export function allStages(files: readonly string[], seed: number): Stages {
+/** The long tests and planted bugs have one stage per shard, so that an interruption loses little. */
+export function allStages(files: readonly string[], durations: Durations, seed: number): Stages {
+  const groups = splitIntoShards(files, durations).map(({ names }, at) =>
+    names.filter((name) => at === 0 || !ALWAYS_RUN.includes(name)),
+  );
   return {
     first: [
       scenarios(2, seed),
@@ -56,9 +64,9 @@ export function allStages(files: readonly string[], seed: number): Stages {
     ],
     tests: [
       ...NODE_VERSIONS.map((node, index) => quickTests(node, node && seed + index)),
-      ...longStages(files, [...files, POSTGRES_18, FUZZING], seed),
+      ...longStages(files, groups, seed),
     ],
-    simulations: [KEPT_PLANS, { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed}` }],
+    simulations: [KEPT_PLANS, ...groups.map((_, at) => plantedBugs(at + 1, seed))],
     alone: timeBoundedStages(files, seed),
   };
 }
@@ -77,10 +85,20 @@ function quickTests(node: number | undefined, seed?: number): Stage {
   };
 }
 
-function longStages(files: readonly string[], selected: readonly string[], seed: number): Stage[] {
-  const together = files.filter((file) => selected.includes(file) && !TIME_BOUNDED.includes(file));
+function plantedBugs(shard: number, seed: number): Stage {
+  return {
+    title: `planted bugs of shard ${shard}`,
+    command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${shard}/${SHARDS}`,
+  };
+}
+
+function longStages(files: readonly string[], groups: readonly string[][], seed: number): Stage[] {
+  const selected = groups.flat();
   const stages = [
-    testFiles(`${together.length} long test files`, together, `SEED=${seed}`),
+    ...groups.map((names) => {
+      const together = files.filter((file) => names.includes(file) && !TIME_BOUNDED.includes(file));
+      return testFiles(`${together.length} long test files`, together, `SEED=${seed}`);
+    }),
     { title: 'chaos on real processes', command: `make chaos MINUTES=1 SEED=${seed}`, isOneTest: true },
   ];
   const postgres = `POSTGRES_BIN=node_modules/.cache/tools/postgres18/bin SEED=${seed}`;
