@@ -100,7 +100,7 @@ async function strikeOne(scene: Scene, writes: AckedWrites, victim: Victim): Pro
   const struckAtMs = performance.now();
   await scene.strike(id);
   await untilAcknowledged(writes, seen, struckAtMs + LATE_ACK_MS);
-  await sleep(struckAtMs + WINDOW_MS_MIN - performance.now());
+  await sleep(Math.max(0, struckAtMs + WINDOW_MS_MIN - performance.now()));
   const overAtMs = performance.now();
   const acks = writes.acked.slice(seen);
   const pause = (from: number, to: number, of: (partition: Partitions[number]) => boolean) =>

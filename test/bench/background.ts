@@ -115,7 +115,7 @@ async function paced(by: Odradek): Promise<number> {
   const sent: Promise<void>[] = [];
   const startMs = performance.now();
   for (let i = 0; i < PACED_SECONDS * PACED_RATE; i++) {
-    await sleep(startMs + (i * 1000) / PACED_RATE - performance.now());
+    await sleep(Math.max(0, startMs + (i * 1000) / PACED_RATE - performance.now()));
     const sentMs = performance.now();
     sent.push(
       producer

@@ -36,6 +36,13 @@ describe('the Node.js ports', () => {
     expect(fired).toBe(false);
   });
 
+  test('an overdue timer fires without the warning of Node.js about a negative delay', () => {
+    const result = runScript(`
+      const { nodeTimers } = await import('./src/platform/time/timers.ts');
+      nodeTimers.set(-5, () => console.log('fired'));`);
+    expect(result).toMatchObject({ stdout: 'fired\n', stderr: '' });
+  });
+
   test('log lines carry the fields of their parents', () => {
     const lines: string[] = [];
     const stream = { write: (line: string) => lines.push(line) };
