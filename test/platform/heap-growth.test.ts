@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { CollectionRate } from '../../src/platform/process/heap-growth.ts';
+import { runScript } from './support/run-script.ts';
 
 const LIGHT = { youngEveryMs: 250, fullEveryMs: 20_000 };
 const BULK = { youngEveryMs: 250, fullEveryMs: 500 };
@@ -28,4 +29,19 @@ test('the rarer collections of a grown heap keep it large, but do not grow a sma
   const rarer = { ...BULK, fullEveryMs: 5000 };
   expect(after(BULK, rarer)?.old).toBe(true);
   expect(after(rarer)?.old).toBe(false);
+});
+
+test('the young generation does not grow while the heap is limited', () => {
+  const { stdout } = runScript(`
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { limitHeapGrowth } from './src/platform/process/v8-flags.ts';
+    const survivors = [];
+    const sizes = [true, false].map((isLimited) => {
+      limitHeapGrowth(isLimited);
+      for (let i = 0; i < 2e6; i++) survivors[i % 2e5] = [i, i, i, i];
+      return getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space').space_size;
+    });
+    console.log(JSON.stringify(sizes));`);
+  const [limited, free] = JSON.parse(stdout);
+  expect(limited).toBeLessThanOrEqual(free / 4);
 });

@@ -36,8 +36,8 @@ export function growHeapWithLoad(): void {
 }
 
 /**
- * Keeps the old generation small, whatever the load. Jobs that are added in bulk outlive the young generation, and their
- * garbage would otherwise be half of the memory that a backlog costs.
+ * Keeps both generations small, whatever the load. Jobs that are added in bulk survive collections, which makes V8
+ * grow the heap. Their garbage would then be most of the memory that a backlog costs.
  */
 export function limitHeapGrowth(isLimited: boolean): void {
   isGrowthLimited = isLimited;
@@ -48,7 +48,7 @@ export function limitHeapGrowth(isLimited: boolean): void {
 function setGrowth(next: HeapGrowth): void {
   growth = next;
   setFlagsFromString(`--heap-growing-percent=${next.old && !isGrowthLimited ? 300 : 30}`);
-  setFlagsFromString(`--semi-space-growth-factor=${next.young ? 2 : 1}`);
+  setFlagsFromString(`--semi-space-growth-factor=${next.young && !isGrowthLimited ? 2 : 1}`);
 }
 
 /**
