@@ -83,7 +83,7 @@ export function accessReport({ entries, bypass }: AccessListing, chosen: string 
   if (superUsers.length > 0) notes.push(`super users, who may do everything: ${superUsers.join(', ')}`);
   if (bypass?.allowEveryoneIfNoAclFound)
     notes.push('everybody may use the resources that no entry matches (security.allowEveryoneIfNoAclFound)');
-  if (!bypass) notes.push('super users are not shown, because the node runs an earlier release');
+  if (!bypass) notes.push('super users are not shown, because the node runs a build before 1.0.0');
   return {
     held,
     extra: othersOf(chosen === undefined ? [...others.keys()] : granteesOf(chosen), 'allow'),

@@ -87,13 +87,13 @@ export function placeholderWarnings(
       .filter((name) => !secrets.includes(name))
       .map((name) =>
         name === DATA_DIR || name === TIER_URL
-          ? `${name} keeps the text of its placeholder, because an earlier release stored data there`
-          : `${name} keeps the text of its placeholder, as in an earlier release; give its variable a valid value`,
+          ? `${name} keeps the text of its placeholder, because a build before 1.0.0 stored data there`
+          : `${name} keeps the text of its placeholder, as in a build before 1.0.0; give its variable a valid value`,
       ),
     ...(clusterSecret === undefined
       ? []
       : [
-          `an earlier release used the placeholder in ${CLUSTER_SECRET} as the secret, and ${guessable}; this node accepts it until every node has the variable's value`,
+          `a build before 1.0.0 used the placeholder in ${CLUSTER_SECRET} as the secret, and ${guessable}; this node accepts it until every node has the variable's value`,
         ]),
   ];
 }

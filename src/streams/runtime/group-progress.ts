@@ -180,7 +180,7 @@ export class GroupProgress {
     if (this.hasOlderRelease)
       this.#context.telemetry.warn(
         {},
-        'An instance of an older release sends no watermarks, so a backlog can make records late. Upgrade all instances',
+        'An instance of a build before 1.0.0 sends no watermarks, so a backlog can make records late. Upgrade all instances',
       );
     if (hasChanged) this.#signals.wake();
   }

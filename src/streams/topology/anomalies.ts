@@ -59,7 +59,7 @@ const KINDS = {
   },
   'rounded-key': {
     warning:
-      'A key contains an integer that an earlier release rounded when it read JSON. Any state from that release stays ' +
+      'A key contains an integer that a build before 1.0.0 rounded when it read JSON. Any state from that build stays ' +
       "under the rounded key, and this key starts without it. To continue that state, set json: { numbers: 'rounded' } " +
       'on the client. To rebuild it under exact keys, stop all instances and run "odradek streams reset"',
     counter: 'keysRounded',

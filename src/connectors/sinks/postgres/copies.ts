@@ -50,7 +50,7 @@ export function copyRowOf(record: SinkRecord, table: Table, settings: TableSetti
   if (!fields)
     throw new ValueError(
       '',
-      'the record does not describe its columns; if an earlier release of the source wrote it, change snapshotVersion of its table',
+      'the record does not describe its columns; if a source before 1.0.0 wrote it, change snapshotVersion of its table',
     );
   const unchanged: Column[] = [];
   for (const [name, field] of fields) {

@@ -119,7 +119,7 @@ function logKeptDefaults({ settings, logger }: SourceContext, newest: Settings):
   if (keys.length > 0)
     logger.info(
       Object.fromEntries(keys.map((key) => [key, settings[key]])),
-      'The source keeps these defaults of an earlier release. Set a key in the config to change it',
+      'The source keeps these defaults of a build before 1.0.0. Set a key in the config to change it',
     );
 }
 
