@@ -4,7 +4,7 @@ import { asError } from '../../../platform/as-error.ts';
 import type { JobContent } from '../../../protocol/queues/job-tracking.ts';
 import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { ClientError } from '../../errors.ts';
-import { copied, RecordSerializer } from '../../producer/record-serializer.ts';
+import { copied, type IdCheck, RecordSerializer } from '../../producer/record-serializer.ts';
 import { bytes, forClient, json, type Serde } from '../../serde.ts';
 import type { QueueContext } from '../context.ts';
 
@@ -29,19 +29,20 @@ export async function decodeValue<V>(
   return serde.deserialize(value, queue, headers);
 }
 
-/** Returns the content with another value. */
+/** Returns the content with another value, and the check of that value's schema id. */
 export async function withValue<V>(
   owner: QueueContext<V, unknown>,
   queue: string,
   content: JobContent,
   value: V,
-): Promise<JobContent & { headers: RecordHeader[] }> {
+): Promise<JobContent & { headers: RecordHeader[]; idCheck: IdCheck | undefined }> {
   const options = { key: bytes, value: serdeOf(owner, queue, content) };
   const serializer = new RecordSerializer<Uint8Array, V>(options as never, owner.cluster.runtime);
   await serializer.prepare(queue);
   try {
     const record = serializer.serialize({ topic: queue, key: null, value, headers: content.headers }, 0);
-    return copied({ key: content.key, value: record.value, headers: [...(record.headers ?? [])] });
+    const changed = copied({ key: content.key, value: record.value, headers: [...(record.headers ?? [])] });
+    return { ...changed, idCheck: serializer.idCheck() };
   } catch (cause) {
     const message = `a job for ${queue} cannot be serialized: ${asError(cause).message}`;
     throw new ClientError('SERIALIZATION_FAILED', message, { cause });

@@ -6,7 +6,7 @@ import { jsonSafe } from '../../../platform/text/json-safe.ts';
 import { atMost, sleep } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { JOB_STATES, JOBS_LISTED_MAX } from '../../../protocol/messages/list-jobs.ts';
-import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../../protocol/messages/update-jobs.ts';
+import { JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
 import { JOB_NAME_HEADER, type JobContent } from '../../../protocol/queues/job-tracking.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../../admin/calls.ts';
 import { removeDeadLetters } from '../../admin/queues/dead-letters.ts';
@@ -43,7 +43,13 @@ import type {
   ListJobRecordsOptions,
 } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
-import { isClaimable, type StatusTopic, type StoredContent, type StoredStatus } from './status-topic.ts';
+import {
+  type CheckedCommand,
+  isClaimable,
+  type StatusTopic,
+  type StoredContent,
+  type StoredStatus,
+} from './status-topic.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
 
 const LIST = object(
@@ -189,15 +195,10 @@ export class JobRecords<V, R> {
       throw invalidJob('a job with a key cannot have a numeric priority');
     if (value !== undefined) {
       if (!content) throw withoutValue(id);
-      const jobs = [
-        {
-          queue,
-          topic: isClaimable(status) ? queue : status.tracking.topic,
-          ...(await withValue(this.#queue, queue, content, value)),
-        },
-      ];
+      const { idCheck, ...changed } = await withValue(this.#queue, queue, content, value);
+      const jobs = [{ queue, topic: isClaimable(status) ? queue : status.tracking.topic, ...changed }];
       // The value goes first, so that the job never runs early with the old one.
-      if (!(await this.#change(JOB_COMMAND.update, job, { jobs }))) return false;
+      if (!(await this.#change(JOB_COMMAND.update, job, { jobs, idCheck }))) return false;
     }
     if (!isMoved) return true;
     const place = priority === undefined ? undefined : placeOf({ priority });
@@ -320,7 +321,7 @@ export class JobRecords<V, R> {
   async #change(
     type: number,
     { status, content }: FoundJob,
-    fields: Partial<JobCommandInput>,
+    fields: Partial<CheckedCommand>,
   ): Promise<boolean> {
     const { id, queue, tracking } = status;
     const { key = null, value = null, headers = [] } = content ?? {};

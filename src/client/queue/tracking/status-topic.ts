@@ -110,8 +110,11 @@ export interface FoundStatus {
   readonly offset: number;
 }
 
+/** A command that is not sent, or not retried, once the schema ids in it are invalid. */
+export type CheckedCommand = JobCommandInput & { readonly idCheck?: IdCheck | undefined };
+
 interface Pending {
-  readonly command: JobCommandInput & { readonly idCheck?: IdCheck | undefined };
+  readonly command: CheckedCommand;
   readonly deadline: WriteDeadline | undefined;
   readonly signal: AbortSignal | undefined;
   resolve(result: CommandResult): void;
@@ -222,7 +225,7 @@ export class StatusTopic {
    * Runs a command after the earlier ones of its kind: a caller's or a worker's. Every command can be retried without a second effect.
    * @throws KafkaError if the command is rejected, or if its outcome is unknown after the retries
    */
-  send(command: JobCommandInput, deadline?: WriteDeadline): Promise<CommandResult> {
+  send(command: CheckedCommand, deadline?: WriteDeadline): Promise<CommandResult> {
     return (command.lease ? this.#reports : this.#ordered).send(command, deadline, this.#calls.signal);
   }
 
@@ -498,7 +501,7 @@ class Lane {
     this.#topic = topic;
   }
 
-  send(command: JobCommandInput, deadline?: WriteDeadline, signal?: AbortSignal): Promise<CommandResult> {
+  send(command: CheckedCommand, deadline?: WriteDeadline, signal?: AbortSignal): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ command, deadline, signal, resolve, reject });
       this.isCollecting ||= this.running === undefined;

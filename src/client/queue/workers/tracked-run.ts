@@ -22,6 +22,7 @@ import {
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Time } from '../../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../../errors.ts';
+import { type IdCheck, idCheckOf } from '../../producer/record-serializer.ts';
 import { type Delivery, errorText } from '../../share/delivery.ts';
 import { withoutTracking } from '../adding/job-options.ts';
 import { JobConflictError } from '../claims/call-lane.ts';
@@ -29,7 +30,7 @@ import type { QueueContext } from '../context.ts';
 import { headerText } from '../replies.ts';
 import { withValue } from '../tracking/job-content.ts';
 import type { JobStatus } from '../tracking/job-status.ts';
-import type { StatusTopic } from '../tracking/status-topic.ts';
+import type { CheckedCommand, StatusTopic } from '../tracking/status-topic.ts';
 import type { TrackedJobs } from '../tracking/tracked-jobs.ts';
 import { unsupported } from '../unsupported.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
@@ -153,8 +154,8 @@ export class TrackedRun<R> {
 
   async update(value: unknown): Promise<Verdict> {
     const { queue } = this.#host;
-    const content = await withValue(queue, queue.name, this.#content(), value);
-    return await this.#sendNew(JOB_COMMAND.update, [{ ...this.#content(), ...content }]);
+    const { idCheck, ...content } = await withValue(queue, queue.name, this.#content(), value);
+    return await this.#sendNew(JOB_COMMAND.update, [{ ...this.#content(), ...content }], idCheck);
   }
 
   /** Gives up the lease if the job has to wait for its children. The verdict is then `spent`. */
@@ -194,7 +195,8 @@ export class TrackedRun<R> {
       // Without a wait, the outcome can share its request with the start of the next job.
       const preparing = this.#host.tracked.prepareResult();
       if (preparing) await preparing;
-      return this.#report(JOB_COMMAND.complete, this.#host.tracked.encode(result));
+      const fields = { ...this.#host.tracked.encode(result), idCheck: idCheckOf(this.#host.queue.result) };
+      return this.#report(JOB_COMMAND.complete, fields, result);
     } catch (cause) {
       const text = `its handler succeeded, but the result could not be stored: ${errorText(cause)}`;
       this.#host.report(new ClientError('SERIALIZATION_FAILED', `the job ${this.#id}: ${text}`, { cause }));
@@ -234,19 +236,20 @@ export class TrackedRun<R> {
     };
   }
 
-  #sendNew(type: number, jobs: NonNullable<JobCommandInput['jobs']>): Promise<Verdict> {
+  #sendNew(type: number, jobs: NonNullable<JobCommandInput['jobs']>, idCheck?: IdCheck): Promise<Verdict> {
     return this.grant
-      ? this.#topic.send(this.#command(type, { jobs, request: this.#host.tracked.newToken() }))
+      ? this.#topic.send(this.#command(type, { jobs, idCheck, request: this.#host.tracked.newToken() }))
       : Promise.reject(unsupported(FEATURE_LEVEL.jobRecords, 'this use of jobs requires'));
   }
 
-  /** Retries for as long as the ticket is locked. */
-  async #report(type: number, fields: Partial<JobCommandInput> | undefined): Promise<Verdict> {
+  /** Retries for as long as the ticket is locked. A `result` whose schema id has become invalid is serialized again. */
+  async #report(type: number, fields: Partial<CheckedCommand> | undefined, result?: R): Promise<Verdict> {
     if (this.#logged) await this.#logged;
     for (;;) {
       try {
         return await this.#topic.send(this.#command(type, fields));
       } catch (error) {
+        if (fields?.idCheck?.()) return await this.complete(result);
         this.#host.report(asError(error));
         if (!isRetriable(error) || this.#delivery.state !== 'held') return UNCONFIRMED;
         await sleep(this.#host.time.timers, RETRY_MS);
@@ -259,7 +262,7 @@ export class TrackedRun<R> {
     return this.#command(JOB_COMMAND.start, { queue: this.#host.queue.name, isRenewal, delayMs });
   }
 
-  #command(type: number, fields: Partial<JobCommandInput> | undefined): JobCommandInput {
+  #command(type: number, fields: Partial<CheckedCommand> | undefined): CheckedCommand {
     const { source, record, deliveryCount } = this.#delivery;
     return {
       type,
