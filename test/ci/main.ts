@@ -31,7 +31,7 @@ const {
   tests,
   simulations,
   alone,
-} = isAll ? allStages(files, readDurations(), seed) : shardStages(files, readDurations(), shard, seed);
+} = isAll ? allStages(files, seed) : shardStages(files, readDurations(), shard, seed);
 
 const commit = isAll ? cleanCommit() : undefined;
 const progress = commit ? new Progress(`node_modules/.cache/test-all/${commit}-${seed}.json`) : undefined;

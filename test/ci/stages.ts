@@ -1,6 +1,5 @@
 /** Lists the commands of a CI run, and those of `make test-all`. */
 import {
-  ALWAYS_RUN,
   type Durations,
   FUZZING,
   isSourceTest,
@@ -35,10 +34,7 @@ export function shardStages(
 ): Stages {
   const { names } = splitIntoShards(files, durations)[shard - 1];
   return {
-    tests: [
-      quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]),
-      ...longStages(files, [names], seed),
-    ],
+    tests: [quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]), ...longStages(files, names, seed)],
     simulations: [
       KEPT_PLANS,
       { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
@@ -49,11 +45,7 @@ export function shardStages(
   };
 }
 
-/** The long tests and planted bugs have one stage per shard, so that an interruption loses little. */
-export function allStages(files: readonly string[], durations: Durations, seed: number): Stages {
-  const groups = splitIntoShards(files, durations).map(({ names }, at) =>
-    names.filter((name) => at === 0 || !ALWAYS_RUN.includes(name)),
-  );
+export function allStages(files: readonly string[], seed: number): Stages {
   return {
     first: [
       scenarios(2, seed),
@@ -64,9 +56,10 @@ export function allStages(files: readonly string[], durations: Durations, seed: 
     ],
     tests: [
       ...NODE_VERSIONS.map((node, index) => quickTests(node, node && seed + index)),
-      ...longStages(files, groups, seed),
+      ...longStages(files, [...files, POSTGRES_18, FUZZING], seed),
     ],
-    simulations: [KEPT_PLANS, ...groups.map((_, at) => plantedBugs(at + 1, seed))],
+    // At a low priority, one stage of all planted bugs would take hours, which an interruption would lose.
+    simulations: [KEPT_PLANS, ...Array.from({ length: SHARDS }, (_, at) => plantedBugs(at + 1, seed))],
     alone: timeBoundedStages(files, seed),
   };
 }
@@ -92,13 +85,10 @@ function plantedBugs(shard: number, seed: number): Stage {
   };
 }
 
-function longStages(files: readonly string[], groups: readonly string[][], seed: number): Stage[] {
-  const selected = groups.flat();
+function longStages(files: readonly string[], selected: readonly string[], seed: number): Stage[] {
+  const together = files.filter((file) => selected.includes(file) && !TIME_BOUNDED.includes(file));
   const stages = [
-    ...groups.map((names) => {
-      const together = files.filter((file) => names.includes(file) && !TIME_BOUNDED.includes(file));
-      return testFiles(`${together.length} long test files`, together, `SEED=${seed}`);
-    }),
+    testFiles(`${together.length} long test files`, together, `SEED=${seed}`),
     { title: 'chaos on real processes', command: `make chaos MINUTES=1 SEED=${seed}`, isOneTest: true },
   ];
   const postgres = `POSTGRES_BIN=node_modules/.cache/tools/postgres18/bin SEED=${seed}`;
