@@ -31,6 +31,12 @@ test('the rarer collections of a grown heap keep it large, but do not grow a sma
   expect(after(rarer)?.old).toBe(false);
 });
 
+test('a short burst of full collections, as during warm-up, does not grow the heap', () => {
+  const rate = new CollectionRate(0);
+  const decisions = [500, 2000, 5000].map((ms) => rate.add('full', ms)?.old);
+  expect(decisions).toEqual([undefined, false, false]);
+});
+
 test('the young generation does not grow while the heap is limited', () => {
   const { stdout } = runScript(`
     import { getHeapSpaceStatistics } from 'node:v8';

@@ -16,6 +16,7 @@ export interface HeapGrowth {
 export class CollectionRate {
   #windowStartMs: number;
   #counts = { young: 0, full: 0 };
+  #wereFullFrequent = false;
   #loadEndsMs = Number.NEGATIVE_INFINITY;
 
   constructor(nowMs: number) {
@@ -33,7 +34,11 @@ export class CollectionRate {
     this.#windowStartMs = nowMs;
     const seconds = elapsedMs / 1000;
     const loadContinues = full > 0 && nowMs < this.#loadEndsMs;
-    if (loadContinues || full / seconds > FULL_PER_SECOND_MAX) this.#loadEndsMs = nowMs + LOAD_ENDS_AFTER_MS;
+    // One window is not enough: a warm-up fills it too, and the process never returns all memory of a grown heap.
+    const areFullFrequent = full / seconds > FULL_PER_SECOND_MAX;
+    const loadStarts = areFullFrequent && this.#wereFullFrequent;
+    this.#wereFullFrequent = areFullFrequent;
+    if (loadStarts || loadContinues) this.#loadEndsMs = nowMs + LOAD_ENDS_AFTER_MS;
     return { young: young / seconds > YOUNG_PER_SECOND_MAX, old: nowMs < this.#loadEndsMs };
   }
 }
