@@ -1,8 +1,11 @@
 /** The V8 flags that nodes, mirrors and sinks set. docs/internals/tuning.md has the measurements. */
 
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { CollectionRate, type HeapGrowth } from './heap-growth.ts';
+
+const DEAD_BUFFER_BYTES_MAX = 2 * 2 ** 20;
 
 // The flags belong to the process, and so does the state that they are derived from.
 let growth: HeapGrowth = { young: true, old: true };
@@ -81,4 +84,21 @@ export function optimizeSooner(): void {
 export function collectMoreOften(): void {
   setFlagsFromString('--heap-growing-percent=20');
   setFlagsFromString('--semi-space-growth-factor=1');
+}
+
+/**
+ * Returns a function that frees the calling thread's dead buffers, if there may be many. A mostly idle thread
+ * otherwise keeps up to 64 MB of them, which glibc then never returns to the system.
+ */
+export function bufferCollector(): () => void {
+  setFlagsFromString('--expose-gc');
+  const collect: (options?: { type: 'minor' }) => void = runInNewContext('gc');
+  let keptBytes = 0;
+  return () => {
+    if (getHeapStatistics().external_memory < keptBytes + DEAD_BUFFER_BYTES_MAX) return;
+    collect();
+    // V8 frees buffers in the background, and the next collection waits for that.
+    collect({ type: 'minor' });
+    keptBytes = getHeapStatistics().external_memory;
+  };
 }

@@ -38,11 +38,6 @@ import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
 /** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
 const MAP_BYTES_MAX = 16 * 2 ** 20;
-/**
- * The bytes of offset map to allocate per byte of uncompacted log. Each key occupies 16 bytes in the map, and
- * the factor allows for a log that is compressed to about one byte per key.
- */
-const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
 /** Compaction stops waiting for a backup at this size, because a new leader of a delay topic must read all of it. */
 const POSTPONED_BYTES_MAX = 64 * 2 ** 20;
@@ -253,13 +248,10 @@ export class LogCleaner {
     // The worker thread reads only files, and a compacted segment takes the name of one that it replaces.
     await this.#writer.releaseJournal();
     const aborted = await this.#reader.abortedBetween(startOffset, part.endOffset);
-    // The map also holds the keys of the last compacted batch: see `#mapKeys`.
-    const mapped = part.segments.filter(({ endOffset }) => endOffset >= this.#state.cleanedOffset);
-    const mapBytesMax = Math.min(bytesOf(mapped) * MAP_BYTES_PER_BYTE, MAP_BYTES_MAX);
     const work = await host.begin({
       directory,
       aborted,
-      mapBytesMax,
+      mapBytesMax: MAP_BYTES_MAX,
       secret: host.secret(),
       mergesCommits: this.#holdsState(),
     });

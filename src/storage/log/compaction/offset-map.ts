@@ -5,6 +5,9 @@
  */
 
 const WORDS_PER_SLOT = 4;
+const SLOTS_MIN = 64;
+/** A large factor keeps the cost of moving keys, and the garbage, below a third of the final table's. */
+const GROWTH_FACTOR = 4;
 /** The maximum load factor. Above it, linear probing becomes too slow. */
 const LOAD_MAX = 0.75;
 const RELATIVE_MAX = 0xffff_fffe;
@@ -14,18 +17,15 @@ const FINAL_ROUNDS = 3;
 export class OffsetMap {
   /** The first offset inserted. Stored offsets are relative to it. */
   #startOffset = 0;
-  readonly #slots: Uint32Array;
-  readonly #mask: number;
-  readonly #countMax: number;
+  #slots = new Uint32Array(SLOTS_MIN * WORDS_PER_SLOT);
+  #mask = SLOTS_MIN - 1;
+  readonly #slotsMax: number;
   readonly #hasher: KeyHasher;
   #count = 0;
 
-  /** `bytesMax` limits memory use and is rounded down to a power of two. `secret` must be 8 random bytes. */
+  /** `bytesMax` limits the table, which grows with the keys, and is rounded down to a power of two. `secret` must be 8 random bytes. */
   constructor(bytesMax: number, secret: Uint8Array) {
-    const slots = 2 ** Math.floor(Math.log2(Math.max(bytesMax, 1024) / (4 * WORDS_PER_SLOT)));
-    this.#slots = new Uint32Array(slots * WORDS_PER_SLOT);
-    this.#mask = slots - 1;
-    this.#countMax = Math.floor(slots * LOAD_MAX);
+    this.#slotsMax = 2 ** Math.floor(Math.log2(Math.max(bytesMax / (4 * WORDS_PER_SLOT), SLOTS_MIN)));
     this.#hasher = new KeyHasher(secret);
   }
 
@@ -37,7 +37,8 @@ export class OffsetMap {
     if (this.#count === 0) this.#startOffset = offset;
     if (offset - this.#startOffset > RELATIVE_MAX) return false;
     if (slots[at + 3] === 0) {
-      if (this.#count === this.#countMax) return false;
+      if (this.#count === (this.#mask + 1) * LOAD_MAX)
+        return this.#grow() && this.put(bytes, start, end, offset);
       slots.set(hash, at);
       this.#count++;
     }
@@ -49,6 +50,21 @@ export class OffsetMap {
   get(bytes: Uint8Array, start: number, end: number): number {
     const relative = this.#slots[this.#find(this.#hasher.hash(bytes, start, end)) + 3] as number;
     return relative === 0 ? -1 : this.#startOffset + relative - 1;
+  }
+
+  /** Moves the keys to a larger table. Returns false at the limit. */
+  #grow(): boolean {
+    const old = this.#slots;
+    const size = Math.min((this.#mask + 1) * GROWTH_FACTOR, this.#slotsMax);
+    if (size === this.#mask + 1) return false;
+    this.#slots = new Uint32Array(size * WORDS_PER_SLOT);
+    this.#mask = size - 1;
+    for (let at = 0; at < old.length; at += WORDS_PER_SLOT) {
+      if (old[at + 3] === 0) continue;
+      const entry = old.subarray(at, at + WORDS_PER_SLOT);
+      this.#slots.set(entry, this.#find(entry));
+    }
+    return true;
   }
 
   /** Returns the position of the key's slot, or of the free slot where the key would be inserted. */

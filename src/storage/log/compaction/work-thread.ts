@@ -42,12 +42,13 @@ export async function beginOn(thread: BackgroundThread, run: CompactionRun): Pro
   };
 }
 
-/** Creates the request handler that runs on the worker thread. */
-export function createWorkHandler(disk: Disk): (request: unknown) => Promise<unknown> {
+/** Creates the request handler that runs on the worker thread. It calls `onStart` when no compaction holds memory. */
+export function createWorkHandler(disk: Disk, onStart?: () => void): (request: unknown) => Promise<unknown> {
   let work: CompactionWork | undefined;
   return async (message) => {
     const request = message as WorkRequest;
     if ('run' in request) {
+      onStart?.();
       work = new LocalWork(disk, request.run);
       return undefined;
     }
