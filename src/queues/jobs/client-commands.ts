@@ -25,7 +25,7 @@ const SKIPPED_MAX = 2_000;
 const invalid = (message: string) => rejection(new KafkaError('INVALID_RECORD', message));
 const withoutContent = ({ id }: TrackedJob) =>
   invalid(
-    `the value of the job ${JSON.stringify(id)} is not stored, because a build before 1.0.0 has added it`,
+    `the value of the job ${JSON.stringify(id)} is not stored, because it was added below feature level 18`,
   );
 
 export class ClientCommands {
