@@ -53,7 +53,9 @@ export function pythonWith(
  * addon.
  */
 export function npmPackage(name: string, version: string, scripts?: 'with scripts'): string | undefined {
-  const directory = installed(`${name.replace('/', '-')}-${version}`, (into) => {
+  // An addon loads only in the major version of Node.js that it was built for.
+  const abi = scripts ? `-abi${process.versions.modules}` : '';
+  const directory = installed(`${name.replace('/', '-')}-${version}${abi}`, (into) => {
     const quiet = ['--no-audit', '--no-fund', '--loglevel=error', ...(scripts ? [] : ['--ignore-scripts'])];
     return succeeds('npm', 'install', ...quiet, '--prefix', into, `${name}@${version}`);
   });
