@@ -1,5 +1,10 @@
 import { parseArgs } from 'node:util';
-import { collectLessOften, optimizeSooner, stayOptimized } from '../platform/process/v8-flags.ts';
+import {
+  collectLessOften,
+  optimizeSooner,
+  startWithSmallHeap,
+  stayOptimized,
+} from '../platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { NodeArguments, NodePorts } from './node.ts';
 
@@ -14,6 +19,7 @@ export function startNode(
 ): Promise<void> {
   // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
   collectLessOften();
+  startWithSmallHeap();
   stayOptimized();
   const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
   return exports.main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {

@@ -21,6 +21,14 @@ export function collectLessOften(): void {
 }
 
 /**
+ * Keeps the young generation at its initial size until `growHeapWithLoad` decides. Most objects of a start survive,
+ * which would grow it for as long as there is any load. The initial size of Node.js 20 is too small for that.
+ */
+export function startWithSmallHeap(): void {
+  if (Number.parseInt(process.versions.v8, 10) >= 12) setFlagsFromString('--semi-space-growth-factor=1');
+}
+
+/**
  * Lets the heap grow only while garbage collections are frequent. Otherwise even a light load eventually fills both
  * generations to their maximum, which doubles a node's memory.
  */
