@@ -19,11 +19,12 @@ export function startNode(
 ): Promise<void> {
   // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
   collectLessOften();
-  startWithSmallHeap();
+  const endStart = startWithSmallHeap();
   stayOptimized();
   const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
   return exports.main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {
     onReady?.(ports);
+    endStart();
     keepCompiled();
     // Earlier, it would cost a fifth more CPU time, for code that runs only at startup.
     optimizeSooner();

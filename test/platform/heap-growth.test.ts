@@ -51,3 +51,20 @@ test('the young generation does not grow while the heap is limited', () => {
   const [limited, free] = JSON.parse(stdout);
   expect(limited).toBeLessThanOrEqual(free / 4);
 });
+
+test('from Node.js 22 on, only a long start grows the young generation', () => {
+  const { stdout } = runScript(`
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { startWithSmallHeap } from './src/platform/process/v8-flags.ts';
+    let expire;
+    globalThis.setTimeout = (callback) => ({ unref: () => (expire = callback) });
+    const survivors = [];
+    const sizes = [startWithSmallHeap, () => expire?.()].map((step) => {
+      step();
+      for (let i = 0; i < 2e6; i++) survivors[i % 2e5] = [i, i, i, i];
+      return getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space').space_size;
+    });
+    console.log(JSON.stringify(sizes));`);
+  const [short, long] = JSON.parse(stdout);
+  expect(short <= long / 4).toBe(Number.parseInt(process.versions.node, 10) >= 22);
+});

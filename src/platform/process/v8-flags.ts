@@ -5,6 +5,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { CollectionRate, type HeapGrowth } from './heap-growth.ts';
 
+const SHORT_START_MS = 3000;
 const DEAD_BUFFER_BYTES_MAX = 2 * 2 ** 20;
 
 // The flags belong to the process, and so does the state that they are derived from.
@@ -23,9 +24,16 @@ export function collectLessOften(): void {
 /**
  * Keeps the young generation at its initial size until `growHeapWithLoad` decides. Most objects of a start survive,
  * which would grow it for as long as there is any load. The initial size of Node.js 20 is too small for that.
+ * A long recovery gets a larger heap. Call the result when the start ends: it restores the flags for the code cache.
  */
-export function startWithSmallHeap(): void {
-  if (Number.parseInt(process.versions.v8, 10) >= 12) setFlagsFromString('--semi-space-growth-factor=1');
+export function startWithSmallHeap(): () => void {
+  if (Number.parseInt(process.versions.v8, 10) < 12) return () => {};
+  setYoungGrowth(false);
+  const timer = setTimeout(() => setYoungGrowth(true), SHORT_START_MS).unref();
+  return () => {
+    clearTimeout(timer);
+    setYoungGrowth(false);
+  };
 }
 
 /**
@@ -59,7 +67,11 @@ export function limitHeapGrowth(isLimited: boolean): void {
 function setGrowth(next: HeapGrowth): void {
   growth = next;
   setFlagsFromString(`--heap-growing-percent=${next.old && !isGrowthLimited ? 300 : 30}`);
-  setFlagsFromString(`--semi-space-growth-factor=${next.young && !isGrowthLimited ? 2 : 1}`);
+  setYoungGrowth(next.young && !isGrowthLimited);
+}
+
+function setYoungGrowth(mayGrow: boolean): void {
+  setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);
 }
 
 /**
@@ -91,7 +103,7 @@ export function optimizeSooner(): void {
  */
 export function collectMoreOften(): void {
   setFlagsFromString('--heap-growing-percent=20');
-  setFlagsFromString('--semi-space-growth-factor=1');
+  setYoungGrowth(false);
 }
 
 /**
@@ -100,7 +112,9 @@ export function collectMoreOften(): void {
  */
 export function bufferCollector(): () => void {
   setFlagsFromString('--expose-gc');
-  const collect: (options?: { type: 'minor' }) => void = runInNewContext('gc');
+  const collect: ((options?: { type: 'minor' }) => void) | undefined = runInNewContext('globalThis.gc');
+  // Bun ignores V8's flags.
+  if (!collect) return () => {};
   let keptBytes = 0;
   return () => {
     if (getHeapStatistics().external_memory < keptBytes + DEAD_BUFFER_BYTES_MAX) return;

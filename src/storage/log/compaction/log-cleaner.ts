@@ -36,7 +36,7 @@ import { SegmentSwap } from './segment-swap.ts';
 import { type ErasureRequest, UnwantedRecords } from './unwanted-records.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
-/** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
+/** The size to which the offset map may grow. Keys that do not fit are left for the next compaction. */
 const MAP_BYTES_MAX = 16 * 2 ** 20;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
 /** Compaction stops waiting for a backup at this size, because a new leader of a delay topic must read all of it. */
