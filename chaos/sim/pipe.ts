@@ -2,9 +2,9 @@ import type { CloseReason, Connection } from '../../src/platform/ports.ts';
 import type { Machine } from './event.ts';
 import type { Firewall } from './firewall.ts';
 import type { LinkConditions, Links } from './links.ts';
+import { reliesOnOrder } from './ordered-messages.ts';
 import { End, type Frame, type SideName, type SimSide } from './pipe-end.ts';
 import type { Prng } from './prng.ts';
-import { reliesOnOrder } from './push-messages.ts';
 import type { Timeline } from './timeline.ts';
 import { checksum, concatenate } from './trace.ts';
 

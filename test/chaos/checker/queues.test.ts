@@ -249,6 +249,13 @@ describe('after a clock jump', () => {
     expect(rulesOf(rewound, jumped)).toEqual(['tick skipped']);
   });
 
+  test('a faster clock can skip ticks from a point to which a slower one has rewound the schedule', () => {
+    const [before, after] = [tick('b', 2000), tick('c', 5000)];
+    expect(rulesOf([before, tick('a', 1000, 64_000), after], jumped)).toEqual([]);
+    expect(rulesOf([before, tick('a', 1000, 63_000), after], jumped)).toEqual(['tick skipped']);
+    expect(rulesOf([before, after, tick('a', 1000, 64_000)], jumped)).toEqual(['tick skipped']);
+  });
+
   test('a tick that fired early may fire again', () => expect(rulesOf(twice(70_000), jumped)).toEqual([]));
 
   test.each<[string, Cases[string], QueueAnomaly['rule']]>([
