@@ -19,6 +19,8 @@ const COMPARISONS: readonly Comparison[] = [
     peer: 'Kafka',
     rows: [
       ['Bulk produce, 1 KiB records', 'produce 1 KiB', 'records/s'],
+      ['The same with 100-byte records', 'produce 100 B', 'records/s'],
+      ['The same with 16 KiB records', 'produce 16 KiB', 'records/s'],
       ['Bulk consume, 1 KiB records', 'kcat reads 1 KiB without pauses', 'records/s'],
       ['100 callers that each await a record, one partition', '100 callers, 1 partition', 'records/s'],
       ['The same with 100 partitions', '100 callers, 100 partitions', 'records/s'],
