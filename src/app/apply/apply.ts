@@ -1,5 +1,6 @@
 /** Brings a cluster to the declaration of an application: observes, plans and executes. */
 
+import { isUnknownTopic } from '../../client/admin/retry.ts';
 import type { Admin, Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -16,6 +17,7 @@ import { planOf } from './plan.ts';
 import { ApplyError, type Consent, type Observed, type Plan, type Step } from './types.ts';
 
 const STEPS_PER_REPORT = 100;
+const PLAN_ATTEMPTS = 10;
 /** The keys under which a source stores its position in a slot and in an outbox table. A failed start stores neither. */
 const POSITION_KEYS = ['state', 'outbox'];
 
@@ -36,6 +38,17 @@ export interface ApplyOptions extends Consent {
 
 /** Returns what `applyApp` would do, and changes nothing. */
 export async function planApp(client: Odradek, model: AppModel, options: ApplyOptions = {}): Promise<Plan> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await planOnce(client, model, options);
+    } catch (error) {
+      // A plan takes many requests, and another run may delete a listed topic between them.
+      if (!isUnknownTopic(error) || attempt === PLAN_ATTEMPTS) throw error;
+    }
+  }
+}
+
+async function planOnce(client: Odradek, model: AppModel, options: ApplyOptions): Promise<Plan> {
   const observed = await observe(client, model, options.signal);
   const last = observed.marks.find(({ name }) => name === model.name);
   const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;

@@ -121,6 +121,33 @@ test('a run is killed after each of its changes, and the next one continues', as
   expect(deaths).toBeGreaterThan(20);
 });
 
+test('a plan is made although another run deletes the topics between two of its requests', async () => {
+  const { topics, queues, schedules, views } = SHOP;
+  const model = appOf('shop', { topics, queues, schedules, views });
+  let interruptions = 0;
+  for (let after = 1; interruptions === after - 1; after++)
+    await inCluster(SECURE, async ({ world, cluster, client }) => {
+      await applyApp(client as Odradek, model, { issuer: 'customers' });
+      const planner = new ClientMachine(world, 'planner', cluster.bootstrap).client() as Odradek;
+      const link = planner.internalCluster();
+      let responses = 0;
+      let pruned: Promise<unknown> | undefined;
+      const watched = async <T>(response: Promise<T>): Promise<T> => {
+        const result = await response;
+        if (++responses === after)
+          pruned = applyApp(client as Odradek, appOf('shop'), { prune: true, deleteData: true });
+        await pruned;
+        return result;
+      };
+      const [send, sendHedged] = [link.send.bind(link), link.sendHedged.bind(link)];
+      link.send = (...all) => watched(send(...all));
+      link.sendHedged = (...all) => watched(sendHedged(...all));
+      await expect(planApp(planner, model, { issuer: 'customers' })).resolves.toMatchObject({ problems: [] });
+      if (pruned) interruptions++;
+    });
+  expect(interruptions).toBeGreaterThan(10);
+});
+
 test('if two applications claim one name at once, one of them gets it', () =>
   inCluster(SECURE, async (scene) => {
     const outcomes = await Promise.all(['a', 'b'].map((name) => run(scene, { name, version: 3 })));
