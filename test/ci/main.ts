@@ -26,12 +26,13 @@ const repeat = isAll ? `make test-all SEED=${seed}` : `SHARD=${shard} SEED=${see
 const repeatLine = `${isAll ? 'All tests' : `Shard ${shard} of ${SHARDS}`}. To repeat this run on commit ${hashOf('HEAD').slice(0, 8)}: ${repeat}`;
 
 const files = longTestFiles();
+const durations = readDurations();
 const {
   first = [],
   tests,
   simulations,
   alone,
-} = isAll ? allStages(files, seed) : shardStages(files, readDurations(), shard, seed);
+} = isAll ? allStages(files, durations, seed) : shardStages(files, durations, shard, seed);
 
 const commit = isAll ? cleanCommit() : undefined;
 const progress = commit ? new Progress(`node_modules/.cache/test-all/${commit}-${seed}.json`) : undefined;
@@ -79,7 +80,6 @@ function report(): boolean {
   console.log(
     `${minutes.toFixed(1).padStart(5)} min  in all, with the build${isAll ? '' : `; the goal is at most ${MINUTES_GOAL}`}`,
   );
-  const durations = readDurations();
   const unrecorded = files.filter((file) => durations[file] === undefined);
   if (unrecorded.length > 0)
     console.log(

@@ -7,7 +7,7 @@ const files = [...longTestFiles(), 'test/unrecorded.long.test.ts'].sort();
 const numbers = Array.from({ length: SHARDS }, (_, at) => at + 1);
 const shards = numbers.map((shard) => shardStages(files, readDurations(), shard, 7));
 const stagesOf = ({ tests, simulations, alone }: Stages) => [...tests, ...simulations, ...alone];
-const all = stagesOf(allStages(files, 7));
+const all = stagesOf(allStages(files, readDurations(), 7));
 const filesIn = (stages: Stages['tests']) =>
   stages
     .filter(({ title }) => title !== POSTGRES_18)

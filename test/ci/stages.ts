@@ -1,5 +1,6 @@
 /** Lists the commands of a CI run, and those of `make test-all`. */
 import {
+  ALWAYS_RUN,
   type Durations,
   FUZZING,
   isSourceTest,
@@ -34,7 +35,11 @@ export function shardStages(
 ): Stages {
   const { names } = splitIntoShards(files, durations)[shard - 1];
   return {
-    tests: [quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]), ...longStages(files, names, seed)],
+    tests: [
+      quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]),
+      ...longStages(files, names, shard, seed),
+      realChaos(seed),
+    ],
     simulations: [
       KEPT_PLANS,
       { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
@@ -45,7 +50,12 @@ export function shardStages(
   };
 }
 
-export function allStages(files: readonly string[], seed: number): Stages {
+/** The long tests and the planted bugs run shard by shard, so that an interruption does not lose hours. */
+export function allStages(files: readonly string[], durations: Durations, seed: number): Stages {
+  const longTests = splitIntoShards(files, durations).flatMap(({ names }, at) => {
+    const selected = names.filter((name) => at === 0 || !ALWAYS_RUN.includes(name));
+    return longStages(files, selected, at + 1, seed);
+  });
   return {
     first: [
       scenarios(2, seed),
@@ -56,9 +66,9 @@ export function allStages(files: readonly string[], seed: number): Stages {
     ],
     tests: [
       ...NODE_VERSIONS.map((node, index) => quickTests(node, node && seed + index)),
-      ...longStages(files, [...files, POSTGRES_18, FUZZING], seed),
+      ...longTests,
+      realChaos(seed),
     ],
-    // At a low priority, one stage of all planted bugs would take hours, which an interruption would lose.
     simulations: [KEPT_PLANS, ...Array.from({ length: SHARDS }, (_, at) => plantedBugs(at + 1, seed))],
     alone: timeBoundedStages(files, seed),
   };
@@ -85,11 +95,19 @@ function plantedBugs(shard: number, seed: number): Stage {
   };
 }
 
-function longStages(files: readonly string[], selected: readonly string[], seed: number): Stage[] {
+function realChaos(seed: number): Stage {
+  return { title: 'chaos on real processes', command: `make chaos MINUTES=1 SEED=${seed}`, isOneTest: true };
+}
+
+function longStages(
+  files: readonly string[],
+  selected: readonly string[],
+  shard: number,
+  seed: number,
+): Stage[] {
   const together = files.filter((file) => selected.includes(file) && !TIME_BOUNDED.includes(file));
   const stages = [
-    testFiles(`${together.length} long test files`, together, `SEED=${seed}`),
-    { title: 'chaos on real processes', command: `make chaos MINUTES=1 SEED=${seed}`, isOneTest: true },
+    testFiles(`${together.length} long test files of shard ${shard}`, together, `SEED=${seed}`),
   ];
   const postgres = `POSTGRES_BIN=node_modules/.cache/tools/postgres18/bin SEED=${seed}`;
   if (selected.includes(POSTGRES_18))
