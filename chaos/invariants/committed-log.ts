@@ -47,9 +47,9 @@ export class CommittedLog {
   /** Records a replica's committed batch, and throws if it conflicts with that of another replica. */
   add(who: string, baseOffset: number, endOffset: number, fingerprint: string): void {
     const known = this.#batches.get(baseOffset);
-    if (known === undefined && baseOffset >= this.#end) {
+    if (known === undefined && !this.#overlaps(baseOffset, endOffset)) {
       this.#batches.set(baseOffset, { endOffset, fingerprint });
-      this.#end = endOffset;
+      this.#end = Math.max(this.#end, endOffset);
       return;
     }
     if (known?.endOffset === endOffset && isSame(known.fingerprint, fingerprint)) return;
@@ -61,6 +61,12 @@ export class CommittedLog {
       'committed logs differ',
       `${this.name}: ${who} has ${ours}, others ${theirs}`,
     );
+  }
+
+  /** The copy has gaps, because a replica with `flush=os` can delete a batch before it is known to be durable. */
+  #overlaps(baseOffset: number, endOffset: number): boolean {
+    if (baseOffset >= this.#end) return false;
+    return [...this.#batches].some(([base, known]) => base < endOffset && baseOffset < known.endOffset);
   }
 }
 
