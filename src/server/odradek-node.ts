@@ -674,6 +674,12 @@ export class OdradekNode {
         remoteFetchBytesMax: this.config.tieredStorage.cacheBytesMax,
       },
       alterPartition: (request) => this.#link.send(AlterPartition, request),
+      // Any reader can cause this check, so it must not write to the metadata log.
+      isLeader: ({ topicId, partition }, leaderEpoch) =>
+        this.#catchUp.confirm().then(
+          () => this.store.image.partition(topicId, partition)?.leaderEpoch === leaderEpoch,
+          () => false,
+        ),
       fetchFrom: (brokerId, request, timeoutMs) =>
         this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
       onCannotLead: () => {

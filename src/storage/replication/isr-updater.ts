@@ -13,7 +13,6 @@ import type {
 } from '../../protocol/messages/alter-partition.ts';
 import type { AlterOutcome } from './isr-state.ts';
 import type { LeaderProposal, PartitionLeaderCore } from './partition-leader-core.ts';
-import type { PartitionId } from './types.ts';
 
 /** A partition that has an ISR change to send to the controller. */
 export interface ChangingPartition {
@@ -55,24 +54,6 @@ export class IsrUpdater {
   enqueue(partition: ChangingPartition): void {
     if (this.#due.size === 0) this.#options.timers.soon(() => this.#flush());
     this.#due.add(partition);
-  }
-
-  /**
-   * Checks with the controller whether this broker is still the partition's leader in that epoch. It sends an
-   * AlterPartition request with an invalid partition epoch. Only the current leader gets
-   * `INVALID_UPDATE_VERSION`; any other broker fails the leader check first.
-   */
-  async isLeader({ topicId, partition }: PartitionId, leaderEpoch: number): Promise<boolean> {
-    const { nodeId, brokerEpoch, alterPartition } = this.#options;
-    const change = { partitionIndex: partition, leaderEpoch, partitionEpoch: -1, newIsrWithEpochs: [] };
-    const topics = [{ topicId, partitions: [change] }];
-    try {
-      const response = await alterPartition({ brokerId: nodeId, brokerEpoch: brokerEpoch(), topics });
-      const result = response.topics[0]?.partitions[0];
-      return result?.errorCode === ERROR_CODE.INVALID_UPDATE_VERSION;
-    } catch {
-      return false;
-    }
   }
 
   #flush(): void {

@@ -142,7 +142,7 @@ export class ReplicaManager {
       frozenError: options.frozenError ?? (() => undefined),
       degradationOf: options.degradationOf ?? (() => undefined),
       onLagging: (brokerId, nowMs) => this.#laggedAtMs.set(brokerId, nowMs),
-      isLeader: (partition, leaderEpoch) => this.#isrUpdater.isLeader(partition, leaderEpoch),
+      isLeader: options.isLeader,
       isrChangeDue: (partition) => this.#isrUpdater.enqueue(partition),
       startFollowing: (followed) => this.#fetcher(followed.core.leaderId).add(followed),
       stopFollowing: (followed) => this.#stopFollowing(followed),

@@ -207,6 +207,8 @@ export interface ReplicaLogs {
 /** Sends requests to other nodes. Both methods must time out if there is no response. */
 export interface ReplicationPeers {
   alterPartition(request: AlterPartitionRequest): Promise<AlterPartitionResponse>;
+  /** Resolves to false if a later leader epoch was committed before the call, or if that cannot be ruled out. */
+  isLeader(partition: PartitionId, leaderEpoch: number): Promise<boolean>;
   fetchFrom(brokerId: number, request: FetchRequest, timeoutMs: number): Promise<FetchResponse>;
 }
 

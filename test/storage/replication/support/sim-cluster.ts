@@ -124,6 +124,10 @@ export class SimCluster {
       ...(this.#options.limits ? { limits: this.#options.limits } : {}),
       ...(this.#options.rackOf ? { rackOf: this.#options.rackOf } : {}),
       alterPartition: (request) => this.#call(id, 0, () => Promise.resolve(this.#alter(id, request))),
+      isLeader: ({ partition }, leaderEpoch) =>
+        this.#call(id, 0, async () => this.controllers[partition]?.state.leaderEpoch === leaderEpoch).catch(
+          () => false,
+        ),
       fetchFrom: (to, request) => this.#fetchFrom(id, to, request),
       hasIdleFetches: () => this.#options.hasIdleFetches ?? false,
       onCannotLead: () => this.cannotLead.push(id),
