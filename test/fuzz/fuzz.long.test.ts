@@ -33,5 +33,6 @@ test('the cost of a request is linear in its size', { timeout: 0 }, async () => 
   clearTimeout(silence);
   const end = child.killed ? 'hung' : `ended with ${signal ?? `code ${code}`}`;
   if (code !== 0) findings.push(`The process ${end} in ${lastCase}`);
-  expect(findings).toEqual([]);
+  // A summary of failures shows only the message, not the difference.
+  expect(findings, findings.map((line) => `${line}\n`).join('')).toEqual([]);
 });
