@@ -70,6 +70,8 @@ export const FEATURE_LEVEL = {
   erasedBatches: 24, // An older leader would count too few dead letters.
   /** Lookups by key, and the topic config `key.index.enable`. */
   keyLookups: 14,
+  /** The controller confirms a read index with the voters. */
+  confirmedReadIndex: 14, // An older one ignores `isLinearizable`.
   /** A producer id is usable only by the principal that received it. */
   producerIdOwners: 14,
   /** Key patterns of ACLs accept lists and nested claims. */

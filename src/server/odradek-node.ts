@@ -63,6 +63,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import type { NodeService } from './node-service.ts';
 import { assignmentDelta, copyRateOf, removeStrayLogs } from './partitions/assignments.ts';
 import { ErasureMonitor } from './partitions/erasure.ts';
+import { isLeader, type LeadershipOptions } from './partitions/leadership.ts';
 import { cleanerTuningIn, openLogs, overduePartitions } from './partitions/logs.ts';
 import { createTiering } from './partitions/tiering.ts';
 import { ControllerLink } from './peers/controller-link.ts';
@@ -664,6 +665,13 @@ export class OdradekNode {
 
   #createReplicas(): ReplicaManager {
     const { nodeId, limits } = this.config;
+    const leadership: LeadershipOptions = {
+      nodeId,
+      brokerEpoch: () => this.replicas.brokerEpoch,
+      image: () => this.store.image,
+      confirmMetadata: () => this.#catchUp.confirm(),
+      alterPartition: (request) => this.#link.send(AlterPartition, request),
+    };
     return new ReplicaManager({
       ...this.#ports('replication'),
       nodeId,
@@ -673,13 +681,8 @@ export class OdradekNode {
         fetchBytesMax: limits.fetchBytesMax,
         remoteFetchBytesMax: this.config.tieredStorage.cacheBytesMax,
       },
-      alterPartition: (request) => this.#link.send(AlterPartition, request),
-      // Any reader can cause this check, so it must not write to the metadata log.
-      isLeader: ({ topicId, partition }, leaderEpoch) =>
-        this.#catchUp.confirm().then(
-          () => this.store.image.partition(topicId, partition)?.leaderEpoch === leaderEpoch,
-          () => false,
-        ),
+      alterPartition: leadership.alterPartition,
+      isLeader: (partition, leaderEpoch) => isLeader(leadership, partition, leaderEpoch),
       fetchFrom: (brokerId, request, timeoutMs) =>
         this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
       onCannotLead: () => {

@@ -58,3 +58,26 @@ test.for(['stays cut off', 'learns of its successor'])(
       { nodes: 3, config: { limits: { electionTimeoutMs: 3000 } } },
     )(),
 );
+
+test(
+  'a leader does not trust the read index of a controller that cannot confirm it',
+  simulated(
+    async ({ world, cluster, leaderId, send, sleep }) => {
+      await send('k');
+      const controller = cluster.controller?.node as OdradekNode;
+      const { machine } = cluster.member(controller.config.nodeId);
+      const { machine: leader, node } = cluster.member(leaderId());
+      expect(leader).not.toBe(machine);
+      expect(await errorAt(node as OdradekNode, 2)).toBe('OFFSET_OUT_OF_RANGE');
+      const minority = [machine.name, leader.name];
+      const names = cluster.nodes.map((member) => member.machine.name);
+      world.network.cut(
+        minority,
+        names.filter((name) => !minority.includes(name)),
+      );
+      await sleep(10);
+      expect(await errorAt(node as OdradekNode, 2)).toBe('NOT_LEADER_OR_FOLLOWER');
+    },
+    { nodes: 5, config: { catalogueVersion: 13 } },
+  ),
+);
