@@ -1,11 +1,8 @@
 // vitest run
 import { json } from 'odradek';
 import { startCluster } from 'odradek/testing';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { totalsOf } from '../totals.js';
-
-// On a busy machine, a failover and a restart can exceed the default of 5 seconds.
-vi.setConfig({ testTimeout: 30_000 });
 
 let cluster;
 
