@@ -15,7 +15,7 @@ const ERASED = 'erased';
 
 type DurableFile = ReturnType<SimDisk['peekDurable']>;
 
-const epochIn = (fingerprint: string) => fingerprint.split(' epoch ')[1];
+const epochIn = (fingerprint: string) => Number(fingerprint.split(' epoch ')[1]);
 const isSame = (a: string, b: string) =>
   a === b || ((a.startsWith(ERASED) || b.startsWith(ERASED)) && epochIn(a) === epochIn(b));
 
@@ -47,26 +47,31 @@ export class CommittedLog {
   /** Records a replica's committed batch, and throws if it conflicts with that of another replica. */
   add(who: string, baseOffset: number, endOffset: number, fingerprint: string): void {
     const known = this.#batches.get(baseOffset);
-    if (known === undefined && !this.#overlaps(baseOffset, endOffset)) {
-      this.#batches.set(baseOffset, { endOffset, fingerprint });
-      this.#end = Math.max(this.#end, endOffset);
-      return;
-    }
     if (known?.endOffset === endOffset && isSame(known.fingerprint, fingerprint)) return;
-    const theirs = known
-      ? `${baseOffset}..${known.endOffset} ${known.fingerprint}`
-      : 'no batch that begins there';
-    const ours = `${baseOffset}..${endOffset} ${fingerprint}`;
-    throw new InvariantViolation(
-      'committed logs differ',
-      `${this.name}: ${who} has ${ours}, others ${theirs}`,
-    );
+    const conflict = this.#conflict(baseOffset, endOffset, epochIn(fingerprint));
+    if (conflict !== undefined) {
+      const ours = `${baseOffset}..${endOffset} ${fingerprint}`;
+      throw new InvariantViolation(
+        'committed logs differ',
+        `${this.name}: ${who} has ${ours}, others ${conflict}`,
+      );
+    }
+    this.#batches.set(baseOffset, { endOffset, fingerprint });
+    this.#end = Math.max(this.#end, endOffset);
   }
 
-  /** The copy has gaps, because a replica with `flush=os` can delete a batch before it is known to be durable. */
-  #overlaps(baseOffset: number, endOffset: number): boolean {
-    if (baseOffset >= this.#end) return false;
-    return [...this.#batches].some(([base, known]) => base < endOffset && baseOffset < known.endOffset);
+  /**
+   * Describes a known batch that rules out a new one. The copy has gaps, because a replica with `flush=os` can delete
+   * a batch before it is known to be durable. A batch fits a gap if the leader epochs still never decrease (KIP-101).
+   */
+  #conflict(baseOffset: number, endOffset: number, epoch: number): string | undefined {
+    if (baseOffset >= this.#end) return undefined;
+    for (const [base, known] of this.#batches) {
+      const fitsAfter = known.endOffset <= baseOffset && epochIn(known.fingerprint) <= epoch;
+      const fitsBefore = endOffset <= base && epoch <= epochIn(known.fingerprint);
+      if (!fitsAfter && !fitsBefore) return `${base}..${known.endOffset} ${known.fingerprint}`;
+    }
+    return undefined;
   }
 }
 
