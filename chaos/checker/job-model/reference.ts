@@ -279,8 +279,12 @@ export class Reference {
   }
 
   #cancelDescendants(parent: ModelJob): boolean {
+    // A clean can remove a finished job from between a descendant and its other ancestors.
+    const orphans = this.jobs.filter(
+      ({ ancestors }) => ancestors.includes(parent.name) && !this.named(ancestors[0]),
+    );
     let hadAny = false;
-    for (const child of this.childrenOf(parent)) {
+    for (const child of [...this.childrenOf(parent), ...orphans]) {
       if (isFinished(child)) hadAny = this.#cancelDescendants(child) || hadAny;
       else {
         this.cancel(child, WITH_FLOW);
