@@ -32,8 +32,6 @@ export const TIME_BOUNDED: readonly string[] = [
   // Their erasure cells keep a whole core busy.
   'test/matrix/features/pipeline.long.test.ts',
   'test/matrix/features/shop.long.test.ts',
-  // It keeps two cores busy, and its nodes must reach the controller within `security.isolatedSessionMsMax`.
-  'test/server/end-users.long.test.ts',
   // A released test cannot be given more time.
   'test/releases/tests.long.test.ts',
 ];
