@@ -306,7 +306,7 @@ export class OdradekNode {
         silenceMsMax: isolatedSessionMsOf(config),
         timers: platform.timers,
         logger: context.logger,
-        confirm: () => this.#catchUp.confirm(),
+        confirm: () => this.#catchUp.confirmPatiently(),
         onChange: (isIsolated) => context.authenticator.sessions.setIsolated(isIsolated),
       }),
       this.subscribers,
@@ -577,6 +577,7 @@ export class OdradekNode {
       clock: this.#platform.clock,
       timers: this.#platform.timers,
       image: () => this.store.image,
+      isController: () => this.raft.role === 'leader',
       commitIndex: async (timeoutMs) =>
         this.raft.role === 'leader'
           ? this.raft.commitIndex

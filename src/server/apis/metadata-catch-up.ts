@@ -67,6 +67,11 @@ export class MetadataCatchUp {
     return this.#barrier.pass();
   }
 
+  /** Like `confirm`, but it also waits for a controller that takes several seconds. */
+  confirmPatiently(): Promise<void> {
+    return this.#barrier.passPatiently();
+  }
+
   /** True if `confirm` is unnecessary right now. */
   isCurrent(): boolean {
     return this.#barrier.isPassed();

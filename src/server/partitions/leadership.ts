@@ -13,7 +13,7 @@ export interface LeadershipOptions extends Pick<ReplicationPeers, 'alterPartitio
   confirmMetadata(): Promise<void>;
 }
 
-/** Any reader can cause this check, so it uses a shared read index and does not write to the metadata log. */
+/** Any reader can cause this check, so it uses a shared read index, which writes nothing, if the feature level allows. */
 export async function isLeader(
   options: LeadershipOptions,
   id: PartitionId,

@@ -204,7 +204,7 @@ export interface ReplicaLogs {
   salvage(topicId: string, partition: number, leaderEpoch: number): Promise<void>;
 }
 
-/** Sends requests to other nodes. Both methods must time out if there is no response. */
+/** Sends requests to other nodes. Each method must time out if there is no response. */
 export interface ReplicationPeers {
   alterPartition(request: AlterPartitionRequest): Promise<AlterPartitionResponse>;
   /** Resolves to false if a later leader epoch was committed before the call, or if that cannot be ruled out. */

@@ -1,0 +1,169 @@
+import { expect, test } from 'vitest';
+import { SimWorld } from '../../../chaos/sim/world.ts';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import { sleep } from '../../../src/platform/time/retry.ts';
+import { MetadataBarrier } from '../../../src/server/apis/metadata-barrier.ts';
+import { IsolationWatch } from '../../../src/server/membership/isolation-watch.ts';
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+/** A node whose controller reads its commit index at once, and responds `delayMs` later. */
+function start(delayMs: number, isController = false) {
+  const world = new SimWorld({ seed: 1 });
+  const { clock, timers } = world.node('n1').platform;
+  const cluster = { delayMs, hasController: true, committed: 0, applied: 0, requests: 0 };
+  const image = () => ({ index: cluster.applied }) as MetadataImage;
+  const barrier = new MetadataBarrier({
+    clock,
+    timers,
+    image,
+    isController: () => isController,
+    localReadIndex: () => undefined,
+    async readIndex(timeoutMs) {
+      const { committed, delayMs, hasController } = cluster;
+      if (!hasController) throw new Error('no controller');
+      const waitMs = isController ? delayMs : Math.min(delayMs, timeoutMs);
+      cluster.requests++;
+      await sleep(timers, waitMs);
+      if (waitMs < delayMs) throw new Error('timed out');
+      return committed;
+    },
+  });
+  const apply = (index: number) => {
+    cluster.applied = index;
+    barrier.onApplied(image());
+  };
+  const read = () => {
+    const reader = { outcome: 'waiting' };
+    barrier.pass().then(
+      () => Object.assign(reader, { outcome: 'passed' }),
+      ({ code }) => Object.assign(reader, { outcome: code }),
+    );
+    return reader;
+  };
+  const watch = () => {
+    const changes: boolean[] = [];
+    new IsolationWatch({
+      silenceMsMax: 4000,
+      timers,
+      logger: silentLogger,
+      confirm: () => barrier.passPatiently(),
+      onChange: (isIsolated) => changes.push(isIsolated),
+    }).start();
+    return changes;
+  };
+  /** Commits an entry every 100 ms, which the node applies `lagMs` later. */
+  const write = (lagMs: number) => {
+    const index = ++cluster.committed;
+    timers.set(lagMs, () => apply(index));
+    timers.set(100, () => write(lagMs));
+  };
+  const wait = (durationMs: number) => world.run(world.nowMs + durationMs);
+  return { wait, cluster, apply, read, watch, write };
+}
+
+test.each([10, 1200, 1900])('a read passes if the controller responds after %d ms', async (delayMs) => {
+  const { wait, read } = start(delayMs);
+  const reader = read();
+  await wait(delayMs + 10);
+  expect(reader.outcome).toBe('passed');
+});
+
+test('a read passes on a node that stays 1.5 s behind the controller', async () => {
+  const { wait, read, write } = start(10);
+  write(1500);
+  const reader = read();
+  await wait(1400);
+  expect(reader.outcome).toBe('waiting');
+  await wait(200);
+  expect(reader.outcome).toBe('passed');
+});
+
+test('a late response does not release a read that began after its request', async () => {
+  const { wait, cluster, apply, read } = start(1500);
+  const early = read();
+  await wait(100);
+  Object.assign(cluster, { committed: 1, delayMs: 600 });
+  const late = read();
+  await wait(1700);
+  expect([early.outcome, late.outcome]).toEqual(['passed', 'waiting']);
+  apply(1);
+  await wait(1);
+  expect(late.outcome).toBe('passed');
+});
+
+test('a request without a response is repeated after a second', async () => {
+  const { wait, cluster, read } = start(NEVER);
+  const reader = read();
+  cluster.delayMs = 10;
+  await wait(1100);
+  expect(reader.outcome).toBe('passed');
+});
+
+test('without any response, a read fails after two seconds, and the requests end', async () => {
+  const { wait, cluster, read } = start(NEVER);
+  const reader = read();
+  await wait(1900);
+  expect(reader.outcome).toBe('waiting');
+  await wait(300);
+  expect(reader.outcome).toBe('BROKER_NOT_AVAILABLE');
+  await wait(20_000);
+  expect(cluster.requests).toBe(2);
+});
+
+test('the controller waits for its own read, which cannot get lost', async () => {
+  const { wait, cluster, read } = start(3000, true);
+  const reader = read();
+  await wait(3010);
+  expect([reader.outcome, cluster.requests]).toEqual(['passed', 1]);
+});
+
+test.each([1200, 2000, 3000])('responses that take %d ms do not isolate a node', async (delayMs) => {
+  const { wait, cluster, watch } = start(10);
+  const changes = watch();
+  await wait(1000);
+  cluster.delayMs = delayMs;
+  await wait(30_000);
+  expect(changes).toEqual([]);
+});
+
+test.each([1500, 3000])('a lag of %d ms does not isolate a node', async (lagMs) => {
+  const { wait, watch, write } = start(10);
+  const changes = watch();
+  await wait(1000);
+  write(lagMs);
+  await wait(30_000);
+  expect(changes).toEqual([]);
+});
+
+test('an election that ends just before the limit does not isolate a node', async () => {
+  const { wait, cluster, watch } = start(10);
+  const changes = watch();
+  await wait(1100);
+  cluster.hasController = false;
+  await wait(3700);
+  cluster.hasController = true;
+  await wait(5000);
+  expect(changes).toEqual([]);
+});
+
+test.each([
+  ['no controller', { hasController: false }],
+  ['no responses', { delayMs: NEVER }],
+  ['responses that are older than the limit', { delayMs: 4500 }],
+  ['responses but no entries', { committed: 1 }],
+])('a node with %s is isolated within the limit, until it has caught up', async (_, fault) => {
+  const { wait, cluster, apply, watch } = start(10);
+  const changes = watch();
+  await wait(1100);
+  Object.assign(cluster, fault);
+  await wait(4000);
+  expect(changes).toEqual([true]);
+  await wait(60_000);
+  expect(changes).toEqual([true]);
+  Object.assign(cluster, { delayMs: 10, hasController: true });
+  apply(1);
+  await wait(1600);
+  expect(changes).toEqual([true, false]);
+});
