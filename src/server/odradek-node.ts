@@ -586,7 +586,7 @@ export class OdradekNode {
         const { raft } = this;
         return raft.voters.length === 1 && raft.isVoter && raft.canPropose ? raft.commitIndex : undefined;
       },
-      // The barrier shares one read among all its callers, so the read need not wait for others.
+      // Each node's barrier shares one read among its clients, so the read need not wait for others.
       readIndex: async (timeoutMs) =>
         this.raft.role === 'leader'
           ? (await this.controller.read(true)).index

@@ -139,7 +139,7 @@ export class RaftDriver {
 
   /**
    * Resolves to true if a majority confirms that this node was still the leader at the time of the call.
-   * @param isUrgent Skips `CONFIRM_INTERVAL_MS`, for a caller that itself has only one check in flight
+   * @param isUrgent Skips `CONFIRM_INTERVAL_MS`, for a caller that itself limits how often it checks
    */
   confirm(isUrgent = false): Promise<boolean> {
     if (isUrgent) return this.#confirm();

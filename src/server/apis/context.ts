@@ -82,7 +82,7 @@ export interface BrokerContext {
   readonly slabs: Slabs;
   /** The topics that the broker generates instead of storing, by topic id. */
   readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;
-  readonly catchUp: Pick<MetadataCatchUp, 'until' | 'confirm'>;
+  readonly catchUp: Pick<MetadataCatchUp, 'until' | 'confirm' | 'confirmPatiently'>;
   /**
    * The group coordinator. Like the transaction coordinator, it responds with NOT_COORDINATOR unless this
    * node is the active controller.

@@ -9,15 +9,18 @@ import type { Clock, Timers } from '../../platform/ports.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 
-/** Another attempt starts after this time, because a request can get lost. */
-const ATTEMPT_MS = 1000;
-/** A read index stays valid, so an attempt goes on beside later ones. A busy controller would otherwise fail them all. */
-const READ_INDEX_MS_MAX = 10_000;
+/**
+ * The next attempt starts after this time, because a request can get lost and later callers need their own. The earlier
+ * attempt goes on, since a busy controller responds late and a read index does not expire.
+ */
+const ATTEMPT_MS = 250;
+const RETRY_MS = 50;
+/** Counted from a group's first attempt. Long enough for the election of a controller. */
+const WAIT_MS_MAX = 2000;
+/** Bounds the requests that a repeated `passPatiently` leaves in flight, beside the broker's heartbeats. */
+const PATIENT_MS_MAX = 10_000;
 /** Bounds the attempts that wait on a node that receives responses, but no entries. */
 const TARGETS_MAX = 64;
-const RETRY_MS = 50;
-/** Long enough for the election of a controller. */
-const WAIT_MS_MAX = 2000;
 
 export interface MetadataBarrierOptions {
   readonly clock: Clock;
@@ -33,7 +36,6 @@ export interface MetadataBarrierOptions {
 
 /** The callers that arrived during the same attempt. */
 interface Group {
-  readonly deadlineMs: number;
   readonly passed: Promise<void>;
   resolve(): void;
   reject(error: KafkaError): void;
@@ -63,15 +65,18 @@ export class MetadataBarrier {
    */
   pass(): Promise<void> {
     if (this.isPassed()) return Promise.resolve();
-    this.#next ??= groupUntil(this.#options.clock.monotonicMs() + WAIT_MS_MAX);
+    this.#next ??= createGroup();
     const { passed } = this.#next;
     if (!this.#isRunning) void this.#run();
     return passed;
   }
 
-  /** Like `pass`, for a caller that has a use for a late result. It first sends a request that it does not share. */
+  /**
+   * Like `pass`, but it first sends a request of its own, and waits up to 10 s for the response. Applying the metadata
+   * has no deadline.
+   */
   passPatiently(): Promise<void> {
-    return this.isPassed() ? Promise.resolve() : this.#attempt().catch(() => this.pass());
+    return this.isPassed() ? Promise.resolve() : this.#attempt(PATIENT_MS_MAX).catch(() => this.pass());
   }
 
   /** True if this node is known to have applied all committed metadata, without asking another node. */
@@ -90,33 +95,33 @@ export class MetadataBarrier {
 
   async #run(): Promise<void> {
     const { clock, timers, isController } = this.#options;
-    const groups = new Set<Group>();
+    const deadlines = new Map<Group, number>();
     this.#isRunning = true;
-    while (this.#next || groups.size > 0) {
-      if (this.#next) groups.add(this.#next);
+    while (this.#next || deadlines.size > 0) {
+      if (this.#next) deadlines.set(this.#next, clock.monotonicMs() + WAIT_MS_MAX);
       this.#next = undefined;
-      const covered = [...groups];
-      const attempt = this.#attempt().then(
+      const covered = [...deadlines.keys()];
+      const attempt = this.#attempt(WAIT_MS_MAX).then(
         () => {
-          for (const group of covered) if (groups.delete(group)) group.resolve();
+          for (const group of covered) if (deadlines.delete(group)) group.resolve();
         },
         () => {},
       );
       await (isController() ? attempt : atMost(timers, ATTEMPT_MS, attempt));
-      if (groups.size === 0) continue;
+      if (deadlines.size === 0) continue;
       // After a stall of this process, timers fire before pending I/O, so the response may arrive in this delay.
       await sleep(timers, RETRY_MS);
-      for (const group of groups) {
-        if (clock.monotonicMs() < group.deadlineMs) continue;
-        groups.delete(group);
+      for (const [group, deadlineMs] of deadlines) {
+        if (clock.monotonicMs() < deadlineMs) continue;
+        deadlines.delete(group);
         group.reject(unconfirmed());
       }
     }
     this.#isRunning = false;
   }
 
-  async #attempt(): Promise<void> {
-    const index = await this.#options.readIndex(READ_INDEX_MS_MAX);
+  async #attempt(timeoutMs: number): Promise<void> {
+    const index = await this.#options.readIndex(timeoutMs);
     if (this.#options.image().index >= index) return;
     await new Promise<void>((resolve, reject) => {
       this.#targets.add({ index, resolve, reject });
@@ -136,10 +141,10 @@ function unconfirmed(): KafkaError {
   );
 }
 
-function groupUntil(deadlineMs: number): Group {
+function createGroup(): Group {
   let settle!: Pick<Group, 'resolve' | 'reject'>;
   const passed = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject };
   });
-  return { deadlineMs, passed, ...settle };
+  return { passed, ...settle };
 }

@@ -67,7 +67,7 @@ export class MetadataCatchUp {
     return this.#barrier.pass();
   }
 
-  /** Like `confirm`, but it also waits for a controller that takes several seconds. */
+  /** Like `confirm`, but with a request of its own, for which the controller may take several seconds. */
   confirmPatiently(): Promise<void> {
     return this.#barrier.passPatiently();
   }

@@ -80,6 +80,24 @@ test('a read passes on a node that stays 1.5 s behind the controller', async () 
   expect(reader.outcome).toBe('passed');
 });
 
+test.each([
+  [1200, 0],
+  [1900, 0],
+  [10, 1500],
+  [300, 1200],
+  [600, 1300],
+])('steady reads pass if responses take %d ms, and the node lags by %d ms', async (delayMs, lagMs) => {
+  const { wait, read, write } = start(delayMs);
+  write(lagMs);
+  const readers = [];
+  for (let count = 0; count < 300; count++) {
+    readers.push(read());
+    await wait(20);
+  }
+  await wait(3000);
+  expect(new Set(readers.map(({ outcome }) => outcome))).toEqual(new Set(['passed']));
+});
+
 test('a late response does not release a read that began after its request', async () => {
   const { wait, cluster, apply, read } = start(1500);
   const early = read();
@@ -93,11 +111,11 @@ test('a late response does not release a read that began after its request', asy
   expect(late.outcome).toBe('passed');
 });
 
-test('a request without a response is repeated after a second', async () => {
+test('a request without a response is repeated', async () => {
   const { wait, cluster, read } = start(NEVER);
   const reader = read();
   cluster.delayMs = 10;
-  await wait(1100);
+  await wait(400);
   expect(reader.outcome).toBe('passed');
 });
 
@@ -109,7 +127,7 @@ test('without any response, a read fails after two seconds, and the requests end
   await wait(300);
   expect(reader.outcome).toBe('BROKER_NOT_AVAILABLE');
   await wait(20_000);
-  expect(cluster.requests).toBe(2);
+  expect(cluster.requests).toBe(7);
 });
 
 test('the controller waits for its own read, which cannot get lost', async () => {
@@ -119,7 +137,7 @@ test('the controller waits for its own read, which cannot get lost', async () =>
   expect([reader.outcome, cluster.requests]).toEqual(['passed', 1]);
 });
 
-test.each([1200, 2000, 3000])('responses that take %d ms do not isolate a node', async (delayMs) => {
+test.each([1200, 2000, 3400])('responses that take %d ms do not isolate a node', async (delayMs) => {
   const { wait, cluster, watch } = start(10);
   const changes = watch();
   await wait(1000);

@@ -27,7 +27,9 @@ export const describeQuorum = serves(
     const controllerId = controller.controllerId();
     if (controllerId !== context.nodeId && (controllerId === undefined || isPeer(from)))
       throw new KafkaError('NOT_CONTROLLER');
-    if (request.isLinearizable) await context.catchUp.confirm();
+    // A node already shares one request among its readers, so it need not wait for another read to finish here.
+    if (request.isLinearizable)
+      await (isPeer(from) ? context.catchUp.confirmPatiently() : context.catchUp.confirm());
     const quorum =
       controllerId === context.nodeId
         ? context.describeQuorum()
