@@ -72,8 +72,8 @@ export class MetadataBarrier {
   }
 
   /**
-   * Like `pass`, but it first sends a request of its own, and waits up to 10 s for the response. Applying the metadata
-   * has no deadline.
+   * Like `pass`, but it first sends a request of its own, and waits up to 10 s for the response. It then waits for the
+   * metadata until `TARGETS_MAX` later attempts displace it, which takes over 10 s.
    */
   passPatiently(): Promise<void> {
     return this.isPassed() ? Promise.resolve() : this.#attempt(PATIENT_MS_MAX).catch(() => this.pass());
