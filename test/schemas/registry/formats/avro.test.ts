@@ -211,6 +211,12 @@ function value(type: avsc.Type, draw: fc.GeneratorValue, depth = 0): unknown {
   }
 }
 
+test('no random schema has a record that requires itself, because such a record has no value', () => {
+  // The first seed draws a union that ends with its own record, and reduces it to one branch.
+  for (const seed of [1483196976, ...Array(3000).keys()])
+    for (const text of randomAvroTwins(seed)) expect(text, `seed ${seed}`).not.toMatch(/"type":"T\d+"/);
+});
+
 test('avsc can read the data of schemas reported as compatible', () => {
   let readable = 0;
   fc.assert(

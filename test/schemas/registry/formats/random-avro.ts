@@ -96,8 +96,14 @@ class Draw {
       if (this.#odds(0.9)) second.push(two);
     }
     const unions = [distinct(first), distinct(second)] as const;
-    if (this.#odds(0.1)) return [unions[0].at(-1) as Json, unions[1]];
-    return this.#odds(0.1) ? [unions[0], unions[1].at(-1) as Json] : unions;
+    if (this.#odds(0.1)) return [this.#oneBranch(unions[0]), unions[1]];
+    return this.#odds(0.1) ? [unions[0], this.#oneBranch(unions[1])] : unions;
+  }
+
+  /** Reduces a union to a branch. A reference stays optional, because a record that requires itself has no value. */
+  #oneBranch(union: readonly Json[]): Json {
+    const last = union.at(-1) as Json;
+    return this.#around.includes(last as string) ? union : last;
   }
 
   #record(depth: number): Twins {
