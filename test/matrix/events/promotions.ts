@@ -11,12 +11,23 @@ import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { MirrorRecords } from '../../../src/protocol/messages/mirror.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import type { Event } from '../feature.ts';
-import { odradek, start } from './commands.ts';
+import { type Command, odradek, start } from './commands.ts';
 
 const MIRROR = 'default';
 const ALL = { include: ['*'], exclude: [] };
 
 const accessTo = ({ bootstrap }: TestCluster) => ({ bootstrap, standbyMirror: MIRROR });
+
+/** Starts the mirror, and waits until it runs, because a mirror that has not registered cannot be promoted. */
+async function link(from: TestCluster, to: TestCluster): Promise<Command> {
+  const sites = ['--from', from.bootstrap, '--bootstrap', to.bootstrap];
+  const mirror = start(['mirror', 'run', '--edition', '2027', ...sites]);
+  const running = expect
+    .poll(() => odradek(to, 'mirror', 'status'))
+    .toMatchObject([{ name: MIRROR, activeProcess: expect.any(String) }]);
+  await Promise.race([running, mirror.done]);
+  return mirror;
+}
 
 /**
  * A drill: the running application moves under load, and comes back with items waiting for its stopped readers.
@@ -24,13 +35,11 @@ const accessTo = ({ bootstrap }: TestCluster) => ({ bootstrap, standbyMirror: MI
  */
 export const plannedPromotion: Event = async (cell) => {
   const [home, away] = [await cell.startCluster(), await cell.startCluster()];
-  const link = (from: TestCluster, to: TestCluster) =>
-    start(['mirror', 'run', '--edition', '2027', '--from', from.bootstrap, '--bootstrap', to.bootstrap]);
   const switchOver = async (from: TestCluster, to: TestCluster) => {
     await odradek(to, 'mirror', 'promote', '--from', from.bootstrap, '--timeout', '30');
     cell.moveAddress(to.bootstrap);
   };
-  const outward = link(home, away);
+  const outward = await link(home, away);
   await cell.deploy(accessTo(home));
   await cell.underLoad(() => switchOver(home, away));
   await outward.done;
@@ -38,7 +47,7 @@ export const plannedPromotion: Event = async (cell) => {
   await cell.settle();
 
   await odradek(home, 'mirror', 'reverse', '--from', away.bootstrap);
-  const homeward = link(away, home);
+  const homeward = await link(away, home);
   await cell.stopReaders();
   await cell.write();
   await cell.close();
