@@ -18,6 +18,18 @@ export interface Clock {
   monotonicMs(): number;
   /** The time that a test has skipped for delayed jobs. Only `odradek/testing` sets it. */
   readonly timeAdvance?: TimeAdvance | undefined;
+  /** Set on the clock of a node, whose `wallMs` returns the cluster's time. See `time/agreed-time.ts`. */
+  readonly agreement?: TimeAgreement | undefined;
+}
+
+/** How far the time that a node's `wallMs` returns can be trusted. */
+export interface TimeAgreement {
+  /** False until a majority of the nodes has agreed on the time, and while a sudden jump is unconfirmed. */
+  readonly isAgreed: boolean;
+  /** The amount by which `wallMs` may be ahead of the true time while it is not agreed. Never negative. */
+  readonly unconfirmedMs: number;
+  /** How far this machine's own clock is ahead (positive) or behind, or 0 if it agrees with the cluster. */
+  readonly skewMs: number;
 }
 
 /** How far job time is ahead of the wall clock. See `time/job-time.ts`. */

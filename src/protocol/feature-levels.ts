@@ -146,6 +146,14 @@ export const FEATURE_LEVEL = {
   impliedConfigs: 24,
   /** `__consumer_offsets` has tombstones for deleted groups and offsets. */
   offsetTombstones: 24,
+  /** A replica that returns with an older disk does not lead, and followers keep their committed records. */
+  outdatedReplicas: 25,
+  /** A removed node stays out of the cluster until an operator adds it. */
+  removedBrokers: 25,
+  /** Nodes compare their clocks, and delete only by a time on which a majority agrees. */
+  agreedTime: 25,
+  /** Nodes compare their settings for security, retention, erasure and defaults. */
+  comparedSettings: 25,
 };
 
 /** The start of a message, such as "backups require". */
