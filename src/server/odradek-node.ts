@@ -63,6 +63,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import type { NodeService } from './node-service.ts';
 import { assignmentDelta, copyRateOf, removeStrayLogs } from './partitions/assignments.ts';
 import { ErasureMonitor } from './partitions/erasure.ts';
+import { FullFollowers } from './partitions/full-followers.ts';
 import { isLeader, type LeadershipOptions } from './partitions/leadership.ts';
 import { cleanerTuningIn, openLogs, overduePartitions } from './partitions/logs.ts';
 import { createTiering } from './partitions/tiering.ts';
@@ -152,6 +153,7 @@ export class OdradekNode {
     const store = new MetadataStore(config.catalogueVersion);
     const diskHealth = new DiskHealth(platform, config.limits.slowSyncMsMin);
     const owner = {
+      wasMember: identity.clusterId !== undefined,
       image: () => store.image,
       link: () => node.#link,
       tiering: () => node.#tiering,
@@ -301,6 +303,12 @@ export class OdradekNode {
       { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
       // These use the replicas, which must have their new roles first.
       ...queues.services,
+      new FullFollowers({
+        ...this.#ports('replication'),
+        replicas: this.replicas,
+        checkRetention: () => logs.checkRetentionSoon(),
+        listOffsets: (id, request) => sender.on('control')(id, ListOffsets, request, PEER_TIMEOUT_MS),
+      }),
       context.authenticator.sessions,
       new IsolationWatch({
         silenceMsMax: isolatedSessionMsOf(config),

@@ -31,6 +31,8 @@ const LOG_FILES_MAX = 16_384;
 
 /** What the logs ask their node. Recovery calls only `image`, so the others may be created after it. */
 interface LogOwner {
+  /** True if the data directory belonged to a cluster before this start, and so had a log directory. */
+  readonly wasMember: boolean;
   image(): MetadataImage;
   link(): ControllerLink;
   tiering(): Tiering;
@@ -89,6 +91,7 @@ export function openLogs(
     ...(startDisk && { startDisk }),
     ...(startCompactionThread && { startCompactionThread }),
     dir: `${dataDir}/log`,
+    wasOpened: owner.wasMember,
     limits: {
       tailCacheBytesMax: limits.tailCacheBytesMax,
       readCacheBytesMax: limits.readCacheBytesMax,

@@ -47,15 +47,23 @@ export class Housekeeping {
     this.#schedule(job);
   }
 
+  /** Runs a job that is waiting now, instead of at the end of its interval. */
+  runSoon(name: string): void {
+    const job = this.#jobs.get(name);
+    if (!job?.timer) return;
+    this.#timers.clear(job.timer);
+    this.#schedule(job, 0);
+  }
+
   /** Cancels all scheduled runs. Running jobs are not interrupted. */
   stop(): void {
     this.#isStopped = true;
     for (const { timer } of this.#jobs.values()) if (timer) this.#timers.clear(timer);
   }
 
-  #schedule(job: Job): void {
+  #schedule(job: Job, delayMs = job.intervalMs): void {
     if (this.#isStopped) return;
-    job.timer = this.#timers.set(job.intervalMs, () => {
+    job.timer = this.#timers.set(delayMs, () => {
       job.timer = undefined;
       const done = () => {
         this.#events.diskHasRoom(job.name);

@@ -103,6 +103,8 @@ export interface LogDirectoryOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly dir: string;
+  /** True if an earlier process has opened the directory. If it is empty then, its logs were lost. */
+  readonly wasOpened?: boolean;
   /** Exits the process after a disk failure, because earlier writes can no longer be trusted. */
   readonly crash: (error: Error) => void;
   readonly meter?: Meter | undefined;
@@ -165,6 +167,14 @@ export class LogDirectory {
     await makeDirectory(disk, `${dir}/.trash`);
     const names = await disk.readDir(dir);
     const marks = await ShutdownMarkers.take(disk, dir, names);
+    if (
+      o.wasOpened &&
+      marks.isUnknown &&
+      !names.some((name) => name === OFFSETS_FILE || LOG_NAME.test(name))
+    ) {
+      logger.error({ dir }, 'The log directory is missing or empty; check that its volume is mounted');
+      await marks.journalLost();
+    }
     const directory = new LogDirectory(o, marks);
     await directory.#recover(names).catch(async (error) => {
       // An fsync may have failed during recovery, leaving data only in the page cache. Record the failure, so
@@ -282,15 +292,11 @@ export class LogDirectory {
     return this.#marks.nothingLost;
   }
 
-  /** True if any log may lack synced records, because entries of the journal are gone. */
+  /** True if any log may lack synced records, because entries of the journal, or all files, are gone. */
   get lostJournal(): boolean {
     return this.#marks.lostJournal;
   }
 
-  /**
-   * Returns a partition's log, or `undefined` if it does not exist or is being created or removed. Unlike
-   * this method, `create` waits for a pending creation or removal.
-   */
   /** True while the logs reject appends for lack of space. */
   get isDiskFull(): boolean {
     return this.#context.freeSpace.isLow;
@@ -301,6 +307,10 @@ export class LogDirectory {
     return this.#context.freeSpace.spareBytes;
   }
 
+  /**
+   * Returns a partition's log, or `undefined` if it does not exist or is being created or removed. Unlike
+   * this method, `create` waits for a pending creation or removal.
+   */
   get(topicId: string, partition: number): PartitionLog | undefined {
     const name = `${topicId}-${partition}`;
     return this.#changes.has(name) ? undefined : this.#logs.get(name);
@@ -492,6 +502,11 @@ export class LogDirectory {
       }
       if (rejection !== undefined) throw rejection;
     });
+  }
+
+  /** Starts the next check of retention now, unless one is running. */
+  checkRetentionSoon(): void {
+    this.#housekeeping.runSoon('retention');
   }
 
   /** Yields the logs that have missed the erasure deadline, each with the reason. */

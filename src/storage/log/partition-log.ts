@@ -70,6 +70,11 @@ export class PartitionLog {
   onSynced: (log: PartitionLog) => void = () => {};
   /** Called when corruption is found in an open log. See `failed`. */
   onFailed: (log: PartitionLog) => void = () => {};
+  /**
+   * Returns whether this replica decides what retention deletes, which only the leader does. A follower with a wrong
+   * clock or outdated config would otherwise stay in sync without the records, and spread the loss once it leads.
+   */
+  decidesRetention: () => boolean = () => true;
   readonly #state: LogState;
   readonly #context: LogContext;
   readonly #reader: LogReader;
@@ -728,7 +733,8 @@ export class PartitionLog {
   }
 
   #localRetention(): ReturnType<LogTiers['localRetention']> {
-    return this.tiers.localRetention(this.hasRoom && this.#context.isHeld(this.topicId));
+    if (!this.decidesRetention()) return this.tiers.localRetention(this.localLogStartOffset);
+    return this.tiers.localRetention(this.hasRoom && this.#context.isHeld(this.topicId) ? 0 : undefined);
   }
 
   async #deleteDropped(): Promise<void> {

@@ -209,6 +209,14 @@ export class PartitionFollower {
     return { progressed, done: this.#advanceLogStart(logStartOffset) };
   }
 
+  /** Adopts the leader's log start while the disk is too full to fetch. Returns true if the start advanced. */
+  async followLogStart(leaderStartOffset: number): Promise<boolean> {
+    const offset = Math.min(leaderStartOffset, this.#log.highWatermark);
+    if (this.#isOver || this.#log.failed || offset <= this.#log.localLogStartOffset) return false;
+    await this.#advanceLogStart(offset);
+    return true;
+  }
+
   async #advanceLogStart(offset: number): Promise<void> {
     try {
       await this.#log.advanceLocalLogStartOffset(offset);

@@ -333,6 +333,8 @@ export class Partition implements PartitionOwner {
 
   #attach(log: ReplicaLog | undefined): ReplicaLog | undefined {
     if (!log) return undefined;
+    // A fenced leader may have missed a change that lengthened the retention.
+    log.decidesRetention = () => this.#led !== undefined && !this.#host.isFenced();
     log.setConfig(this.#assignment.logConfig);
     this.#reportIsrToLog(log);
     log.onSynced = () => this.#onSynced();

@@ -130,6 +130,8 @@ export interface ReplicaLog extends LogView {
    */
   readonly isBehind: boolean;
   onSynced: (log: never) => void;
+  /** Returns whether retention may advance the log start. Otherwise it frees only the records below it. */
+  decidesRetention: () => boolean;
   appendAsLeader(
     batch: Uint8Array,
     leaderEpoch: number,

@@ -4,7 +4,7 @@
  * - `.clean` exists only between a clean shutdown and the next startup.
  * - `.boot` holds the machine's boot id from when the logs were last open.
  * - `.loss` exists while a possible loss of unsynced writes has not been reported to the controller.
- * - `.journal-loss` is the same for a loss of journal entries.
+ * - `.journal-loss` is the same for a loss of synced records: journal entries, or the whole directory.
  */
 
 import type { Disk } from '../../../platform/ports.ts';

@@ -198,16 +198,19 @@ export class LogTiers {
   }
 
   /**
-   * Returns the rules by which local segments expire, and the offset below which they may be deleted. While
-   * the log `isHeld`, only segments with a remote copy expire.
+   * Returns the rules by which local segments expire, and the offset below which they may be deleted. The records
+   * from `keptOffset` on expire only if they have a remote copy.
    */
-  localRetention(isHeld = false): { readonly config: LogConfig; readonly endOffset: number } {
+  localRetention(keptOffset = Number.POSITIVE_INFINITY): {
+    readonly config: LogConfig;
+    readonly endOffset: number;
+  } {
     const { config } = this.#state;
     const { tiering } = config;
     const { remote } = this;
     // Without uploads, the local segments expire as usual once the older remote ones are gone (KIP-950).
     if (!tiering || (tiering.isCopyDisabled && remote && remote.startOffset === remote.endOffset))
-      return { config, endOffset: isHeld ? 0 : Number.POSITIVE_INFINITY };
+      return { config, endOffset: keptOffset };
     return {
       config: {
         ...config,
