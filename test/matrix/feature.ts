@@ -17,8 +17,6 @@ export interface Feature {
   readonly users?: readonly string[];
   /** The node config that its guide requires. */
   readonly config?: ClusterOptions['config'];
-  /** The commit from which `upgrade` starts, if the newest release lacks something that the feature requires. */
-  readonly upgradesFrom?: string;
   readonly needsPostgres?: true;
   /** Its guide says that retention deletes its inputs, even unread ones. */
   readonly inputsExpire?: true;

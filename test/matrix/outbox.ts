@@ -4,7 +4,6 @@ import { expect } from 'vitest';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { resyncSource, type SourceConfig, source } from '../../src/connectors/sources/index.ts';
 import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { tableSql } from '../connectors/sources/table-outbox-support.ts';
 import { startDatabase } from './database.ts';
 import type { Feature } from './feature.ts';
@@ -32,10 +31,6 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
     const { table } = destination;
     if (table) await pool.query(await tableSql(config));
     let hasLostMessages = false;
-    // During an upgrade, the application adds BullMQ jobs only once the cluster has their feature level.
-    let hasLevel = false;
-    const invoiced = new Set<number>();
-    const hasInvoice = (n: number) => commits(n) && invoiced.has(n);
     return {
       setUp: ({ admin }) =>
         admin.createTopic({ name: 'orders', partitions: 2, configs: { 'retention.ms': -1 } }),
@@ -46,21 +41,15 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
         site.run('the source', running.done, () => running.stop());
         const options = { edition: 2027, ...destination, ...(site.tracing && { tracing: site.tracing }) };
         return async (n) => {
-          hasLevel ||= await site.admin.describeQuorum().then(
-            ({ catalogueLevel }) => catalogueLevel >= FEATURE_LEVEL.committedJobs,
-            () => false,
-          );
-          if (hasLevel) invoiced.add(n);
           const db = await pool.connect();
           try {
             await db.query('BEGIN');
             await db.query('INSERT INTO orders VALUES ($1)', [n]);
             await outbox(db, options).send({ topic: 'orders', key: `${n}`, value: n });
             await outbox(db, options).add('emails', n);
-            if (invoiced.has(n))
-              await outbox(db, options)
-                .bullmq('invoices')
-                .add('bill', n, { priority: n % 3 });
+            await outbox(db, options)
+              .bullmq('invoices')
+              .add('bill', n, { priority: n % 3 });
             await db.query(commits(n) ? 'COMMIT' : 'ROLLBACK');
           } finally {
             db.release();
@@ -87,10 +76,10 @@ export const outboxFeature = (destination: { readonly table?: string; prefix?: s
         const queue = new Queue('invoices', { connection: {} }, odradekBackend(site.client()));
         const invoices = (await queue.getJobs().finally(() => queue.close())).map(({ data }) => data);
         return [
-          ...ledger.exactlyOnce('BullMQ jobs', invoices, hasInvoice),
+          ...ledger.exactlyOnce('BullMQ jobs', invoices, commits),
           ...listed(
             'committed orders without a BullMQ job',
-            owed.filter((n) => hasInvoice(n) && !invoices.includes(n)),
+            owed.filter((n) => commits(n) && !invoices.includes(n)),
           ),
           ...listed('undelivered rows', waiting),
           ...listed(

@@ -1,5 +1,5 @@
-/** The commits of the releases whose programs must keep working, newest first. */
-export const RELEASES = ['f02b889a', 'b49bbf1d', '3e067593'];
+/** The commits of the releases whose programs must keep working, newest first. 124c267d is version 1.0.0. */
+export const RELEASES = ['124c267d', 'f02b889a', 'b49bbf1d', '3e067593'];
 
 /** A test of a release that expects a wrong result. It must fail today. */
 interface Correction {

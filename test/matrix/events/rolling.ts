@@ -18,7 +18,7 @@ export const rollingRestart: Event = async (cell) => {
 
 /** Two releases cannot share a process, so the nodes are real processes. */
 export const rollingUpgrade: Event = async (cell) => {
-  const previous = await builtRelease(cell.feature.upgradesFrom ?? RELEASES[0]);
+  const previous = await builtRelease(RELEASES[0]);
   const { bootstrap, startNode, untilInSync } = await processesOf(cell);
   const nodes = IDS.map((id) => startNode(id, previous));
   await untilInSync();

@@ -60,7 +60,6 @@ testRow('bullmq', {
     { user: 'web', role: 'caller', name },
     { user: 'mailer', role: 'worker', name },
   ]),
-  exceptions: { upgrade: 'The previous release has no claimable jobs.' },
   create(ledger) {
     let announced: number[] = [];
     /** Events expire within the erasure deadline, so a later listener cannot replay these. */

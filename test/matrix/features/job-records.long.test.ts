@@ -21,7 +21,6 @@ testRow('job-records', {
     { user: 'web', role: 'caller', name: 'imports' },
     { user: 'mailer', role: 'worker', name: 'imports' },
   ],
-  exceptions: { upgrade: 'The previous release has no job records.' },
   create: (ledger) => ({
     startWriter(site) {
       const imports = site.client('web').queue<Import, number>('imports');

@@ -22,7 +22,6 @@ testRow('placed-keys', {
   exceptions: {
     ...lookups.exceptions,
     dev: 'A topic that is created on use does not have the config.',
-    upgrade: 'The previous release cannot create a topic with the config.',
   },
   create: async (ledger) => ({
     ...(await lookups.create(ledger)),

@@ -90,8 +90,6 @@ testRow('shop', {
   inputs: ['orders', 'sales', 'emails'],
   needsPostgres: true,
   config: { security: { ...security, issuers: { customers: { ...oauthBearer, endUsersOnly: true } } } },
-  // The grants to end users require named issuers.
-  upgradesFrom: '92562ac3',
   grants: [],
   users: ['shop'],
   async create(ledger) {

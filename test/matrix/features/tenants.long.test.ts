@@ -12,7 +12,6 @@ testRow('tenants', {
     { user: 'web', role: 'caller', name: 'exports' },
     { user: 'exporter', role: 'worker', name: 'exports' },
   ],
-  exceptions: { upgrade: 'The previous release has no fairness.' },
   create: (ledger) => ({
     startWriter(site) {
       const exports = site.client('web').queue<number>('exports');

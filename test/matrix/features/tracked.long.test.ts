@@ -1,8 +1,6 @@
 /** Every tracked job and flow runs once and has its final status, which a page can follow without seeing the job. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { OdradekLive } from '../../../src/client/live/node.ts';
 import { json, text, UnrecoverableError } from '../../../src/client/node.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { type Ledger, listed } from '../ledger.ts';
 import { MARKER, NOT_DUE } from '../people.ts';
 import { testRow } from '../row.ts';
@@ -22,18 +20,13 @@ const isTransactional = (n: number) => n % 4 === 2;
 const fails = (n: number) => n % 12 === 7;
 const taskOf = ({ n, chapter }: Report) => (chapter === undefined ? `${n}` : `${n}/${chapter}`);
 
-/** Nodes of the previous release let a lookup overtake a commit, and show their internal records to pages. */
-const isUpgraded = async (site: Site) =>
-  (await site.admin.describeQuorum()).catalogueLevel >= FEATURE_LEVEL.jobRecords;
-
 async function addDrafts(site: Site, ledger: Ledger): Promise<void> {
-  const isGuaranteed = await isUpgraded(site);
   const reports = site.client().queue('reports');
   const producer = site.client().producer({ transactionalId: 'drafts' });
   for (let draft = 0; draft < DRAFTS && !ledger.problems.has(NO_STATUS); draft++) {
     const options = { jobId: `draft-${draft}`, delayMs: 3_600_000 };
     await producer.transaction((transaction) => reports.add(null, { ...options, transaction }));
-    if (isGuaranteed && !(await reports.getJob(options.jobId))) ledger.problems.add(NO_STATUS);
+    if (!(await reports.getJob(options.jobId))) ledger.problems.add(NO_STATUS);
   }
 }
 
@@ -67,13 +60,12 @@ testRow('tracked', {
         // The id of a finished job is free, so sending that item again would add another job.
         const survivor = ledger.hasLostData && !hasReaders ? await reports.getJob(jobId) : undefined;
         if (survivor?.state === 'completed' || survivor?.state === 'failed') return;
-        const isGuaranteed = !isTransactional(n) || (await isUpgraded(site));
         const children = [1, 2].map((chapter) => ({ value: { n, chapter } }));
         const commit = () => producer.transaction((tx) => reports.add(value, { jobId, transaction: tx }));
         if (isFlow(n)) await reports.addFlow({ jobId, value, children });
         else if (isTransactional(n)) await repeated(commit);
         else await reports.add(value, { jobId });
-        if (isGuaranteed && !(await reports.getJob(jobId))) ledger.problems.add(NO_STATUS);
+        if (!(await reports.getJob(jobId))) ledger.problems.add(NO_STATUS);
         // Under `odradek dev`, nothing is set up.
         if (n === 0 && !(await reports.getJob('draft-0'))) await addDrafts(site, ledger);
       };
@@ -82,19 +74,13 @@ testRow('tracked', {
     async startReaders(site) {
       // `odradek/live` has no passwords, so the page is anonymous.
       const page = new OdradekLive({ edition: 2027, bootstrap: site.bootstrap });
-      let isClosed = false;
       const follow = async () => {
         // Starting at the beginning includes the records that the previous release has written.
-        while (!isClosed && !(await isUpgraded(site))) await sleep(200);
-        if (isClosed) return;
         for await (const { headers } of page.subscribe('reports.status', { value: json(), from: 'earliest' }))
           if (headers.some(({ value }) => text(value)?.includes('top-secret')))
             ledger.problems.add("a status reveals the job's value");
       };
-      site.run('the page', follow(), () => {
-        isClosed = true;
-        return page.close();
-      });
+      site.run('the page', follow(), () => page.close());
 
       const worker = site
         .client('mailer')
