@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { ConsoleSession } from '../cluster/metadata/sections/console-sessions.ts';
 import { credentialKey, passwordsOf } from '../cluster/metadata/sections/scram-credentials.ts';
+import { endSequenceOf } from '../cluster/metadata/sections/session-ends.ts';
 import { sessionEndKey } from '../cluster/metadata/session-end-keys.ts';
 import { isEqual } from '../protocol/access/scram.ts';
 import { type Principal, parsePrincipal, sessionNamesOf, USER } from './principal.ts';
@@ -11,6 +12,7 @@ import { type Principal, parsePrincipal, sessionNamesOf, USER } from './principa
 export const hasSameCredentials = (a: MetadataImage, b: MetadataImage): boolean =>
   a.scramCredentials === b.scramCredentials &&
   a.sessionEnds === b.sessionEnds &&
+  a.lastEndSequence === b.lastEndSequence &&
   a.consoleSessions === b.consoleSessions;
 
 /** Returns when an operator last ended the sessions of a principal or of its whole namespace, or 0. */
@@ -18,6 +20,12 @@ export const lastEndMs = ({ sessionEnds }: MetadataImage, principal: Principal):
   sessionEnds.size === 0
     ? 0
     : Math.max(...sessionNamesOf(principal).map((name) => sessionEnds.get(sessionEndKey(name)) ?? 0));
+
+/** Returns the sequence number of that end, or 0. */
+export const lastEndSequence = (image: MetadataImage, principal: Principal): number =>
+  image.sessionEnds.size === 0
+    ? 0
+    : Math.max(...sessionNamesOf(principal).map((name) => endSequenceOf(image, sessionEndKey(name))));
 
 /** Returns the principal as which a console session acts. */
 export const consolePrincipal = ({ username, principal, groups, password }: ConsoleSession): Principal => ({
@@ -34,12 +42,12 @@ export const isSessionRevoked = (image: MetadataImage, session: ConsoleSession):
 /**
  * Returns why a principal's credential is no longer valid, if it is not.
  *
- * @param knownEndMs For an open session, the result of `lastEndMs` when it began. No clocks are compared for it.
+ * @param knownSequence For an open session, the result of `lastEndSequence` when it began. No clocks are compared for it.
  */
 export function endOf(
   image: MetadataImage,
   principal: Principal,
-  knownEndMs = Number.POSITIVE_INFINITY,
+  knownSequence = Number.POSITIVE_INFINITY,
 ): string | undefined {
   const { kind, password, consoleSession, issuedAtMs } = principal.credential ?? {};
   const issued = consoleSession === undefined ? undefined : image.consoleSessions.get(consoleSession);
@@ -56,8 +64,10 @@ export function endOf(
       return 'the password was replaced';
   }
   if (consoleSession !== undefined && !issued) return 'the console session has ended';
+  // A console session stores its sequence number as `knownEndMs`, because ends were once ordered by their time.
+  if (lastEndSequence(image, principal) > (issued?.knownEndMs ?? knownSequence))
+    return 'an operator ended the session';
   const endMs = lastEndMs(image, principal);
-  if (endMs > (issued?.knownEndMs ?? knownEndMs)) return 'an operator ended the session';
   if (endMs === 0) return undefined;
   // Without the edition, an issuer may never send `iat`, and one end would lock its user out permanently.
   if (kind === 'token' && issuedAtMs === undefined && principal.type !== USER)

@@ -36,6 +36,19 @@ test('the records have a fixed encoding, and are part of a snapshot', () => {
   expect([...scramCredentials.recordsOf(image), ...sessionEnds.recordsOf(image)]).toEqual([ROTATING, END]);
 });
 
+test('an end with a sequence number has a fixed encoding, and is part of a snapshot', () => {
+  const end = { ...END, sequence: 9 };
+  const stored = '9192ccdc93a6557365723a2a0809';
+  expect(Buffer.from(encodeRecords([end], 25)).toString('hex')).toBe(stored);
+  const image = EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(stored, 'hex'))), 2);
+  expect([...sessionEnds.recordsOf(image)]).toEqual([end]);
+});
+
+test('a snapshot at level 25 gives an earlier end no sequence number', () => {
+  const image = EMPTY.apply(decodeRecords(encodeRecords([END], 25)), 2);
+  expect([...sessionEnds.recordsOf(image)]).toEqual([END]);
+});
+
 test('a standby follows a rotation, and keeps the id of each password', () => {
   let image = EMPTY;
   const follow = (record: RecordOf<'ScramCredential'>) => {

@@ -3,7 +3,7 @@
 import { sha256Base64 } from '../../platform/crypto/digests.ts';
 import type { RecordOf } from './records.ts';
 
-export type SessionEnd = Omit<RecordOf<'SessionEnd'>, 'type'>;
+export type SessionEnd = Pick<RecordOf<'SessionEnd'>, 'key' | 'atMs'>;
 
 export const isNamespace = (text: string): boolean => /^[^:]+:\*$/.test(text);
 

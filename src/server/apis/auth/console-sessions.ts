@@ -16,7 +16,7 @@ import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { type AlterConsoleSessions, sessionPassword } from '../../../protocol/messages/console-sessions.ts';
-import { consolePrincipal, lastEndMs } from '../../../security/credentials.ts';
+import { consolePrincipal, lastEndSequence } from '../../../security/credentials.ts';
 import { type Authenticated, AuthenticationError } from '../../../security/mechanisms.ts';
 import { type Principal, principalText, typeAt, USER } from '../../../security/principal.ts';
 import type { TokenCheck } from '../../../security/tokens.ts';
@@ -86,7 +86,7 @@ export class ConsoleSessions {
       password: used
         ? { mechanism: used.mechanism, id: used.passwordId ?? 0, storedKey: used.storedKey }
         : null,
-      knownEndMs: lastEndMs(image(), principal),
+      knownEndMs: lastEndSequence(image(), principal),
       createdAtMs,
       expiresAtMs: Math.min(Math.floor(untilMs), createdAtMs + consoleSessionLifetimeMs),
       storedKey: keys.storedKey,

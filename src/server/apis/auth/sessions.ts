@@ -3,7 +3,7 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Timers } from '../../../platform/ports.ts';
-import { endOf, hasSameCredentials, lastEndMs } from '../../../security/credentials.ts';
+import { endOf, hasSameCredentials, lastEndSequence } from '../../../security/credentials.ts';
 import { NODE, type Principal, principalText } from '../../../security/principal.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import type { RequestContext } from '../request-context.ts';
@@ -21,7 +21,7 @@ export interface Login {
 
 export interface Session extends Login {
   readonly startedAtMs: number;
-  readonly knownEndMs: number;
+  readonly knownEndSequence: number;
 }
 
 interface SessionsOptions {
@@ -67,7 +67,11 @@ export class Sessions {
   begin(caller: Caller, login: Login): void {
     const { clock, image } = this.#options;
     const startedAtMs = this.of(caller)?.startedAtMs ?? clock.wallMs();
-    this.#sessions.set(caller, { ...login, startedAtMs, knownEndMs: lastEndMs(image(), login.principal) });
+    this.#sessions.set(caller, {
+      ...login,
+      startedAtMs,
+      knownEndSequence: lastEndSequence(image(), login.principal),
+    });
     // HTTP requests have no connection id, and not all of them report their end.
     if (caller.connectionId > 0) this.watch(caller);
   }
@@ -86,7 +90,7 @@ export class Sessions {
     if (!session) return undefined;
     return (
       this.#endReasons.get(caller) ??
-      endOf(this.#options.image(), session.principal, session.knownEndMs) ??
+      endOf(this.#options.image(), session.principal, session.knownEndSequence) ??
       (this.#isIsolated ? ISOLATED : undefined)
     );
   }
@@ -115,7 +119,7 @@ export class Sessions {
 
   onApplied(before: MetadataImage, after: MetadataImage): void {
     if (!hasSameCredentials(before, after))
-      this.#sweep(({ principal, knownEndMs }) => endOf(after, principal, knownEndMs));
+      this.#sweep(({ principal, knownEndSequence }) => endOf(after, principal, knownEndSequence));
   }
 
   /** An isolated node would not learn of a removal, but may still reach the leaders of partitions. */
