@@ -10,18 +10,23 @@ import { assert, InvariantError } from '../../platform/assert.ts';
 import { warnOfDefault } from '../../platform/editions.ts';
 import { type Isolation, isIsolated, isolate } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { StoredDates } from '../../platform/time/stored-dates.ts';
 import type { Api } from '../../protocol/api.ts';
 import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../protocol/messages/create-topics.ts';
 import { MirrorTopics } from '../../protocol/messages/mirror.ts';
-import { BeginRestore } from '../../protocol/messages/restore.ts';
+import { BeginRestore, RestoreState } from '../../protocol/messages/restore.ts';
+import { EndSessions } from '../../protocol/messages/sessions.ts';
+import { StoreStandbyCut } from '../../protocol/messages/standby.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
 import { type RevocationCheck, removeEndedSessions } from './access/console-sessions.ts';
+import { correctSessionEnds } from './access/session-ends.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
 import {
   ControllerEvents,
@@ -39,7 +44,11 @@ import type { Entropy } from './topics/topics.ts';
 import { raiseMinIsr, topicsWithoutMinIsr } from './topics/unset-min-isr.ts';
 
 const MIN_ISR_REVIEW_MS = 5_000;
-const CONSOLE_SESSIONS_REVIEW_MS = 5_000;
+const SESSIONS_REVIEW_MS = 5_000;
+/** These requests store dates from which something is revoked or deleted, so they wait for an agreed time. */
+const DATED_API_KEYS = new Set(
+  [EndSessions, RestoreState, MirrorTopics, StoreStandbyCut].map(({ key }) => key),
+);
 
 const TOPIC_ID_BYTES = 16;
 
@@ -83,6 +92,7 @@ interface Term {
   /** It is replaced after a failed assertion. The images are immutable, so they stay valid. */
   core: ControllerCore;
   readonly pending: PendingReplies;
+  readonly dates: StoredDates;
   /** The committed image plus all entries that are appended but not yet committed. */
   speculative: MetadataImage;
   applied: MetadataImage;
@@ -94,7 +104,7 @@ export class Controller {
   readonly #events: ControllerEvents;
   readonly #leadership: Leadership<Term>;
   #nextMinIsrReviewMs = 0;
-  #nextConsoleSessionsReviewMs = 0;
+  #nextSessionsReviewMs = 0;
 
   constructor(options: ControllerShellOptions) {
     this.#options = options;
@@ -137,7 +147,8 @@ export class Controller {
   onLeader(epoch: number, image: MetadataImage, before?: { id: number; contactMs: number }): void {
     this.#leadership.start(() => {
       const core = this.#createCore(image, before);
-      return { epoch, core, pending: new PendingReplies(), speculative: image, applied: image };
+      const dates = new StoredDates(this.#options.clock);
+      return { epoch, core, pending: new PendingReplies(), dates, speculative: image, applied: image };
     });
     this.#options.logger.info({ epoch, index: image.index }, 'Became the active controller');
   }
@@ -186,6 +197,11 @@ export class Controller {
   ): Promise<Response> {
     return this.#attempt((term) => {
       checkSender(request, context);
+      if (DATED_API_KEYS.has(api.key) && !isTimeAgreed(this.#options.clock))
+        throw new KafkaError(
+          'THROTTLING_QUOTA_EXCEEDED',
+          'the nodes have not agreed on the time yet; try again later, and check their clocks',
+        );
       const entropy = this.#entropyFor(api, request, term.speculative);
       const decision = isolate(this.#isolationOf(term), () =>
         term.core.decide(api, term.speculative, request, entropy),
@@ -257,8 +273,10 @@ export class Controller {
     pending.expire(nowMs);
     this.#act(({ speculative }) => core.tick(speculative, nowMs));
     if (nowMs >= this.#nextMinIsrReviewMs) this.#reviewMinIsr(nowMs);
-    if (nowMs >= this.#nextConsoleSessionsReviewMs) this.#reviewConsoleSessions(nowMs);
-    if (term.speculative.offsetTombstones.size > 0) this.#reviewOffsetTombstones();
+    if (isTimeAgreed(this.#options.clock)) {
+      if (nowMs >= this.#nextSessionsReviewMs) this.#reviewSessions(nowMs);
+      if (term.speculative.offsetTombstones.size > 0) this.#reviewOffsetTombstones();
+    }
     if (!this.#leadership.isCurrent(term)) return;
     const reason = core.reasonToResign(term.applied);
     if (reason !== undefined) this.#options.resign?.(reason);
@@ -267,10 +285,19 @@ export class Controller {
       this.#act(({ speculative }) => new Draft(speculative), true);
   }
 
-  #reviewConsoleSessions(nowMs: number): void {
-    const { clock, isSessionRevoked } = this.#options;
-    this.#nextConsoleSessionsReviewMs = nowMs + CONSOLE_SESSIONS_REVIEW_MS;
-    this.#act(({ speculative }) => removeEndedSessions(speculative, clock.wallMs(), isSessionRevoked));
+  #reviewSessions(nowMs: number): void {
+    const { clock, logger, isSessionRevoked } = this.#options;
+    this.#nextSessionsReviewMs = nowMs + SESSIONS_REVIEW_MS;
+    const wallMs = clock.wallMs();
+    this.#act(({ speculative, dates }) =>
+      removeEndedSessions(speculative, wallMs, isSessionRevoked, dates.at(wallMs)),
+    );
+    this.#act(({ speculative }) => {
+      const draft = correctSessionEnds(speculative, wallMs);
+      const ends = draft.records.length;
+      if (ends > 0) logger.warn({ ends }, 'Ends of sessions are dated in the future; they count from now');
+      return draft;
+    });
   }
 
   #reviewOffsetTombstones(): void {

@@ -12,6 +12,8 @@
 import type { Isolation } from '../../platform/isolation.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { StoredDates } from '../../platform/time/stored-dates.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
@@ -79,6 +81,7 @@ export interface GroupCoordinatorOptions {
 /** The group coordinator's state for one Raft term. It is discarded when leadership is lost. */
 interface Term {
   readonly log: GroupLog;
+  readonly dates: StoredDates;
   nextExpiryMs: number;
   /** The ids of the groups that the running scan for expired offsets has not checked yet. */
   expiring: Iterator<string> | undefined;
@@ -147,7 +150,7 @@ export class GroupCoordinator {
       const now = this.#now();
       this.#core.reset(log.image(), now, predecessor);
       this.#logger.info({ groups: log.image().groups.size, predecessor }, 'Group coordinator took over');
-      return { log, nextExpiryMs: now.monotonicMs, expiring: undefined };
+      return { log, dates: new StoredDates(this.#clock), nextExpiryMs: now.monotonicMs, expiring: undefined };
     });
   }
 
@@ -474,7 +477,7 @@ export class GroupCoordinator {
    * controller.
    */
   #expireOffsets(term: Term, now: Now): void {
-    if (!term.expiring && now.monotonicMs < term.nextExpiryMs) return;
+    if (!isTimeAgreed(this.#clock) || (!term.expiring && now.monotonicMs < term.nextExpiryMs)) return;
     term.log.appendWaiting();
     const image = term.log.image();
     if (!term.expiring) {
@@ -483,7 +486,8 @@ export class GroupCoordinator {
     }
     const { groups, isLast } = nextGroups(image, term.expiring);
     if (isLast) term.expiring = undefined;
-    const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#live.phaseOf);
+    const dateOf = term.dates.at(now.wallMs);
+    const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#live.phaseOf, dateOf);
     if (expired.length > 0) this.#removeExpired(term, expired);
   }
 

@@ -1,5 +1,6 @@
 /** Validates, fetches and expires committed offsets, as pure functions of the image. */
 
+import { asStored, type DateOf } from '../../platform/time/stored-dates.ts';
 import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { OffsetCommitRequest, OffsetCommitResponse } from '../../protocol/messages/offset-commit.ts';
@@ -212,6 +213,7 @@ export function expiredOffsets(
   wallMs: number,
   limits: GroupLimits,
   phaseOf: PhaseOf,
+  dateOf = asStored,
 ): MetadataRecord[] {
   const records: MetadataRecord[] = [];
   for (const group of groups) {
@@ -226,9 +228,9 @@ export function expiredOffsets(
     for (const { topicId, partitionIndexes } of allPartitions(group)) {
       const topic = resolveTopic(image, topicId, '')?.name;
       for (const partition of partitionIndexes) {
-        const committedAtMs = group.offsets.get(topicId)?.get(partition)?.commitTimestampMs ?? 0;
-        const idleMs = wallMs - Math.max(committedAtMs, group.emptySinceMs);
+        const commit = group.offsets.get(topicId)?.get(partition);
         const isInUse = topic !== undefined && (subscribed === 'unknown' || subscribed.has(topic));
+        const idleMs = commit && !isInUse ? wallMs - idleSinceMs(group, commit, dateOf) : 0;
         if (topic !== undefined && (isInUse || idleMs < limits.offsetsRetentionMs)) kept++;
         else expired.push({ type: 'RemoveGroupOffsets', groupId: group.id, topicId, partition });
       }
@@ -239,4 +241,14 @@ export function expiredOffsets(
     else for (const record of expired) records.push(record);
   }
   return records;
+}
+
+/** The two dates are judged apart, because an early one from a wrong clock may belong to the later event. */
+function idleSinceMs(
+  group: GroupImage,
+  commit: { readonly commitTimestampMs: number },
+  dateOf: DateOf,
+): number {
+  const committedMs = dateOf(commit, commit.commitTimestampMs);
+  return group.emptySinceMs < 0 ? committedMs : Math.max(committedMs, dateOf(group, group.emptySinceMs));
 }

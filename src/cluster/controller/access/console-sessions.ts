@@ -1,5 +1,6 @@
 /** Stores the sessions of the console, and bounds their number and size. */
 
+import { asStored } from '../../../platform/time/stored-dates.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { AlterConsoleSessions } from '../../../protocol/messages/console-sessions.ts';
@@ -65,10 +66,14 @@ export function removeEndedSessions(
   image: MetadataImage,
   wallMs: number,
   isRevoked?: RevocationCheck,
+  dateOf = asStored,
 ): Draft {
   const draft = new Draft(image);
+  // A session that was created in the future must not outlast its lifetime.
+  const endMsOf = (session: ConsoleSession) =>
+    session.expiresAtMs - Math.max(0, session.createdAtMs - dateOf(session, session.createdAtMs));
   const ended = [...image.consoleSessions.values()].filter(
-    (session) => session.expiresAtMs <= wallMs || isRevoked?.(image, session),
+    (session) => endMsOf(session) <= wallMs || isRevoked?.(image, session),
   );
   draft.pushAll(ended.map(({ username }) => ({ type: 'RemoveConsoleSession', username })));
   return draft;

@@ -4,6 +4,13 @@
  */
 
 import type { Logger, Meter, Metric, Timers } from '../../../platform/ports.ts';
+import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
+import {
+  CLOCK_TOLERANCE_MS,
+  type DateOf,
+  PLAUSIBLE_MS_MIN,
+  StoredDates,
+} from '../../../platform/time/stored-dates.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
@@ -77,6 +84,7 @@ interface Term {
   cuts: Promise<unknown>;
   waiting: number;
   count: number;
+  readonly dates: StoredDates;
 }
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
@@ -112,7 +120,13 @@ export class StandbyCoordinator {
   }
 
   onLeader(): void {
-    this.#leadership.start(() => ({ sent: new Map(), cuts: Promise.resolve(), waiting: 0, count: 0 }));
+    this.#leadership.start(() => ({
+      sent: new Map(),
+      cuts: Promise.resolve(),
+      waiting: 0,
+      count: 0,
+      dates: new StoredDates(this.#options.clock),
+    }));
   }
 
   onNotLeader(): void {
@@ -143,7 +157,7 @@ export class StandbyCoordinator {
     const timeMs = Math.floor(clock.wallMs());
     let listed = selectionOf(await log.read(), request);
     const latest = log.speculativeImage();
-    const records = holdRecords(latest, request, listed, timeMs);
+    const records = holdRecords(latest, request, listed, timeMs, isTimeAgreed(clock));
     if (latest.standbys.get(name)?.targetClusterId !== targetClusterId) {
       // A full response also makes the mirror report its whole cut again.
       term.sent.delete(name);
@@ -222,14 +236,40 @@ export class StandbyCoordinator {
     return { nowMs: Math.floor(clock.wallMs()), metadataIndex: image.index, standbys };
   };
 
-  #tick({ sent }: Term): void {
-    const { log, clock, logger } = this.#options;
+  #tick({ sent, dates }: Term): void {
+    const { clock } = this.#options;
     for (const [name, { atMs }] of sent) if (clock.monotonicMs() - atMs > VIEW_MS) sent.delete(name);
+    if (!isTimeAgreed(clock)) return;
+    const nowMs = Math.floor(clock.wallMs());
+    this.#correctHolds(nowMs);
+    this.#deleteHiddenCopies(nowMs, dates.at(nowMs));
+  }
+
+  /** A hold that a wrong clock has renewed in the future counts from now. Every node reads the date, so it is stored. */
+  #correctHolds(nowMs: number): void {
+    const { log, logger } = this.#options;
+    for (const [name, { topics, ...standby }] of inOrder(log.speculativeImage().standbys)) {
+      const { renewedMs } = standby;
+      if (renewedMs <= nowMs + CLOCK_TOLERANCE_MS || nowMs < PLAUSIBLE_MS_MIN) continue;
+      logger.warn(
+        { mirror: name, renewedMs },
+        'The hold of a standby is dated in the future; it counts from now',
+      );
+      log.propose([{ type: 'Standby', ...standby, renewedMs: nowMs }]).catch(() => {});
+    }
+  }
+
+  #deleteHiddenCopies(nowMs: number, dateOf: DateOf): void {
+    const { log, logger } = this.#options;
     const { topics, mirrorTopics, standbyCuts } = log.speculativeImage();
     for (const [topicId, { mirror }] of mirrorTopics) {
       const topic = topics.get(topicId);
-      if (topic?.deleteAtMs === undefined || topic.deleteAtMs > clock.wallMs()) continue;
-      if (standbyCuts.get(mirror)?.topics.has(topicId)) continue;
+      if (topic?.deleteAtMs === undefined) continue;
+      const cut = standbyCuts.get(mirror);
+      const dueMs = cut
+        ? dateOf(topic, topic.deleteAtMs - cut.deleteDelayMs) + cut.deleteDelayMs
+        : topic.deleteAtMs;
+      if (dueMs > nowMs || cut?.topics.has(topicId)) continue;
       logger.info(
         { topic: formerNameOf(topic), topicId, mirror },
         'Deleting the hidden copy of a deleted topic',
@@ -246,13 +286,14 @@ function holdRecords(
   { name, targetClusterId, holdMs }: TakeRequest,
   { topics: selected }: Selection,
   wallMs: number,
+  isAgreed: boolean,
 ): MetadataRecord[] {
   requireLevel(image, FEATURE_LEVEL.standbys, 'a standby requires');
   if (holdMs < HOLD_SECONDS.min * 1000 || holdMs > HOLD_SECONDS.max * 1000)
     throw new KafkaError('INVALID_REQUEST', 'the hold of a standby must last from 10 seconds to 30 days');
   const found = image.standbys.get(name);
   const stored = found?.targetClusterId === targetClusterId ? found : undefined;
-  if (found && !stored && isHolding(found, wallMs))
+  if (found && !stored && (!isAgreed || isHolding(found, wallMs)))
     throw new KafkaError(
       'DUPLICATE_RESOURCE',
       `the source has the cluster ${found.targetClusterId} as its standby ${name}; use another --name, or run "odradek mirror retire" on the source`,
@@ -263,9 +304,11 @@ function holdRecords(
       `a cluster can have ${STANDBYS_MAX} standbys; run "odradek mirror retire" on the source`,
     );
   const records: MetadataRecord[] = found && !stored ? [{ type: 'RemoveStandby', name }] : [];
+  // A clock that may be behind must not shorten the hold.
+  const renewedMs = isAgreed ? wallMs : Math.max(wallMs, stored?.renewedMs ?? 0);
   if (
     stored?.holdMs !== holdMs ||
-    Math.abs(wallMs - stored.renewedMs) >= Math.min(RENEW_MS_MAX, holdMs / 4)
+    Math.abs(renewedMs - stored.renewedMs) >= Math.min(RENEW_MS_MAX, holdMs / 4)
   ) {
     const { metadataIndex = -1, timeMs = -1 } = stored ?? {};
     records.push({
@@ -273,7 +316,7 @@ function holdRecords(
       name,
       targetClusterId,
       holdMs,
-      renewedMs: wallMs,
+      renewedMs,
       metadataIndex,
       timeMs,
     });

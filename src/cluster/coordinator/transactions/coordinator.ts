@@ -8,6 +8,8 @@
 import type { Isolation } from '../../../platform/isolation.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../../platform/ports.ts';
+import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
+import { StoredDates } from '../../../platform/time/stored-dates.ts';
 import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
@@ -69,6 +71,7 @@ interface Term {
   readonly log: GroupLog;
   readonly markers: Markers;
   readonly idleIds: IdleIds;
+  readonly dates: StoredDates;
   /**
    * The callbacks that resume requests waiting for the previous transaction's markers, keyed by transactional
    * id.
@@ -127,6 +130,7 @@ export class TransactionCoordinator {
       log: new GroupLog(this.#options.log, 0),
       markers: new Markers(epoch, this.#limits.markerRetryIntervalMs),
       idleIds: new IdleIds(this.#limits),
+      dates: new StoredDates(this.#options.clock),
       waiting: new Map(),
       nextCheckMs: 0,
       pauses: 0,
@@ -421,18 +425,19 @@ export class TransactionCoordinator {
       this.#finish(term);
     }
     const isDue = clock.monotonicMs() >= term.nextCheckMs;
+    const isAgreed = isTimeAgreed(clock);
     if (isDue) {
       term.nextCheckMs = clock.monotonicMs() + this.#limits.transactionCheckIntervalMs;
-      this.#abortOverdue(term);
+      if (isAgreed) this.#abortOverdue(term);
       this.#abortFrozen(term);
     }
-    if (isDue || term.idleIds.isScanning) this.#removeExpired(term);
+    if (isAgreed && (isDue || term.idleIds.isScanning)) this.#removeExpired(term);
   }
 
   #abortOverdue(term: Term): void {
     const image = term.log.image();
     const wallMs = this.#options.clock.wallMs();
-    for (const transaction of overdue(image, wallMs)) {
+    for (const transaction of overdue(image, wallMs, term.dates.at(wallMs))) {
       const { transactionalId } = transaction;
       this.#onForced(image, transactionalId, 'it was open for longer than transaction.timeout.ms');
       this.#appendInBackground(term, transactionalId, abortByForce(transaction, wallMs));
@@ -453,7 +458,8 @@ export class TransactionCoordinator {
   }
 
   #removeExpired(term: Term): void {
-    const removals = term.idleIds.step(term.log.image(), this.#options.clock.wallMs());
+    const wallMs = this.#options.clock.wallMs();
+    const removals = term.idleIds.step(term.log.image(), wallMs, term.dates.at(wallMs));
     if (removals.length === 0) return;
     const transactionalIds = removals.map(({ transactionalId }) => transactionalId);
     term.log

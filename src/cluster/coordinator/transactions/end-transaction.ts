@@ -1,6 +1,7 @@
 /** Commits and aborts transactions, and completes them once their markers are written. */
 
 import { assert } from '../../../platform/assert.ts';
+import { asStored } from '../../../platform/time/stored-dates.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { EndTxnRequest } from '../../../protocol/messages/end-txn.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -67,9 +68,9 @@ export function abortByForce(
 }
 
 /** Returns the ongoing transactions that have exceeded their timeout. */
-export const overdue = (image: MetadataImage, wallMs: number): TransactionImage[] =>
+export const overdue = (image: MetadataImage, wallMs: number, dateOf = asStored): TransactionImage[] =>
   [...image.openTransactions.values()].filter(
-    ({ state, startedMs, timeoutMs }) => state === 'Ongoing' && startedMs + timeoutMs < wallMs,
+    (open) => open.state === 'Ongoing' && dateOf(open, open.startedMs) + open.timeoutMs < wallMs,
   );
 
 /** Completes a transaction whose markers are all written. */

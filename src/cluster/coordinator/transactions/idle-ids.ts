@@ -7,6 +7,7 @@
  * that it found are still the least recently used.
  */
 
+import { asStored } from '../../../platform/time/stored-dates.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
@@ -56,10 +57,10 @@ export class IdleIds {
    * Scans the next batch of transactional ids, and returns the records that remove the expired ones among
    * them.
    */
-  step(image: MetadataImage, wallMs: number): Removal[] {
+  step(image: MetadataImage, wallMs: number, dateOf = asStored): Removal[] {
     const expiredBeforeMs = wallMs - this.#limits.transactionalIdExpirationMs;
     return this.#scan(image)
-      .filter((seen) => seen.changedMs < expiredBeforeMs && isStillIdle(image, seen))
+      .filter((seen) => dateOf(seen, seen.changedMs) < expiredBeforeMs && isStillIdle(image, seen))
       .map(removalOf);
   }
 
