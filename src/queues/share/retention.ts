@@ -16,8 +16,10 @@ import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { ErasureSchedule } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
+import { expiryTimeMs } from '../../platform/time/agreed-time.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import { AgedOffsets } from '../../storage/log/retention/aged-offsets.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import { postponeOnError, RetentionWarnings, type SharedLog } from './retention-warnings.ts';
 
@@ -39,6 +41,7 @@ interface ShareRetentionOptions extends Pick<Platform, 'clock' | 'timers' | 'log
 export class ShareRetention {
   readonly #options: ShareRetentionOptions;
   readonly #warnings: RetentionWarnings;
+  readonly #aged: AgedOffsets;
   /** The small logs whose finished jobs wait for a later check. */
   #deferred: PartitionLog[] = [];
   #timer: Timer | undefined;
@@ -47,6 +50,7 @@ export class ShareRetention {
   constructor(options: ShareRetentionOptions) {
     this.#options = options;
     this.#warnings = new RetentionWarnings(options);
+    this.#aged = new AgedOffsets(options.clock);
   }
 
   /** Checks the logs periodically. The interval starts when the previous check has finished. */
@@ -121,7 +125,7 @@ export class ShareRetention {
     // On a full disk, freeing space matters more than backups and standbys.
     if (!log.hasRoom) return offset;
     if (isHeldForBackup(image, log.topicId)) return -1;
-    return Math.min(offset, neededByStandbys(image, log, this.#options.clock.wallMs()));
+    return Math.min(offset, neededByStandbys(image, log, expiryTimeMs(this.#options.clock)));
   }
 
   /** Removes all but `SMALL_LOGS_PER_CHECK` small logs from `deletions`, and gives them priority in the next check. */
@@ -147,7 +151,9 @@ export class ShareRetention {
       await postponeOnError(
         logger,
         log,
-        search.then((found) => void offsets.set(log, found?.offset ?? logEndOffset)),
+        search.then(
+          (found) => void offsets.set(log, found ? this.#aged.endOfOlder(log, sinceMs, found) : logEndOffset),
+        ),
       );
     }
     return offsets;
@@ -158,7 +164,7 @@ export class ShareRetention {
     const topic = image.topics.get(log.topicId);
     if (!topic) return undefined;
     const { config } = topic;
-    const nowMs = this.#options.clock.wallMs();
+    const nowMs = expiryTimeMs(this.#options.clock);
     if (config.queueGroup === undefined)
       return expiresDeadLetters(topic) ? nowMs - config.retentionMs : undefined;
     // The topic of a priority is created on first use, possibly after the operator has configured the queue.

@@ -12,6 +12,7 @@ import { type TopicConfig, topicConfigOf } from '../../cluster/metadata/topic-co
 import { asError } from '../../platform/as-error.ts';
 import { type Erasure, graceMsOf, type OverdueErasure } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
+import { expiryTimeMs, isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
@@ -20,6 +21,7 @@ import { groupsByTopic } from '../../queues/share/retention.ts';
 import type { ErasureRequest } from '../../storage/log/compaction/unwanted-records.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import { AgedOffsets } from '../../storage/log/retention/aged-offsets.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import type { NodeService } from '../node-service.ts';
@@ -77,6 +79,7 @@ interface Pass {
 
 export class CopyEraser implements NodeService {
   readonly #options: Options;
+  readonly #aged: AgedOffsets;
   readonly #passes = new WeakMap<PartitionLog, Pass>();
   #overdue: readonly OverdueErasure[] = [];
   #readers: { readonly of?: MetadataImage['shareStates']; readonly byTopic?: Map<string, string[]> } = {};
@@ -85,6 +88,7 @@ export class CopyEraser implements NodeService {
 
   constructor(options: Options) {
     this.#options = options;
+    this.#aged = new AgedOffsets(options.clock);
     options.erasure.watch((nowWallMs) => [...this.#overdue, ...this.#staleStandbys(nowWallMs)]);
   }
 
@@ -105,7 +109,9 @@ export class CopyEraser implements NodeService {
   }
 
   async #run(): Promise<void> {
-    const { logs, image, logger } = this.#options;
+    const { logs, image, logger, clock } = this.#options;
+    // A pass that found nothing old enough would be complete, and the next one begins only after `batchMs`.
+    if (!isTimeAgreed(clock)) return;
     const overdue: OverdueErasure[] = [];
     for (const log of [...logs.all()]) {
       const topic = image().topics.get(log.topicId);
@@ -243,7 +249,7 @@ export class CopyEraser implements NodeService {
     let needed = processed;
     for (const [groupId, { offsets }] of image.groups)
       if (offsets.has(id) || declaresIt(groupId)) needed = Math.min(needed, commitOf(groupId) ?? 0);
-    const offset = Math.min(needed, neededByStandbys(image, log, clock.wallMs()));
+    const offset = Math.min(needed, neededByStandbys(image, log, expiryTimeMs(clock)));
     if (offset > log.logStartOffset) await log.advanceLogStartOffset(offset);
     const keptFrom = Math.max(needed, log.logStartOffset);
     return keptFrom < processed && keptFrom < (await this.#endOfLate(log)) ? REASONS.group : undefined;
@@ -274,8 +280,9 @@ export class CopyEraser implements NodeService {
 
   async #endOfOlder(log: PartitionLog, ageMs: number): Promise<number> {
     const { logEndOffset } = log;
-    const found = await log.offsetForTimestamp(Math.max(0, this.#options.clock.wallMs() - ageMs));
-    return found?.offset ?? logEndOffset;
+    const sinceMs = Math.max(0, expiryTimeMs(this.#options.clock) - ageMs);
+    const found = await log.offsetForTimestamp(sinceMs);
+    return found ? this.#aged.endOfOlder(log, sinceMs, found) : logEndOffset;
   }
 
   /** Both clusters report a standby that deletions do not reach. */

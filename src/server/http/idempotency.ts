@@ -14,6 +14,7 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
+import { expiryTimeMs, isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { errorFor } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
@@ -155,6 +156,8 @@ class KeyLog {
     const known = await this.find(id);
     if (known) return known;
     const { image, clock } = this.#host.context;
+    // The dates of claims decide which request holds the key, and for how long a retry is recognized.
+    if (!isTimeAgreed(clock)) throw unavailable('the nodes have not agreed on the time yet');
     const retentionMs = image().topics.get(this.topicId)?.config.retentionMs ?? RETENTION_MS;
     const expiresAtMs = retentionMs < 0 ? Number.MAX_SAFE_INTEGER : clock.wallMs() + retentionMs;
     const claim = { id, fingerprint, layout, expiresAtMs };
@@ -189,7 +192,7 @@ class KeyLog {
       const isResult = claim.appended && claim.expiresAtMs === winner?.expiresAtMs;
       if (!winner || winner.expiresAtMs <= timestamp || isResult) winner = claim;
     }
-    return winner && winner.expiresAtMs > this.#host.context.clock.wallMs() ? winner : undefined;
+    return winner && winner.expiresAtMs > expiryTimeMs(this.#host.context.clock) ? winner : undefined;
   }
 
   async #appendUnkeyed(claim: Claim): Promise<number> {

@@ -3,6 +3,7 @@
  * keeps their offsets in memory. The first record with a key ends them: a later one without a key is void.
  */
 
+import { expiryTimeMs } from '../../platform/time/agreed-time.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/records/record-batch.ts';
 import { decodeRecords } from '../../protocol/records/record-decoder.ts';
@@ -52,7 +53,7 @@ export class UnkeyedClaims {
     if (this.endOffset === undefined) await this.#catchUp();
     else this.#expire(0);
     const entry = this.#index.get(id);
-    if (!entry || entry.expiresAtMs <= this.#host.context.clock.wallMs()) return undefined;
+    if (!entry || entry.expiresAtMs <= expiryTimeMs(this.#host.context.clock)) return undefined;
     const { offset } = entry;
     const { records, logStartOffset } = await this.#leaders.fetch(this.#topicId, offset, 1);
     const [batch] = records.flatMap(splitBatches);
@@ -106,7 +107,7 @@ export class UnkeyedClaims {
     const [record] = header.producerId < 0 ? decodeRecords(batch) : [];
     if (record?.key) this.endOffset = header.baseOffset;
     const claim = record?.key ? undefined : parseClaim(record?.value);
-    if (!claim || claim.expiresAtMs <= this.#host.context.clock.wallMs()) return;
+    if (!claim || claim.expiresAtMs <= expiryTimeMs(this.#host.context.clock)) return;
     const { id, expiresAtMs, appended } = claim;
     const earlier = this.#index.get(id);
     if (earlier && earlier.expiresAtMs > header.maxTimestamp && earlier.offset >= logStartOffset) {
@@ -122,7 +123,7 @@ export class UnkeyedClaims {
     const { clock } = this.#host.context;
     if (clock.monotonicMs() < this.#nextExpiryMs) return;
     this.#nextExpiryMs = clock.monotonicMs() + 1000;
-    const nowMs = clock.wallMs();
+    const nowMs = expiryTimeMs(clock);
     for (const [id, { offset, expiresAtMs }] of this.#index) {
       if (expiresAtMs > nowMs && offset >= logStartOffset) return;
       this.#index.delete(id);

@@ -2,6 +2,8 @@
 
 import type { Erasure } from '../../platform/erasure.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { StoredDates } from '../../platform/time/stored-dates.ts';
 import { writeAtomically } from '../../storage/log/files/file-helpers.ts';
 import type { NodeService } from '../node-service.ts';
 
@@ -16,6 +18,7 @@ export function previousLogEraser(
   erasure: Erasure,
 ): NodeService {
   const path = `${dataDir}/${PREVIOUS}`;
+  const dates = new StoredDates(clock);
   let timer: Timer | undefined;
   let isClosed = false;
   let hasFailed = false;
@@ -26,11 +29,14 @@ export function previousLogEraser(
   /** Returns whether the directory is gone. */
   async function eraseIfDue(): Promise<boolean> {
     if (!(await disk.exists(path))) return true;
+    if (!isTimeAgreed(clock)) return false;
     const nowMs = Math.floor(clock.wallMs());
     const seen = (await disk.readDir(path)).find((name) => name.startsWith(SEEN_PREFIX));
     if (!seen) await writeAtomically(disk, path, `${SEEN_PREFIX}${nowMs}`, new Uint8Array(0));
-    if (!seen || nowMs - Number.parseInt(seen.slice(SEEN_PREFIX.length), 10) < erasure.deadlineMs / 2)
-      return false;
+    const seenMs = seen
+      ? dates.at(nowMs)(erasure, Number.parseInt(seen.slice(SEEN_PREFIX.length), 10))
+      : nowMs;
+    if (nowMs - seenMs < erasure.deadlineMs / 2) return false;
     await disk.remove(path);
     logger.info({ path }, 'Deleted the metadata log from before the quorum recovery');
     return true;

@@ -2,6 +2,7 @@
 
 import type { Clock, Disk, Logger, Timers } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
+import type { StoredDates } from '../../platform/time/stored-dates.ts';
 import type { FilePool } from './files/file-pool.ts';
 import type { FreeSpace } from './files/free-space.ts';
 import type { Journal } from './journal/journal.ts';
@@ -17,6 +18,8 @@ import type { RemoteTier } from './tiers/remote-tier.ts';
 export interface LogContext {
   readonly disk: Disk;
   readonly clock: Clock;
+  /** Judges the dates of producers and segments, which recovery takes before the time is agreed. */
+  readonly dates: StoredDates;
   readonly timers: Timers;
   readonly logger: Logger;
   readonly events: LogEvents;

@@ -22,7 +22,9 @@ import type {
   Timers,
 } from '../../platform/ports.ts';
 import { Slabs } from '../../platform/slabs.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { sleep } from '../../platform/time/retry.ts';
+import { StoredDates } from '../../platform/time/stored-dates.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { OFFSETS_FILE, OffsetsFile } from './checkpoints/offsets-file.ts';
 import { CHECKPOINT_CYCLE_MS, checkpointSegments } from './checkpoints/segment-checkpointer.ts';
@@ -133,6 +135,8 @@ const SCRUB_PAUSE_SHARE = 0.01;
  */
 const CONFIG_UNKNOWN: LogConfig = { ...DEFAULT_LOG_CONFIG, retentionMs: -1, retentionBytes: -1 };
 
+const TIME_NOT_AGREED = 'the nodes do not agree on the time; correct their clocks';
+
 /** The limits of compaction that can change while the node runs. */
 export type CleanerTuning = Partial<Pick<LogLimits, 'compactionIntervalMs' | 'compactionBytesPerSecondMax'>>;
 
@@ -223,6 +227,7 @@ export class LogDirectory {
     this.#context = {
       ...shared,
       clock,
+      dates: new StoredDates(clock),
       timers,
       journal,
       slabs: this.slabs,
@@ -487,12 +492,14 @@ export class LogDirectory {
 
   /** Applies retention to all logs. It also runs automatically every `retentionIntervalMs`. */
   applyRetention(nowWallMs: number): Promise<void> {
+    // A time that was read before the agreement stays a guess, however long the pass takes.
+    const isAgreed = isTimeAgreed(this.#options.clock);
     return this.#change('retention', async () => {
       let rejection: KafkaError | undefined;
       for (const log of [...this.#logs.values()]) {
         if (this.#isClosing) return;
         try {
-          await log.applyRetention(nowWallMs, () => this.#isClosing);
+          await log.applyRetention(nowWallMs, () => this.#isClosing, isAgreed);
         } catch (error) {
           if (!(error instanceof KafkaError)) throw error;
           // Remember the first error and throw it at the end. If the disk is full, applying retention to the
@@ -511,7 +518,7 @@ export class LogDirectory {
 
   /** Yields the logs that have missed the erasure deadline, each with the reason. */
   *overdueErasures(nowWallMs: number): Generator<{ readonly log: PartitionLog; readonly reason: string }> {
-    const { policy } = this;
+    const { policy, clock } = this.#options;
     for (const log of this.#logs.values()) {
       const reason = log.overdueErasure(nowWallMs, () => ({
         lacksSpace: !log.hasRoom || this.#cleaner.isPaused,
@@ -519,7 +526,7 @@ export class LogDirectory {
         uncompactedSinceMs: policy.uncompactedSinceMs?.(log.topicId, nowWallMs),
         uncompactedFromOffset: policy.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
       }));
-      if (reason !== undefined) yield { log, reason };
+      if (reason !== undefined) yield { log, reason: isTimeAgreed(clock) ? reason : TIME_NOT_AGREED };
     }
   }
 
@@ -531,7 +538,7 @@ export class LogDirectory {
     };
     const nowWallMs = clock.wallMs();
     for (const log of [...this.#logs.values()].filter((each) => each.dueDeletedOffset(nowWallMs) > 0)) {
-      if (this.#isClosing) return;
+      if (this.#isClosing || !isTimeAgreed(clock)) return;
       await log
         .eraseDeleted(clock.wallMs(), () => this.#isClosing, throttle)
         .catch((error: unknown) => {
@@ -556,6 +563,8 @@ export class LogDirectory {
 
   /** Compacts the logs that are due. It also runs automatically every `compactionIntervalMs`. */
   compact(nowWallMs: number): Promise<void> {
+    // Every pass dates tombstones, and decides by age which records it may remove.
+    if (!isTimeAgreed(this.#options.clock)) return Promise.resolve();
     return this.#change('compaction', async () => {
       if (this.policy.mayCompact()) await this.#cleaner.run(nowWallMs);
     });
@@ -666,6 +675,7 @@ export class LogDirectory {
     jobs.every(compactionIntervalMs, 'compaction', () => this.compact(clock.wallMs()));
     if (erasure) {
       jobs.every(erasure.checkMs, 'erasure dates', async () => {
+        if (!isTimeAgreed(clock)) return;
         const nowWallMs = clock.wallMs();
         for (const log of this.#logs.values()) log.observeErasure(nowWallMs);
       });

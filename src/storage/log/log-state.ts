@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
+import { asStored } from '../../platform/time/stored-dates.ts';
 import type { RecordBatchHeader } from '../../protocol/records/record-batch.ts';
 import { encodeProducers } from './checkpoints/checkpoint-format.ts';
 import type { GapFiles } from './corruption/gaps.ts';
@@ -232,7 +233,7 @@ export class LogState {
   rollIfIdle(nowWallMs: number, isWaiting: boolean): boolean {
     const { config, active } = this;
     const segmentMs = isWaiting ? Math.min(this.#segmentMs, AWAITED_SEGMENT_MS_MAX) : this.#segmentMs;
-    const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > segmentMs;
+    const isDue = active.sizeBytes > 0 && active.isOlderThan(segmentMs, nowWallMs);
     if (!config.isCompacted || !isDue) return false;
     this.roll(nowWallMs);
     return true;
@@ -427,13 +428,14 @@ export class LogState {
   }
 
   /** Moves the log start past the segments below `endOffset` that expire. Returns how many there are. */
-  expire(nowWallMs: number, config: LogConfig, endOffset: number): number {
+  expire(nowWallMs: number, config: LogConfig, endOffset: number, dateOf = asStored): number {
     const expired = expiredSegments(
       this.segments,
       config,
       Math.min(this.#settledOffset, endOffset),
       nowWallMs,
       this.gapFiles.gap,
+      dateOf,
     );
     const last = expired.at(-1);
     if (last === undefined) return 0;

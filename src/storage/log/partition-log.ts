@@ -5,8 +5,10 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { CorruptRecords } from '../../protocol/errors/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
+import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoints/checkpoint-format.ts';
 import { checkpointOf, epochsDue } from './checkpoints/log-checkpoint.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
@@ -267,7 +269,18 @@ export class PartitionLog {
         'REQUEST_TIMED_OUT',
         `the disk cannot keep up: more than ${limits.unwrittenBytesMax} bytes are waiting to be written; retry later`,
       );
-    const result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
+    let result: LeaderAppend;
+    try {
+      result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
+    } catch (error) {
+      const isUntimely = error instanceof InvalidRecords && error.code === 'INVALID_TIMESTAMP';
+      if (!isUntimely || isTimeAgreed(this.#context.clock)) throw error;
+      // The wrong clock may be this node's, so the producer must not give up.
+      throw new KafkaError(
+        'NOT_ENOUGH_REPLICAS',
+        'the timestamp of a record cannot be checked until the nodes agree on the time; retry later',
+      );
+    }
     if (!result.duplicate) this.flusher.defer();
     // Request a flush even if the batch is a duplicate. The original may have been appended with its disk
     // write deferred, and the retry cannot be acknowledged until it is written.
@@ -568,10 +581,18 @@ export class PartitionLog {
     if (isWanted) await this.writer.finishRolled();
   }
 
-  /** Applies time-based and size-based retention once. `isStopping` cancels the copy of a segment's tail. */
-  async applyRetention(nowWallMs: number, isStopping: () => boolean = () => false): Promise<void> {
+  /**
+   * Applies time-based and size-based retention once. `isStopping` cancels the copy of a segment's tail. Unless
+   * `nowWallMs` is an agreed time, nothing expires by age.
+   */
+  async applyRetention(
+    nowWallMs: number,
+    isStopping: () => boolean = () => false,
+    isAgreed = isTimeAgreed(this.#context.clock),
+  ): Promise<void> {
     const state = this.#state;
-    state.producers.expire(nowWallMs - this.#context.limits.producerExpirationMs);
+    const dateOf = isAgreed ? this.#context.dates.at(nowWallMs) : undefined;
+    if (dateOf) state.producers.expire(nowWallMs - this.#context.limits.producerExpirationMs, dateOf);
     if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
     const rules = this.tiers.localRetention().config;
     if (rules.retentionMs >= 0) {
@@ -583,7 +604,12 @@ export class PartitionLog {
     if (this.tiers.rollIfPastLocalRetention(nowWallMs)) this.flusher.request();
     this.tiers.followRemoteStart();
     const { config, endOffset } = this.#localRetention();
-    const segments = state.expire(nowWallMs, config, endOffset);
+    const segments = state.expire(
+      nowWallMs,
+      isAgreed ? config : { ...config, retentionMs: -1 },
+      endOffset,
+      dateOf,
+    );
     if (segments > 0) {
       const { logStartOffset: offset } = state;
       this.#context.logger.info({ name: this.name, offset, segments }, 'Deleting segments past retention');

@@ -9,6 +9,8 @@
 import { ALL_BROKERS, brokerConfigIn, STORE_CONFIRMED } from '../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import type { Disk } from '../../platform/ports.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { StoredDates } from '../../platform/time/stored-dates.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { readIfExists, writeAtomically } from '../log/files/file-helpers.ts';
 import type { TieringContext } from './context.ts';
@@ -18,6 +20,7 @@ const FILE = 'tier-claims.json';
 /** A late request, or a move to another store, can bring back the claim of an earlier process. */
 const RUNS_MAX = 64;
 const CLAIM = /\/owners\/([\w-]+)\.([\w-]+)\.(\d+)\.(\d+)\.store$/;
+const AGREEMENT_POLL_MS = 100;
 const NOTE = new TextEncoder().encode('A node of this Odradek cluster uses the store.\n');
 
 /** Why no object may be deleted: a copy was found, or this directory may be a copy whose original is stopped. */
@@ -56,6 +59,7 @@ export class Ownership {
   suspension: Suspension | undefined;
   readonly #context: TieringContext;
   readonly #directory: OwnedDirectory;
+  readonly #dates: StoredDates;
   #memory: Memory | undefined;
   #run: string | undefined;
   /** This process's claim, and the uploads that preceded it. */
@@ -66,12 +70,18 @@ export class Ownership {
   constructor(context: TieringContext, directory: OwnedDirectory) {
     this.#context = context;
     this.#directory = directory;
+    this.#dates = new StoredDates(context.host.clock);
   }
 
   /** Keeps this node's claim in the store until the node stops. */
   async run(): Promise<void> {
     const { host, signal } = this.#context;
     while (!signal.aborted) {
+      // Claims and the start of the delay are dated.
+      if (!isTimeAgreed(host.clock)) {
+        await this.#context.wait(AGREEMENT_POLL_MS);
+        continue;
+      }
       const isReady = this.#isEnabled && this.#directory.isRegistered();
       const isUsed = host.image().remoteStoreId !== '';
       try {
@@ -87,7 +97,8 @@ export class Ownership {
 
   /** Renews this node's claim if necessary, and returns why objects must not be deleted now. */
   check(): Promise<Suspension | undefined> {
-    return this.#isEnabled ? this.#serially(() => this.#check()) : Promise.resolve(undefined);
+    if (!this.#isEnabled) return Promise.resolve(undefined);
+    return this.#serially(async () => (isTimeAgreed(this.#context.host.clock) ? this.#check() : 'delay'));
   }
 
   get #isEnabled(): boolean {
@@ -102,8 +113,10 @@ export class Ownership {
 
   async #check(): Promise<Suspension | undefined> {
     const { host, remote, signal } = this.#context;
-    const { inheritedMs } = await this.#load();
+    const stored = await this.#load();
     const nowMs = host.clock.wallMs();
+    const inheritedMs =
+      stored.inheritedMs > nowMs ? this.#dates.at(nowMs)(this, stored.inheritedMs) : stored.inheritedMs;
     const configuredMs = Number(brokerConfigIn(host.image(), ALL_BROKERS, STORE_CONFIRMED) ?? 0);
     // A time in the future would also cover copies that have yet to start.
     const confirmedMs = configuredMs <= nowMs ? configuredMs : 0;

@@ -1,11 +1,13 @@
 /** Decides when the leader of a tiered partition uploads, and applies the retention of both tiers together. */
 
 import { isHeldForBackup } from '../../cluster/metadata/sections/backups.ts';
-import type { RemoteContent } from '../../cluster/metadata/sections/remote-logs.ts';
+import type { RemoteContent, RemoteEntry } from '../../cluster/metadata/sections/remote-logs.ts';
 import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
+import { expiryTimeMs, isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
+import { AgedOffsets } from '../log/retention/aged-offsets.ts';
 import type { TieringContext } from './context.ts';
-import { startBySize, startByTime, summaryOf, trimmed, withoutDeleted } from './entry-tree.ts';
+import { segmentsWhere, startBySize, startByTime, summaryOf, trimmed, withoutDeleted } from './entry-tree.ts';
 import { adoptLostReplacement } from './lost-replacement.ts';
 import { type LedPartition, objectBytesOf, Upload, type UploadResources } from './upload.ts';
 
@@ -16,6 +18,7 @@ const BACKOFF_MS_MAX = 30_000;
 export class PartitionUploader {
   readonly led: LedPartition;
   readonly #context: TieringContext;
+  readonly #aged: AgedOffsets;
   /** The records below `offset` have been waiting for their upload since `sinceMs`. */
   #waiting: { readonly offset: number; readonly sinceMs: number } | undefined;
   #hasSoughtReplacement = false;
@@ -26,6 +29,7 @@ export class PartitionUploader {
 
   constructor(context: TieringContext, led: LedPartition) {
     this.#context = context;
+    this.#aged = new AgedOffsets(context.host.clock);
     this.led = led;
   }
 
@@ -127,7 +131,7 @@ export class PartitionUploader {
   get #mustErase(): boolean {
     const { log, remote } = this.led;
     const { clock } = this.#context.host;
-    const dueOffset = Math.min(log.dueDeletedOffset(clock.wallMs()), remote.startOffset);
+    const dueOffset = Math.min(log.dueDeletedOffset(expiryTimeMs(clock)), remote.startOffset);
     return (
       remote.storedOffset < dueOffset && clock.monotonicMs() >= this.#eraseAtMs && log.tiers.continuesRemote
     );
@@ -173,12 +177,22 @@ export class PartitionUploader {
     return stableBytes >= objectBytesOf(log) ? stableOffset : fromOffset;
   }
 
+  async #startByAge(state: RemoteContent, retentionMs: number): Promise<number> {
+    const { log, remote } = this.led;
+    const cutoffMs = this.#context.host.clock.wallMs() - retentionMs;
+    const offset = await startByTime(state, cutoffMs, remote.childrenOf);
+    const isKept = ({ endOffset }: RemoteEntry) => endOffset > offset;
+    const { value: first } = await segmentsWhere(state.entries, remote.childrenOf, isKept).next();
+    if (!first) return offset;
+    const agedOffset = this.#aged.endOfOlder(log, cutoffMs, { offset, timestamp: first.writtenMs });
+    return Math.min(agedOffset, state.endOffset);
+  }
+
   async #retainedOffset(state: RemoteContent): Promise<number> {
     const { log, remote } = this.led;
     const { retentionMs, retentionBytes } = log.config;
-    const cutoffMs = this.#context.host.clock.wallMs() - retentionMs;
-    const byTime =
-      retentionMs < 0 ? state.startOffset : await startByTime(state, cutoffMs, remote.childrenOf);
+    const expiresByAge = retentionMs >= 0 && isTimeAgreed(this.#context.host.clock);
+    const byTime = expiresByAge ? await this.#startByAge(state, retentionMs) : state.startOffset;
     if (retentionBytes < 0) return byTime;
     // Records that are in both tiers must count once (KAFKA-20732).
     const localOnlyBytes = await log.tiers.bytesFrom(state.endOffset);

@@ -11,6 +11,7 @@ import { inOrder } from '../../cluster/metadata/in-order.ts';
 import { remoteLogIn } from '../../cluster/metadata/sections/remote-logs.ts';
 import { assert } from '../../platform/assert.ts';
 import { graceMsOf, type OverdueErasure } from '../../platform/erasure.ts';
+import { expiryTimeMs } from '../../platform/time/agreed-time.ts';
 import { isStoreError } from '../object-store/object-store.ts';
 import type { TieringContext } from './context.ts';
 import { isReferenced } from './entry-tree.ts';
@@ -86,7 +87,7 @@ export class Sweeper {
     await this.#sweep(image, prefix);
     // Some servers and policies deny this request, which is no reason to list all objects again.
     await remote.store
-      .abortUploads(prefix, host.clock.wallMs() - ABANDONED_MS, { signal })
+      .abortUploads(prefix, expiryTimeMs(host.clock) - ABANDONED_MS, { signal })
       .catch((error: unknown) => this.#context.failed('sweep', {}, error));
   }
 

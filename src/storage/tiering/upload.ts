@@ -8,6 +8,7 @@ import {
 import { assert } from '../../platform/assert.ts';
 import { pooledBytes } from '../../platform/node-bytes.ts';
 import type { Slabs } from '../../platform/slabs.ts';
+import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { splitBatches } from '../../protocol/records/record-batch.ts';
 import { decodeProducers } from '../log/checkpoints/checkpoint-format.ts';
@@ -211,8 +212,13 @@ export class Upload {
     objectBytes: number,
     { endOffset, dataBytes, maxTimestamp }: Pick<SegmentFooter, 'endOffset' | 'dataBytes' | 'maxTimestamp'>,
   ): RemoteEntry {
-    const nowMs = Math.floor(this.#context.host.clock.wallMs());
+    const { clock } = this.#context.host;
+    const nowMs = Math.floor(clock.wallMs());
     const timestamp = Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER);
+    // To a clock that is behind, every timestamp seems to be in the future.
+    const isUsable = isTimeAgreed(clock)
+      ? isPlausible(timestamp, this.#led.log.config, nowMs)
+      : timestamp >= 0;
     return {
       level: 0,
       id,
@@ -221,7 +227,7 @@ export class Upload {
       sizeBytes: dataBytes,
       objectBytes,
       maxTimestamp: timestamp,
-      writtenMs: isPlausible(timestamp, this.#led.log.config, nowMs) ? timestamp : nowMs,
+      writtenMs: isUsable ? timestamp : nowMs,
     };
   }
 

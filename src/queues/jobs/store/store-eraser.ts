@@ -2,6 +2,7 @@
 
 import type { ErasureSchedule } from '../../../platform/erasure.ts';
 import type { Clock } from '../../../platform/ports.ts';
+import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
 import type { TreeStore } from '../../../storage/trees/tree-store.ts';
 import type { RecentMap } from './recent-map.ts';
 
@@ -38,7 +39,10 @@ export class StoreEraser {
   step(mayChange: boolean): boolean {
     const [trees, nowMs] = [this.#trees, Math.floor(this.#clock.wallMs())];
     // Later checkpoints have this time, so that failovers neither repeat nor postpone a pass.
-    if (Math.abs(nowMs - (trees.totals.erasedAtMs ?? 0)) >= this.#schedule.batchMs)
+    if (
+      isTimeAgreed(this.#clock) &&
+      Math.abs(nowMs - (trees.totals.erasedAtMs ?? 0)) >= this.#schedule.batchMs
+    )
       this.#pass ??= { steps: this.#erase(nowMs), startedMs: this.#clock.monotonicMs() };
     if (!this.#pass || !mayChange || trees.awaitsCheckpoint) return false;
     if (this.#pass.steps.next().done) this.#pass = undefined;

@@ -78,13 +78,15 @@ export class HangingTransactions {
   /** Mirrored transactions are left out: their source decides them, or a promotion aborts them. */
   #silent(): OpenTransaction[] {
     const { replicas, clock } = this.#options;
-    const beforeMs = clock.wallMs() - SILENT_MS;
+    const nowMs = clock.wallMs();
+    // A wrong clock may have dated an append in the future. The coordinator decides, so asking early is harmless.
+    const isSilent = (lastAppendMs: number) => Math.abs(nowMs - lastAppendMs) > SILENT_MS;
     return replicas.partitions().flatMap((partition) => {
       const { led, log } = partition;
       if (!led || !log || log.lastStableOffset === log.highWatermark) return [];
       return led
         .describeProducers()
-        .filter(({ txnStartOffset, lastAppendMs }) => txnStartOffset >= 0 && lastAppendMs < beforeMs)
+        .filter(({ txnStartOffset, lastAppendMs }) => txnStartOffset >= 0 && isSilent(lastAppendMs))
         .filter(({ producerId }) => !isMirroredProducerId(producerId))
         .map((entry) => ({ partition, entry }));
     });

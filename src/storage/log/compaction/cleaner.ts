@@ -127,7 +127,7 @@ export class Cleaner implements CleanerHost {
 
   /** Erases the single records that a higher layer has asked for. */
   async #erase(log: PartitionLog, nowWallMs: number): Promise<void> {
-    if (nowWallMs < (this.#erasureRetryMs.get(log) ?? 0)) return;
+    if (awaitsRetry(this.#erasureRetryMs.get(log), nowWallMs)) return;
     const { hasRoom, logger } = this.#options;
     const { name, cleaner } = log;
     const { request } = cleaner.unwanted;
@@ -193,7 +193,7 @@ export class Cleaner implements CleanerHost {
     const logs = new Set(Array.from(this.#options.logs()).filter(({ config }) => config.isCompacted));
     for (const log of this.#failed.keys()) if (!logs.has(log)) this.#failed.delete(log);
     for (const log of logs) {
-      if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
+      if (cleaned.has(log) || awaitsRetry(this.#failed.get(log), nowWallMs)) continue;
       const part = await this.#survey(log, nowWallMs);
       if (part === undefined) continue;
       this.#dirtyRatioMax = Math.max(this.#dirtyRatioMax, part.dirtyRatio);
@@ -253,4 +253,9 @@ export class Cleaner implements CleanerHost {
     }
     return true;
   }
+}
+
+/** A retry that is further away than `RETRY_MS` was scheduled by a clock that was ahead. */
+function awaitsRetry(retryAtMs: number | undefined, nowWallMs: number): boolean {
+  return retryAtMs !== undefined && nowWallMs < retryAtMs && retryAtMs <= nowWallMs + RETRY_MS;
 }

@@ -10,6 +10,7 @@
  * therefore need no marker and are rewritten as non-transactional.
  */
 
+import { CLOCK_TOLERANCE_MS, PLAUSIBLE_MS_MIN } from '../../../platform/time/stored-dates.ts';
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
 import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { ProducerEntry } from '../producers/producer-states.ts';
@@ -227,7 +228,11 @@ export class Compactor {
   #horizonOf(header: RecordBatchHeader): number {
     const { nowWallMs, deleteRetentionMs, isErasing } = this.#rules;
     if (!hasHorizon(header)) return nowWallMs + deleteRetentionMs;
-    return isErasing ? Math.min(header.baseTimestamp, nowWallMs + deleteRetentionMs) : header.baseTimestamp;
+    const latestMs = nowWallMs + deleteRetentionMs;
+    if (isErasing) return Math.min(header.baseTimestamp, latestMs);
+    return isHorizonTooDistant(header.baseTimestamp, nowWallMs, deleteRetentionMs)
+      ? latestMs
+      : header.baseTimestamp;
   }
 
   #isPastDeleteHorizon(header: RecordBatchHeader): boolean {
@@ -269,4 +274,13 @@ function hasTombstone(header: RecordBatchHeader, batch: Uint8Array): boolean {
   const cursor = new RecordCursor(batch, header);
   while (cursor.next()) if (!cursor.hasValue) return true;
   return false;
+}
+
+/** Such a delete horizon comes from a clock that was ahead, or from a longer `delete.retention.ms`. */
+export function isHorizonTooDistant(
+  horizonMs: number,
+  nowWallMs: number,
+  deleteRetentionMs: number,
+): boolean {
+  return nowWallMs >= PLAUSIBLE_MS_MIN && horizonMs > nowWallMs + deleteRetentionMs + CLOCK_TOLERANCE_MS;
 }

@@ -81,7 +81,7 @@ export function mayHoldFinishedJobs(
   nowWallMs: number,
 ): boolean {
   if (logBytes < EARLY_BYTES_MIN || dirtyRecords <= 0) return false;
-  return 2 * dirtyRecords >= recordsKept || nowWallMs - atWallMs >= logBytes / JOB_LOG_BYTES_PER_MS;
+  return 2 * dirtyRecords >= recordsKept || Math.abs(nowWallMs - atWallMs) >= logBytes / JOB_LOG_BYTES_PER_MS;
 }
 
 /** Groups adjacent segments that fit into one, so that compaction does not leave many small segments. */

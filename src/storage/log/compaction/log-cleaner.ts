@@ -16,10 +16,11 @@ import type { LogState } from '../log-state.ts';
 import type { LogReader } from '../reading/log-reader.ts';
 import { closedOffset } from '../retention/erasure-backlog.ts';
 import { mustCompactToErase } from '../retention/log-erasure.ts';
-import { segmentBytesOf } from '../retention/retention.ts';
+import { isPlausible, segmentBytesOf } from '../retention/retention.ts';
 import { Segment } from '../segments/segment.ts';
 import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segments/segment-walk.ts';
 import type { LogWriter } from '../writing/log-writer.ts';
+import { isHorizonTooDistant } from './compactor.ts';
 import { DeadShare } from './dead-share.ts';
 import {
   bytesOf,
@@ -128,9 +129,18 @@ export class LogCleaner {
     }
     const unfinished = state.rolled[0]?.segment.baseOffset ?? Number.POSITIVE_INFINITY;
     const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished, keptFromOffset);
+    const dateOf = this.#context.dates.at(nowWallMs);
+    // Timestamps far in the future would stop compaction until then, so such a segment ages from its last append.
+    const misdated = closed
+      .filter(({ maxTimestamp = -1 }) => maxTimestamp >= 0 && !isPlausible(maxTimestamp, config, nowWallMs))
+      .map((segment) => ({ endOffset: segment.endOffset, sinceMs: dateOf(segment, segment.appendedWallMs) }));
     const olderThan = (lagMs: number) => {
       const minCompactionLagMs = Math.max(config.minCompactionLagMs, lagMs);
-      const agedOffset = closedOffset(state.erasure.uncompacted, nowWallMs - minCompactionLagMs);
+      const youngestMs = nowWallMs - minCompactionLagMs;
+      const agedOffset = Math.max(
+        closedOffset(state.erasure.uncompacted, youngestMs),
+        misdated.findLast(({ sinceMs }) => sinceMs <= youngestMs)?.endOffset ?? 0,
+      );
       return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs, agedOffset);
     };
     const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
@@ -239,7 +249,9 @@ export class LogCleaner {
     // After a restart, only a pass over the whole log finds the tombstones. That is worth its cost only for a
     // topic that sets a deadline for compaction.
     if (this.#deleteHorizonMs === undefined) return Number.isSafeInteger(config.maxCompactionLagMs);
-    return this.#deleteHorizonMs >= 0 && nowWallMs >= this.#deleteHorizonMs;
+    // A pass also corrects a horizon that is too distant.
+    const isTooDistant = isHorizonTooDistant(this.#deleteHorizonMs, nowWallMs, config.deleteRetentionMs);
+    return this.#deleteHorizonMs >= 0 && (nowWallMs >= this.#deleteHorizonMs || isTooDistant);
   }
 
   async #clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport> {

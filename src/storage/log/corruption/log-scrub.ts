@@ -16,11 +16,17 @@ import { Interrupted, type Throttle, Walk } from '../segments/segment-walk.ts';
  * Returns the segments that have not been verified since `beforeWallMs`. The active segment is included, because
  * recovery does not read the bytes before its checkpoint.
  */
-function dueSegments({ segments, rolled, durableOffset, active }: LogState, beforeWallMs: number): Segment[] {
+function dueSegments(
+  { segments, rolled, durableOffset, active }: LogState,
+  beforeWallMs: number,
+  nowWallMs: number,
+): Segment[] {
   const finishedOffset = Math.min(durableOffset, rolled[0]?.segment.baseOffset ?? durableOffset);
   return segments.filter(
     (segment) =>
-      (segment === active || segment.endOffset <= finishedOffset) && segment.checkedWallMs < beforeWallMs,
+      (segment === active || segment.endOffset <= finishedOffset) &&
+      // A check that a wrong clock has dated far in the future does not count.
+      Math.abs(nowWallMs - segment.checkedWallMs) > nowWallMs - beforeWallMs,
   );
 }
 
@@ -68,7 +74,7 @@ export class LogScrub {
     const walk = new Walk(this.#reader, throttle, isCancelled);
     let bytes = 0;
     if (isCancelled() || this.#state.truncation !== undefined) return bytes;
-    for (const segment of dueSegments(this.#state, beforeWallMs)) {
+    for (const segment of dueSegments(this.#state, beforeWallMs, nowWallMs)) {
       try {
         await this.#check(segment, walk);
       } catch (error) {

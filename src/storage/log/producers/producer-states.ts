@@ -4,6 +4,7 @@
  * KIP-360).
  */
 
+import { asStored } from '../../../platform/time/stored-dates.ts';
 import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { END_USER_IDS_START } from '../../../protocol/records/producer-id-ranges.ts';
@@ -283,10 +284,11 @@ export class ProducerStates {
   }
 
   /** Removes the producers that have not appended since `beforeWallMs` and have no open transaction. */
-  expire(beforeWallMs: number): void {
+  expire(beforeWallMs: number, dateOf = asStored): void {
     for (const producers of [this.#producers, this.#endUsers])
-      for (const { producerId, lastAppendMs, txnStartOffset } of producers.values())
-        if (lastAppendMs < beforeWallMs && txnStartOffset < 0) producers.delete(producerId);
+      for (const entry of producers.values())
+        if (dateOf(entry, entry.lastAppendMs) < beforeWallMs && entry.txnStartOffset < 0)
+          producers.delete(entry.producerId);
   }
 
   #mapOf(producerId: number): Producers {

@@ -3,6 +3,7 @@
  * a segment from outgrowing `retention.bytes`. Does no I/O.
  */
 
+import { asStored, type DateOf } from '../../../platform/time/stored-dates.ts';
 import type { Gap } from '../../../protocol/errors/corrupt-records.ts';
 import type { LogConfig } from '../log-config.ts';
 import type { Segment } from '../segments/segment.ts';
@@ -62,6 +63,7 @@ export function expiredSegments(
   highWatermark: number,
   nowWallMs: number,
   gaps: readonly Gap[],
+  dateOf = asStored,
 ): Segment[] {
   const removable = segments.filter((segment) => segment.endOffset <= highWatermark && segment.sizeBytes > 0);
   let excessBytes = excessBytesOf(segments, config);
@@ -73,7 +75,7 @@ export function expiredSegments(
           (later) => later.baseOffset > segment.baseOffset && later.sizeBytes > 0 && !isOnlyGap(later, gaps),
         )
       : segment;
-    const ageMs = dated ? nowWallMs - writtenMs(dated, config, nowWallMs) : Number.NEGATIVE_INFINITY;
+    const ageMs = dated ? nowWallMs - writtenMs(dated, config, nowWallMs, dateOf) : Number.NEGATIVE_INFINITY;
     const isOld = config.retentionMs >= 0 && ageMs > config.retentionMs;
     const isExcess = excessBytes >= segment.sizeBytes && segment !== segments.at(-1);
     if (!isOld && !isExcess) break;
@@ -92,7 +94,8 @@ function isOnlyGap({ maxTimestamp, baseOffset, endOffset }: Segment, gaps: reado
  * Returns the time from which retention measures a segment's age: its max timestamp if plausible, otherwise
  * the time of the last append. A segment whose max timestamp is not loaded does not expire.
  */
-function writtenMs({ maxTimestamp, appendedWallMs }: Segment, config: LogConfig, nowWallMs: number): number {
+function writtenMs(segment: Segment, config: LogConfig, nowWallMs: number, dateOf: DateOf): number {
+  const { maxTimestamp, appendedWallMs } = segment;
   if (maxTimestamp === undefined) return Number.POSITIVE_INFINITY;
-  return isPlausible(maxTimestamp, config, nowWallMs) ? maxTimestamp : appendedWallMs;
+  return isPlausible(maxTimestamp, config, nowWallMs) ? maxTimestamp : dateOf(segment, appendedWallMs);
 }

@@ -1,6 +1,7 @@
 /** The metadata of one log segment. Its data is in the segment file and in the tail cache. */
 
 import { assert } from '../../../platform/assert.ts';
+import { CLOCK_TOLERANCE_MS } from '../../../platform/time/stored-dates.ts';
 import { noTransactions, type SegmentTransactions } from '../producers/transactions.ts';
 import { type IndexedBatch, SegmentIndex } from './segment-index.ts';
 
@@ -83,8 +84,14 @@ export class Segment {
       sizeBytes > segmentBytes ||
       sizeBytes > RELATIVE_MAX ||
       batch.lastOffset - this.baseOffset > RELATIVE_MAX ||
-      nowWallMs - this.createdWallMs > segmentMs
+      this.isOlderThan(segmentMs, nowWallMs)
     );
+  }
+
+  /** A segment that a wrong clock has dated far in the future counts as old, because an early roll loses nothing. */
+  isOlderThan(ageMs: number, nowWallMs: number): boolean {
+    const sinceMs = nowWallMs - this.createdWallMs;
+    return sinceMs > ageMs || -sinceMs > ageMs + CLOCK_TOLERANCE_MS;
   }
 
   /** Adds a batch to the end of the segment; returns its position. */

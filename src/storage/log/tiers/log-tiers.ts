@@ -242,7 +242,7 @@ export class LogTiers {
     if (!config.tiering || active.sizeBytes === 0 || (this.remote?.endOffset ?? 0) <= active.baseOffset)
       return false;
     const { localRetentionMs, localRetentionBytes } = config.tiering;
-    const isOld = localRetentionMs >= 0 && nowWallMs - active.createdWallMs > localRetentionMs;
+    const isOld = localRetentionMs >= 0 && active.isOlderThan(localRetentionMs, nowWallMs);
     const isLarge = localRetentionBytes >= 0 && active.sizeBytes > localRetentionBytes;
     if (isOld || isLarge) this.#state.roll(nowWallMs);
     return isOld || isLarge;
