@@ -70,6 +70,7 @@ interface Parts {
   readonly active: ActiveController;
   readonly lifecycle: BrokerLifecycle;
   readonly prober: PeerProber;
+  readonly clocks: BrokerContext['clocks'];
   readonly catchUp: MetadataCatchUp;
   readonly storedAddresses: StoredAddresses;
   readonly formerSecret: AuthenticatorOptions['formerSecret'];
@@ -138,6 +139,7 @@ export function brokerContext(
     shares: node.shares,
     catchUp: parts.catchUp,
     prober: parts.prober,
+    clocks: parts.clocks,
     decompression,
     schemaValidator: new SchemaValidator({ ...ports, decompression }),
     compressor: new BatchCompressor({

@@ -80,6 +80,19 @@ export const SERVER_METRICS = {
     help: "1 for each live peer that this node's probes fail to reach, with the step that fails",
     worry: 'it is present: a firewall, an MTU mismatch, DNS or a certificate breaks the link',
   },
+  clockSkew: {
+    name: 'odradek_clock_skew_seconds',
+    type: 'gauge',
+    help: "How far this machine's clock is ahead of the time that the cluster uses. It is 0 within 5 seconds, and negative if the clock is behind",
+    worry:
+      'it is not 0: the node uses the time of the majority, but a second wrong clock could outvote the right one',
+  },
+  clockAgreed: {
+    name: 'odradek_clock_agreed',
+    type: 'gauge',
+    help: '1 if a majority of the voters supports the time that this node uses',
+    worry: 'it is 0 for over 10 minutes: nothing expires on this node',
+  },
   groupLag: {
     name: 'odradek_group_lag_records',
     type: 'gauge',

@@ -24,6 +24,7 @@ import type { HealthReport } from '../protocol/messages/broker-heartbeat.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
 import { ListOffsets } from '../protocol/messages/list-offsets.ts';
+import { ReadClock } from '../protocol/messages/read-clock.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import type { JobTracker } from '../queues/jobs/tracker.ts';
 import type { Scheduler } from '../queues/scheduler/scheduler.ts';
@@ -72,12 +73,16 @@ import { NodeSender } from './peers/node-sender.ts';
 import { Peers } from './peers/peers.ts';
 import { createQueues } from './queues.ts';
 import { previousLogEraser } from './quorum-recovery/previous-log.ts';
+import { ClockExchange } from './time/clock-exchange.ts';
+import { ClusterClock } from './time/cluster-clock.ts';
+import { readStoredTime, storeTime } from './time/stored-time.ts';
 
 const PEER_TIMEOUT_MS = 3000;
 const UUID_BYTES = 16;
 
 /** A platform whose `logger` is the root logger of its `logLevels`. */
 type NodePlatform = Platform & { readonly logLevels: LogLevels };
+type ClockedPlatform = NodePlatform & { readonly clock: ClusterClock };
 
 const platformFor = (platform: NodePlatform, component: LoggerName): Platform => ({
   ...platform,
@@ -120,6 +125,7 @@ export class OdradekNode {
   readonly #storedAddresses: StoredAddresses;
   readonly #peers: Peers;
   readonly #prober: PeerProber;
+  readonly #clocks: ClockExchange;
   readonly #diskHealth: DiskHealth;
   readonly #active: ActiveController;
   readonly #voterAddresses: VoterAddresses;
@@ -143,12 +149,13 @@ export class OdradekNode {
   static async open(config: NodeConfig, given: Platform | NodePlatform): Promise<OdradekNode> {
     const logLevels =
       'logLevels' in given ? given.logLevels : new LogLevels(given.logger, 'DEBUG', auditModeOf(config));
-    const platform = { ...given, logLevels, logger: logLevels.logger('root') };
-    const { disk, random } = platform;
+    const { disk, random } = given;
     await makeDataDirectory(disk, config.dataDir);
     // Lock first: another process may be about to write its identity to the directory, and recovery would
     // truncate logs that it is still writing.
-    await platform.lockDirectory?.(config.dataDir);
+    await given.lockDirectory?.(config.dataDir);
+    const clock = new ClusterClock(given.clock, await readStoredTime(disk, config.dataDir));
+    const platform = { ...given, clock, logLevels, logger: logLevels.logger('root') };
     const identity = await loadIdentity(disk, random, config.dataDir, config.nodeId);
     const store = new MetadataStore(config.catalogueVersion);
     const diskHealth = new DiskHealth(platform, config.limits.slowSyncMsMin);
@@ -167,7 +174,7 @@ export class OdradekNode {
 
   private constructor(
     config: NodeConfig,
-    platform: NodePlatform,
+    platform: ClockedPlatform,
     identity: Identity,
     store: MetadataStore,
     logs: LogDirectory,
@@ -202,6 +209,7 @@ export class OdradekNode {
       sessionTimeoutMs: config.limits.brokerSessionTimeoutMs,
       image,
     });
+    this.#clocks = this.#createClockExchange(platform.clock);
     this.#voterAddresses = new VoterAddresses({
       raft: this.raft,
       image,
@@ -268,6 +276,7 @@ export class OdradekNode {
       active: this.#active,
       lifecycle: this.#lifecycle,
       prober: this.#prober,
+      clocks: this.#clocks,
       catchUp: this.#catchUp,
       storedAddresses: this.#storedAddresses,
       formerSecret: this.placeholderSecret,
@@ -298,6 +307,7 @@ export class OdradekNode {
     this.#listeners = new Listeners(this.#server, config, platform);
     // Each service may rely on those above it: they see new metadata before it, and they close after it.
     this.#services = [
+      this.#clocks,
       context.audit,
       this.#active,
       { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
@@ -431,6 +441,7 @@ export class OdradekNode {
     await this.raft.stop();
     await this.#server.close();
     this.#peers.close();
+    await this.#clocks.idle();
     await this.jobs.stores.close();
     await this.logs.close();
     this.#logger.info({}, 'Stopped');
@@ -527,6 +538,20 @@ export class OdradekNode {
       image: () => this.#storedAddresses.image,
       mayDial: (id, endpoint) => this.#storedAddresses.mayDial(id, endpoint),
       onDead: (id) => this.#active.nodeDied(id),
+    });
+  }
+
+  #createClockExchange(clock: ClusterClock): ClockExchange {
+    const { nodeId, voters, dataDir } = this.config;
+    return new ClockExchange({
+      ...this.#ports(),
+      clock,
+      nodeId,
+      voterIds: () => (this.raft.voters.length > 0 ? this.raft.voters : voters).map(({ id }) => id),
+      image: () => this.store.image,
+      read: async (id, timeoutMs) =>
+        (await this.#peers.call('control', id, ReadClock, { nodeId }, timeoutMs)).wallMs,
+      store: (wallMs) => storeTime(this.#platform.disk, dataDir, wallMs),
     });
   }
 
@@ -730,6 +755,7 @@ export class OdradekNode {
   }
 
   #onQuorumChange(): void {
+    this.#clocks.onQuorumChange();
     this.#active.onQuorumChange();
     this.#link.onQuorumChange();
     this.#lifecycle.poke();
@@ -746,6 +772,7 @@ export class OdradekNode {
       (this.config.placeholders?.literalKeys.length ?? 0) + (this.placeholderSecret?.isAccepted() ? 1 : 0),
     );
     this.#prober.sample(sample);
+    this.#clocks.sample(sample);
     sampleGroupLag(this.store.image, this.replicas, sample);
   }
 }

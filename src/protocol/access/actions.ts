@@ -150,6 +150,7 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   OffsetFetch: 'view',
   OffsetForLeaderEpoch: 'view',
   ProbeNode: 'node',
+  ReadClock: 'node',
   Produce: 'add',
   PromoteDelayedRecords: 'manage',
   PromoteMirror: 'manage',

@@ -70,6 +70,7 @@ export { probeNode } from './probe-node.ts';
 export { produce } from './produce.ts';
 export { proxyConnection } from './proxy-connection.ts';
 export * from './queue-statistics.ts';
+export { readClock } from './read-clock.ts';
 export * from './restore.ts';
 export * from './rewind.ts';
 export { saslAuthenticate } from './sasl-authenticate.ts';

@@ -154,6 +154,7 @@ export function resetWorld(): void {
       send: () => Promise.reject(new Error('the fake broker has no peers')),
     },
     nodeId: NODE,
+    clocks: { onRead: () => 0 },
     prober: { onProbe: () => false },
     get config() {
       const shown = [

@@ -1,0 +1,7 @@
+import { ReadClock } from '../../../protocol/messages/read-clock.ts';
+import { serves } from '../serves.ts';
+
+export const readClock = serves(ReadClock, ({ clocks }, { nodeId }) => ({
+  errorCode: 0,
+  wallMs: clocks.onRead(nodeId),
+}));
