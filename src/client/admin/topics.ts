@@ -41,6 +41,20 @@ export function requestTopics(
   return cluster.sendHedged(Metadata, request);
 }
 
+/** Like `requestTopics`, but a topic is reported as unknown only by a node that has confirmed its metadata. */
+export async function requestNamedTopics(
+  cluster: Cluster,
+  names: readonly string[],
+  options: DescribeOptions = {},
+): Promise<MetadataResponse> {
+  const response = await requestTopics(cluster, names, options);
+  if (!response.topics.some(({ errorCode }) => errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION))
+    return response;
+  const confirmed = await requestTopics(cluster, names, { ...options, isLinearizable: true });
+  if (confirmed.errorCode === ERROR_CODE.BROKER_NOT_AVAILABLE) check(confirmed);
+  return confirmed;
+}
+
 /** Returns a function that finds a topic in a response. It throws a KafkaError if the topic has an error. */
 export function finderOf({ topics }: MetadataResponse, purpose?: Purpose): (name: string) => TopicResult {
   const byName = new Map(topics.map((topic) => [topic.name, topic]));
@@ -62,7 +76,9 @@ export async function describeTopics(
   names: readonly string[] | null,
   options: DescribeOptions = {},
 ): Promise<TopicDescription[]> {
-  const response = await calls.retry(() => requestTopics(calls.cluster, names, options));
+  const response = await calls.retry(() =>
+    names ? requestNamedTopics(calls.cluster, names, options) : requestTopics(calls.cluster, null, options),
+  );
   if (names === null) {
     const known = response.topics.filter(({ errorCode }) => errorCode === ERROR_CODE.NONE);
     return known.map((topic) => topicDescription(topic.name ?? '', topic));

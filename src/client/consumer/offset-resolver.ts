@@ -178,7 +178,7 @@ export async function fetchEpochEnd(
 export async function listOffset(
   cluster: Cluster,
   topic: string,
-  { partition, leaderId, leaderEpoch }: PartitionMetadata,
+  { partition, leaderId, leaderEpoch }: Pick<PartitionMetadata, 'partition' | 'leaderId' | 'leaderEpoch'>,
   timestamp: number,
   isolationLevel: number = ISOLATION.read_uncommitted,
 ): Promise<OffsetAndEpoch & { readonly timestamp: number; readonly gaps?: readonly OffsetGap[] }> {

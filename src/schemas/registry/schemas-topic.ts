@@ -4,6 +4,10 @@
  * offset that the node has read up to. After a conflict, the node catches up and evaluates the request again.
  */
 
+import { AdminCalls } from '../../client/admin/calls.ts';
+import { check } from '../../client/admin/retry.ts';
+import { requestTopics } from '../../client/admin/topics.ts';
+import { LATEST_TIMESTAMP, listOffset } from '../../client/consumer/offset-resolver.ts';
 import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../../client/index.ts';
 import { TOO_LARGE } from '../../client/producer/sender-types.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -57,6 +61,8 @@ export class SchemasTopic {
   /** The offset after the last record that was read. It is below `#nextOffset` if the log ends in a gap. */
   #recordsEndOffset = 0;
   #waiters: Waiter[] = [];
+  #lastCheck: Promise<void> = Promise.resolve();
+  #nextCheck: Promise<void> | undefined;
   /** Serializes this node's changes, because concurrent conditional appends would conflict. */
   #lastChange: Promise<unknown> = Promise.resolve();
 
@@ -92,7 +98,7 @@ export class SchemasTopic {
       return this.peek(find);
     } catch (error) {
       if (!(error instanceof RegistryError)) throw error;
-      await this.refresh();
+      await (error.status === 404 ? this.#confirm() : this.refresh());
       if (this.#state === state && this.#nextOffset === nextOffset) throw error;
       return this.peek(find);
     }
@@ -140,6 +146,38 @@ export class SchemasTopic {
   }
 
   /**
+   * Like `refresh`, but it relies neither on a lagging node's list of topics nor on a deposed leader's end offset, so it
+   * must precede a 404. Callers that arrive during one check share the next.
+   */
+  #confirm(): Promise<void> {
+    this.#nextCheck ??= this.#lastCheck.then(() => {
+      this.#nextCheck = undefined;
+      return this.#check();
+    });
+    this.#lastCheck = this.#nextCheck.catch(() => {}); // the callers receive the error
+    return this.#nextCheck;
+  }
+
+  async #check(): Promise<void> {
+    const cluster = this.#client.internalCluster();
+    const endOffset = await new AdminCalls(cluster, { timeoutMs: TIMEOUT_MS }, true)
+      .retry(async () => {
+        const response = await requestTopics(cluster, [TOPIC], { isLinearizable: true });
+        check(response);
+        const partition = response.topics[0]?.partitions[0];
+        if (!partition) return undefined;
+        const { leaderId, leaderEpoch } = partition;
+        const leader = { partition: 0, leaderId: leaderId < 0 ? undefined : leaderId, leaderEpoch };
+        const { offset } = await listOffset(cluster, TOPIC, leader, LATEST_TIMESTAMP);
+        return offset;
+      })
+      .catch((error: unknown) => Promise.reject(unavailable(error)));
+    if (endOffset === undefined || (this.#reading && endOffset === this.#nextOffset)) return;
+    if (!(await this.refresh()) || this.#nextOffset < endOffset)
+      throw unavailable(new Error(`this node has not read ${TOPIC} up to offset ${endOffset} yet`));
+  }
+
+  /**
    * Calls `decide` with the latest state and appends the resulting records, provided that no other node has
    * written in between. After a conflict `decide` runs again, even if some records are already written. It
    * throws to reject the request.
@@ -159,7 +197,14 @@ export class SchemasTopic {
     let begun: Decision<T> | undefined;
     for (;;) {
       await this.refresh();
-      const decision = this.peek(decide);
+      let decision: Decision<T>;
+      try {
+        decision = this.peek(decide);
+      } catch (error) {
+        if (!(error instanceof RegistryError && error.status === 404)) throw error;
+        await this.#confirm();
+        decision = this.peek(decide);
+      }
       const changes = decision.changes?.flatMap((change) => this.#spellings.expand(change)) ?? [];
       const skippedIds = Math.floor((this.#nextOffset - this.#recordsEndOffset) / GAP_OFFSETS) * GAP_IDS;
       if (changes.length > 0 && !this.#reading) {

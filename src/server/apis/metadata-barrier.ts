@@ -107,7 +107,7 @@ export class MetadataBarrier {
         },
         () => {},
       );
-      await (isController() ? attempt : atMost(timers, ATTEMPT_MS, attempt));
+      await atMost(timers, isController() ? WAIT_MS_MAX : ATTEMPT_MS, attempt);
       if (deadlines.size === 0) continue;
       // After a stall of this process, timers fire before pending I/O, so the response may arrive in this delay.
       await sleep(timers, RETRY_MS);

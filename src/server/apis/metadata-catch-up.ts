@@ -1,8 +1,9 @@
 /**
- * Delays requests for unknown partitions until this node's metadata is current. A client can learn of a new
- * partition from another node before the partition's leader does, and some clients do not retry the resulting
- * error. So before this node reports a partition as unknown, it applies all metadata that was committed when
- * the request arrived.
+ * Lets a request wait for this node's metadata, which may lag behind what the client has learned from another node.
+ * What a miss means to the client decides how to wait:
+ *
+ * - `confirm` must precede every final response, such as a 404, a 410 or an empty result. It fails retriably.
+ * - `until` only saves a retry, on paths such as Produce and Fetch whose error is retriable. It gives up silently.
  */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
@@ -80,7 +81,7 @@ export class MetadataCatchUp {
   /**
    * Waits until the metadata image satisfies `isKnown`, this node has caught up with the controller, or the
    * wait times out. Returns undefined if `isKnown` is already true. At most one request to the controller is
-   * in flight, however many callers wait.
+   * in flight, however many callers wait. The image may still be stale afterwards.
    */
   until(isKnown: (image: MetadataImage) => boolean): Promise<void> | undefined {
     if (isKnown(this.#options.image())) return undefined;

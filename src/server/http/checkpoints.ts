@@ -17,12 +17,11 @@ import { decodeRecords } from '../../protocol/records/record-decoder.ts';
 import type { Position } from '../subscriptions/delivery.ts';
 import { batched } from './batched.ts';
 import { type Cursor, cursorText, parseCursor } from './cursor.ts';
-import { outOfRange } from './errors.ts';
+import { httpErrorOf, outOfRange } from './errors.ts';
 import type { HttpApiHost } from './host.ts';
 import { appendInternal, openInternalTopic } from './internal-topics.ts';
 import type { Leaders } from './leaders.ts';
 import { HTTP_API_METRICS } from './metrics.ts';
-import { findTopic } from './topics.ts';
 
 export const CURSORS_TOPIC = '__event_cursors';
 /** An id lists at most this many partitions. A topic with no more needs no checkpoints. */
@@ -133,17 +132,28 @@ export class Checkpoints {
   async #load(name: string): Promise<string> {
     const known = this.#texts.get(name);
     if (known !== undefined) return known;
-    const topic = await findTopic(this.#host, CURSORS_TOPIC);
-    if (!topic) throw expired();
-    const [digits, hash] = name.split('.');
-    const offset = Number(digits);
-    const batch = await this.#leaders.batchAt(topic.id, offset);
-    const stored = batch && compressionOf(batch) === 0 ? decodeRecords(batch) : [];
-    const value = stored.find((record) => record.offset === offset)?.value;
-    if (!value || hashOf(value) !== hash) throw expired();
-    const text = readUtf8(value);
+    let text = await this.#read(name);
+    if (text === undefined) {
+      // This node may not know the topic yet, or may have read from a deposed leader.
+      await this.#host.context.catchUp.confirm();
+      text = await this.#read(name);
+    }
+    if (text === undefined) throw expired();
     this.#texts.set(name, text, text.length + CACHE_ENTRY_BYTES);
     return text;
+  }
+
+  async #read(name: string): Promise<string | undefined> {
+    const topic = this.#host.context.image().topicByName(CURSORS_TOPIC);
+    if (!topic) return undefined;
+    const [digits, hash] = name.split('.');
+    const offset = Number(digits);
+    const batch = await this.#leaders.batchAt(topic.id, offset).catch((error: unknown) => {
+      if (httpErrorOf(error)?.status !== 410) throw error;
+    });
+    const stored = batch && compressionOf(batch) === 0 ? decodeRecords(batch) : [];
+    const value = stored.find((record) => record.offset === offset)?.value;
+    return value && hashOf(value) === hash ? readUtf8(value) : undefined;
   }
 }
 

@@ -115,9 +115,13 @@ export async function openReader(
   // The cursor of a status topic may have the id of its queue's main topic.
   const topicId = host.context.image().topicByName(topic)?.id ?? reader.cursor.topicId;
   // The subscription would report this only after a page has ended.
-  for (const [index, position] of reader.beyondEnd)
-    if (position.offset > (await leaders.offsetAt(topicId, index, FROM.latest, 0)))
-      throw outOfRange(`the offset ${position.offset} is beyond the end of partition ${index}`);
+  for (const [index, { offset }] of reader.beyondEnd) {
+    const isBeyond = async () => offset > (await leaders.offsetAt(topicId, index, FROM.latest, 0));
+    if (!(await isBeyond())) continue;
+    // That end may be a deposed leader's.
+    await host.context.catchUp.confirm();
+    if (await isBeyond()) throw outOfRange(`the offset ${offset} is beyond the end of partition ${index}`);
+  }
   return reader;
 }
 

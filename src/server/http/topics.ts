@@ -39,13 +39,16 @@ export function authorize(call: Call, operation: 'read' | 'write', topic: string
   return scope;
 }
 
-/** Finds a topic, even if it or the given partition was just created through another node. */
+/**
+ * Finds a topic, even if it or the given partition was just created through another node.
+ * @throws KafkaError BROKER_NOT_AVAILABLE if this node lacks it, and cannot confirm its metadata
+ */
 export async function findTopic(
   { context }: HttpApiHost,
   name: string,
   partition = 0,
 ): Promise<TopicImage | undefined> {
-  await context.catchUp.until((image) => hasPartition(image, ZERO_UUID, name, partition));
+  if (!hasPartition(context.image(), ZERO_UUID, name, partition)) await context.catchUp.confirm();
   return context.image().topicByName(name);
 }
 
@@ -83,7 +86,11 @@ export async function openForWriting(call: Call): Promise<void> {
   const [denial] = response.denials ?? [];
   if (denial?.errorCode === ERROR_CODE.POLICY_VIOLATION)
     throw errorFor(denial.errorCode, denial.errorMessage);
-  if (!host.context.image().topicByName(name)) throw noTopic(name);
+  // A topic that was just created may not be in this node's metadata yet.
+  const created = host.context.config.autoCreateTopics
+    ? await findTopic(host, name)
+    : host.context.image().topicByName(name);
+  if (!created) throw noTopic(name);
 }
 
 /**

@@ -160,6 +160,13 @@ export class RecordWriter {
       );
     }
     let kept: readonly (Appended | undefined)[] = [];
+    if (topicsOf(claim.layout) !== topicsOf(own)) {
+      // The claim may come from a node that knows newer topics, and only a retry can use those.
+      const { catchUp, image } = this.#host.context;
+      await catchUp.confirm();
+      if (own.topics.some(({ id, name }) => image().topicByName(name)?.id !== id))
+        throw unavailable('the topic was replaced during the request, and nothing was written');
+    }
     // Only the topics of `own` were authorized.
     while (topicsOf(claim.layout) !== topicsOf(own)) {
       const carried = carryOver(this.#host.context.image(), claim, own, batchesOf(records, claim.layout));

@@ -131,10 +131,17 @@ test('without any response, a read fails after two seconds, and the requests end
 });
 
 test('the controller waits for its own read, which cannot get lost', async () => {
-  const { wait, cluster, read } = start(3000, true);
+  const { wait, cluster, read } = start(1900, true);
   const reader = read();
-  await wait(3010);
+  await wait(1910);
   expect([reader.outcome, cluster.requests]).toEqual(['passed', 1]);
+});
+
+test('a read also fails after two seconds on the controller', async () => {
+  const { wait, read } = start(60_000, true);
+  const reader = read();
+  await wait(2200);
+  expect(reader.outcome).toBe('BROKER_NOT_AVAILABLE');
 });
 
 test.each([1200, 2000, 3400])('responses that take %d ms do not isolate a node', async (delayMs) => {

@@ -16,22 +16,28 @@ const topicId = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const cursor = { topicId, positions: new Map([[3, { offset: 7, leaderEpoch: 1 }]]) };
 
 /** Resolves the checkpoint at offset 0, through a leader whose first response to Fetch is empty. */
-function resume(endOffset: number) {
+function resume(endOffset: number, isLagging = false) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers } = world.node('n').platform;
+  let isCurrent = !isLagging;
+  const confirm = async () => {
+    isCurrent = true;
+  };
   const image = () =>
-    MetadataImage.EMPTY.apply(topicRecords(CURSORS_TOPIC, topicId, 1, { replicas: [1], leader: 1 }), 1);
+    !isCurrent
+      ? MetadataImage.EMPTY
+      : MetadataImage.EMPTY.apply(topicRecords(CURSORS_TOPIC, topicId, 1, { replicas: [1], leader: 1 }), 1);
   const value = Buffer.from(cursorText(cursor));
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
   builder.tryAppend({ timestamp: 0, key: null, value });
-  const fetched = [[], [builder.build()]];
+  const fetched = endOffset > 0 ? [[], [builder.build()]] : [[], []];
   const send = (async (_, api) =>
     api.name === 'Fetch'
       ? { responses: [{ partitions: [{ errorCode: 0, logStartOffset: 0, records: fetched.shift() }] }] }
       : { topics: [{ partitions: [{ errorCode: 0, offset: endOffset }] }] }) as SendToNode;
   const host = {
     meter: silentMeter,
-    context: { clock, image, logger: silentLogger, catchUp: { until: async () => {} } },
+    context: { clock, image, logger: silentLogger, catchUp: { confirm } },
     leaders: new LeaderClient({
       clock,
       timers,
@@ -49,6 +55,10 @@ function resume(endOffset: number) {
 
 test('a stream resumes once the high watermark of a new leader has reached its checkpoint', async () => {
   expect(await resume(1)).toEqual(cursor);
+});
+
+test('a stream resumes on a node that did not know the topic of the checkpoints', async () => {
+  expect(await resume(1, true)).toEqual(cursor);
 });
 
 test('a checkpoint beyond the end of the log is rejected', async () => {

@@ -11,7 +11,7 @@ import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../calls.ts';
 import { resourceOf } from '../configs.ts';
 import { topicDescription } from '../responses.ts';
 import { check, only } from '../retry.ts';
-import { finderOf, requestTopics } from '../topics.ts';
+import { finderOf, requestNamedTopics } from '../topics.ts';
 import { countDeadLetters } from './dead-letters.ts';
 import { PartBatches } from './part-batches.ts';
 import { atLeader, type PartitionRef, partitionsOf } from './partition-reads.ts';
@@ -50,7 +50,7 @@ export class QueueSurvey {
       ...Object.values(queueTopicNames(queue)),
       removalTopicOf(queue),
     ]);
-    return new QueueSurvey(calls, queues, await calls.retry(() => requestTopics(calls.cluster, names, {})));
+    return new QueueSurvey(calls, queues, await calls.retry(() => requestNamedTopics(calls.cluster, names)));
   }
 
   get coversAllJobs(): boolean {
