@@ -29,12 +29,9 @@ export const removedUsers: WorkloadKind = {
     const loop = new ActionLoop(context, machine, async () => {
       const user = { username: `leaver${count++}`, password: 'old' };
       // One attempt only: a request that has timed out could arrive after the removal, and create the user again.
-      const isCreated = await setPassword(
-        operator.internalCluster(),
-        user.username,
-        user.password,
-        count,
-      ).then(
+      const isCreated = await setPassword(operator.internalCluster(), user.username, user.password, {
+        number: count,
+      }).then(
         () => true,
         () => false,
       );

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
+import { DescribeLogDirs } from '../../src/protocol/messages/describe-log-dirs.ts';
+import { simulated } from './support/simulated.ts';
 
 test('a client that has reached the wrong node says so, and reconnects as soon as DNS is right', async () => {
   const world = new SimWorld({ seed: 1 });
@@ -28,6 +30,35 @@ test('a client that has reached the wrong node says so, and reconnects as soon a
   const refreshedMs = world.nowMs;
   await world.settle(sent);
   expect(world.nowMs - refreshedMs).toBeLessThan(1000);
+});
+
+/** A link to node 3, as after the addresses of two nodes were swapped. */
+async function linkToNode3() {
+  const { world, cluster, program } = await simulated(3);
+  const { runtime, nodes } = program('app').client.internalCluster();
+  const link = runtime.openLink(
+    cluster.bootstrap[2] ?? '',
+    () => {},
+    () => true,
+    nodes,
+  );
+  const send = (nodeId?: number) => link.send(DescribeLogDirs, { topics: null }, { timeoutMs: 5000, nodeId });
+  return { world, send };
+}
+
+const WRONG_NODE = { code: 'BROKER_NOT_AVAILABLE', message: expect.stringContaining('node 3, not node 2') };
+
+test('an open connection serves no request that is meant for another node', async () => {
+  const { world, send } = await linkToNode3();
+  await world.settle(send());
+  await expect(world.settle(send(2))).rejects.toMatchObject(WRONG_NODE);
+  await world.settle(send(3));
+});
+
+test('every request that waits for a handshake is checked, not only the last', async () => {
+  const { world, send } = await linkToNode3();
+  const [first] = await world.settle(Promise.allSettled([send(2), send(3)]));
+  expect(first).toMatchObject({ reason: WRONG_NODE });
 });
 
 test('the admin client prefers a node that knows the controller, and falls back to one that does not', async () => {

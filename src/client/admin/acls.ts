@@ -5,6 +5,7 @@ import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { check, only } from './retry.ts';
 import type { AclEntry, NewAclEntry } from './types.ts';
@@ -90,7 +91,7 @@ function keyPatternOf(entry: NewAclEntry): string {
 export async function createAcls(
   cluster: Cluster,
   entries: readonly NewAclEntry[],
-  attempt: number,
+  attempt: Attempt,
 ): Promise<void> {
   const creations = entries.map(({ pattern = 'literal', host = '*', ...entry }) => ({
     resourceType: numberOf(RESOURCE, entry.resource),
@@ -109,7 +110,7 @@ export async function createAcls(
 export async function deleteAcls(
   cluster: Cluster,
   wanted: Partial<AclEntry>,
-  attempt: number,
+  attempt: Attempt,
 ): Promise<AclEntry[]> {
   const { filterResults } = await cluster.sendAny(DeleteAcls, { filters: [filterOf(wanted)] }, attempt);
   const result = only(filterResults);

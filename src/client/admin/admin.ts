@@ -3,6 +3,7 @@
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import {
   EARLIEST_TIMESTAMP,
   LATEST_TIMESTAMP,
@@ -38,6 +39,7 @@ import type {
   RemoveDeadLettersOptions,
   RemovedDeadLetters,
 } from './queues/types.ts';
+import type { ReplicaCount } from './requests.ts';
 import { clusterDescription } from './responses.ts';
 import { check } from './retry.ts';
 import { createPartitions, createTopic, deleteTopics } from './topic-changes.ts';
@@ -255,6 +257,21 @@ export class Admin {
   }
 
   /**
+   * @internal Counts each broker's replicas in metadata that the quorum has confirmed. The result is empty if the
+   * responding node is older than protocol version 25, or if the caller may not describe the cluster.
+   */
+  countReplicas(): Promise<ReadonlyMap<number, ReplicaCount>> {
+    return this.#calls.retry(async () => {
+      const request = { includeFencedBrokers: true, countsReplicas: true };
+      const response = await this.#cluster.sendHedged(DescribeCluster, request);
+      check(response);
+      return new Map(
+        response.brokers.flatMap(({ brokerId, replicas }) => (replicas ? [[brokerId, replicas]] : [])),
+      );
+    });
+  }
+
+  /**
    * Reports the health of the brokers, the metadata quorum and every partition. Details are null if a broker does
    * not respond within 2 seconds, or if the caller is not authorized to describe them.
    */
@@ -393,7 +410,7 @@ export class Admin {
   deleteGroups(groupIds: readonly string[], options?: CallOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       for (const groupId of listOf(groupIds, 'groupId'))
-        await calls.change('GROUP_ID_NOT_FOUND', () => deleteGroup(this.#cluster, groupId));
+        await calls.change('GROUP_ID_NOT_FOUND', (attempt) => deleteGroup(this.#cluster, groupId, attempt));
     });
   }
 
@@ -430,8 +447,8 @@ export class Admin {
     }
     return this.#calls.run(options, async (calls) => {
       const { deleteRecords } = await operations();
-      return calls.sendToLeaders(wanted, async (requested, metadata) => {
-        const offset = await deleteRecords(this.#cluster, requested, metadata);
+      return calls.sendToLeaders(wanted, async (requested, metadata, attempt) => {
+        const offset = await deleteRecords(this.#cluster, requested, metadata, attempt);
         return { topic: requested.topic, partition: requested.partition, offset };
       });
     });
@@ -657,7 +674,7 @@ export class Admin {
   abortTransaction(transactionalId: string, options?: CallOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       const { abortTransaction } = await operations();
-      return calls.retry(() => abortTransaction(this.#cluster, transactionalId));
+      return calls.retry((attempt) => abortTransaction(this.#cluster, transactionalId, attempt));
     });
   }
 
@@ -688,12 +705,12 @@ export class Admin {
     const { unclean = false } = options;
     return this.#calls.run(options, async (calls) => {
       const { electLeaders } = await operations();
-      const attempt = (number: number) =>
-        electLeaders(this.#cluster, partitions, { unclean, timeoutMs: calls.timeoutMs }, number);
+      const elect = (attempt: Attempt) =>
+        electLeaders(this.#cluster, partitions, { unclean, timeoutMs: calls.timeoutMs }, attempt);
       // Do not retry an unclean election that may already have succeeded. If the leader that it elected is
       // briefly down, the retry would elect another replica and lose the records written since the first
       // election.
-      return unclean ? calls.changeOnce(attempt) : calls.retry(attempt);
+      return unclean ? calls.changeOnce(elect) : calls.retry(elect);
     });
   }
 
@@ -725,6 +742,9 @@ export class Admin {
   /**
    * Plans reassignments that move every replica off a broker. Nothing moves until you pass the plan to
    * `alterPartitionReassignments`. To keep new replicas off the broker, first set its `cordoned.log.dirs` to `*`.
+   * The plan includes the moves off the broker that are still in progress. It lacks the topics that the caller may not
+   * describe, so check the broker's `replicaCount` in `describeHealth` before you stop it.
+   * @throws KafkaError `TOPIC_AUTHORIZATION_FAILED` if only replicas of such topics are left
    * @throws KafkaError `INVALID_REPLICATION_FACTOR` if too few brokers would remain for a partition
    * @throws ClientError `INVALID_CONFIG` if the broker does not exist
    */

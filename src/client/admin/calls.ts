@@ -8,6 +8,7 @@ import { asError } from '../../platform/as-error.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import { bounded, type CallOptions, withEitherSignal } from '../waiting.ts';
@@ -89,7 +90,7 @@ export class AdminCalls {
   }
 
   /** Retries an idempotent request. */
-  retry<T>(attempt: (number: number) => Promise<T>): Promise<T> {
+  retry<T>(attempt: (attempt: Attempt) => Promise<T>): Promise<T> {
     return this.request(({ deadlineMs, signal }) => this.cluster.retry(deadlineMs, attempt, signal));
   }
 
@@ -99,7 +100,7 @@ export class AdminCalls {
    */
   change<T>(
     doneCode: KafkaError['code'] | undefined,
-    attempt: (number: number, maybeDone: boolean) => Promise<T>,
+    attempt: (attempt: Attempt, maybeDone: boolean) => Promise<T>,
   ): Promise<T> {
     return this.request(({ deadlineMs, signal }) =>
       retryChange(this.cluster, deadlineMs, doneCode, attempt, signal),
@@ -107,7 +108,7 @@ export class AdminCalls {
   }
 
   /** Retries a change only while it is certain that no earlier attempt took effect. */
-  changeOnce<T>(attempt: (number: number) => Promise<T>): Promise<T> {
+  changeOnce<T>(attempt: (attempt: Attempt) => Promise<T>): Promise<T> {
     return this.request(({ deadlineMs, signal }) =>
       retryAtMostOnce(this.cluster, deadlineMs, attempt, signal),
     );
@@ -116,21 +117,21 @@ export class AdminCalls {
   /** Sends a request to the leader of each partition, retrying with fresh metadata after a failure. */
   sendToLeaders<P extends TopicPartition, T>(
     partitions: readonly P[],
-    send: (of: P, metadata: PartitionMetadata) => Promise<T>,
+    send: (of: P, metadata: PartitionMetadata, attempt: Attempt) => Promise<T>,
   ): Promise<T[]> {
     const { deadlineMs } = this.limits();
-    const attempt = async (of: P) => {
+    const sendTo = async (of: P, attempt: Attempt) => {
       const metadata = (await this.cluster.topic(of.topic, deadlineMs)).partitions[of.partition];
       try {
         if (metadata === undefined)
           throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no ${of.topic}-${of.partition}`);
         if (metadata.leaderId === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
-        return await send(of, metadata);
+        return await send(of, metadata, attempt);
       } catch (error) {
         this.cluster.requestUpdate();
         throw error;
       }
     };
-    return Promise.all(partitions.map((of) => this.retry(() => attempt(of))));
+    return Promise.all(partitions.map((of) => this.retry((attempt) => sendTo(of, attempt))));
   }
 }

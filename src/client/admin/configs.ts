@@ -3,6 +3,7 @@
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { configDescription } from './responses.ts';
 import { check, only } from './retry.ts';
 import type {
@@ -42,7 +43,7 @@ export async function alterConfigs(
   cluster: Cluster,
   of: string | ConfigResource,
   configs: Readonly<Record<string, string | number | boolean | null>>,
-  attempt: number,
+  attempt: Attempt,
   validateOnly = false,
 ): Promise<void> {
   const operations = Object.entries(configs).map(([name, value]) => ({
@@ -53,7 +54,7 @@ export async function alterConfigs(
   const resource = { ...resourceOf(typeof of === 'string' ? { topic: of } : of), configs: operations };
   const request = { resources: [resource], validateOnly };
   const response = await (resource.resourceType === BROKER_LOGGER_RESOURCE
-    ? cluster.send(Number(resource.resourceName), IncrementalAlterConfigs, request)
+    ? cluster.send(Number(resource.resourceName), IncrementalAlterConfigs, request, attempt)
     : cluster.sendAny(IncrementalAlterConfigs, request, attempt));
   check(only(response.responses));
 }

@@ -3,6 +3,7 @@
 import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { byTopic } from '../grouping.ts';
 import { check } from './retry.ts';
@@ -16,7 +17,7 @@ export async function electLeaders(
   cluster: Cluster,
   partitions: readonly TopicPartition[] | null,
   { unclean, timeoutMs }: { readonly unclean: boolean; readonly timeoutMs: number },
-  attempt: number,
+  attempt: Attempt,
 ): Promise<ElectionResult[]> {
   const request = {
     electionType: unclean ? UNCLEAN : PREFERRED,

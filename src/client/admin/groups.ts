@@ -5,6 +5,7 @@ import { ConsumerGroupDescribe } from '../../protocol/messages/consumer-group-de
 import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
 import { ListGroups } from '../../protocol/messages/list-groups.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { commitsOf, NO_MEMBER, OffsetCommitter } from '../consumer/offset-committer.ts';
 import { fetchCommitted } from '../consumer/offset-resolver.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
@@ -47,12 +48,13 @@ export async function describeGroup(
   return groupDescription(group);
 }
 
-export async function deleteGroup(cluster: Cluster, groupId: string): Promise<void> {
+export async function deleteGroup(cluster: Cluster, groupId: string, attempt: Attempt): Promise<void> {
   const response = await cluster.coordinators.send(
     groupId,
     DeleteGroups,
     { groupsNames: [groupId] },
     ({ results }) => results[0]?.errorCode ?? ERROR_CODE.NONE,
+    attempt,
   );
   check(only(response.results));
 }

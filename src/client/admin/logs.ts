@@ -4,6 +4,7 @@ import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
 import { check, only } from './retry.ts';
 
@@ -14,12 +15,18 @@ export async function deleteRecords(
   cluster: Cluster,
   { topic, partition, offset }: PartitionOffset,
   { leaderId = -1 }: PartitionMetadata,
+  attempt: Attempt,
   timeoutMs = cluster.limits.requestTimeoutMs,
 ): Promise<number> {
-  const response = await cluster.send(leaderId, DeleteRecords, {
-    topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
-    timeoutMs,
-  });
+  const response = await cluster.send(
+    leaderId,
+    DeleteRecords,
+    {
+      topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
+      timeoutMs,
+    },
+    attempt,
+  );
   const result = only(only(response.topics).partitions);
   // Without a timeout, the caller does not wait for the followers.
   if (timeoutMs === 0 && result.errorCode === ERROR_CODE.REQUEST_TIMED_OUT) return result.lowWatermark;

@@ -3,6 +3,7 @@
 import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
 import { DescribeClientQuotas } from '../../protocol/messages/describe-client-quotas.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { check, only } from './retry.ts';
 import type { ClientQuotas, QuotaDescription, QuotaEntity } from './types.ts';
 
@@ -15,7 +16,7 @@ export async function alterQuotas(
   cluster: Cluster,
   { user, clientId, ip }: QuotaEntity,
   quotas: { readonly [K in keyof ClientQuotas]: number | null },
-  attempt: number,
+  attempt: Attempt,
 ): Promise<void> {
   const entity = [
     ...(user === undefined ? [] : [{ entityType: USER, entityName: user }]),

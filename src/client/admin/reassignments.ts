@@ -7,6 +7,7 @@ import {
 } from '../../protocol/messages/alter-partition-reassignments.ts';
 import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { addTo } from '../grouping.ts';
 import { check } from './retry.ts';
 import type { NewReassignment, OngoingReassignment, ReassignmentResult } from './types.ts';
@@ -18,7 +19,7 @@ export async function alterReassignments(
   cluster: Cluster,
   reassignments: readonly NewReassignment[],
   timeoutMs: number,
-  attempt: number,
+  attempt: Attempt,
 ): Promise<ReassignmentResult[]> {
   const byTopic = new Map<string, WantedPartition[]>();
   for (const { topic, partition, replicas } of reassignments)
@@ -40,7 +41,7 @@ export async function alterReassignments(
 export async function listReassignments(
   cluster: Cluster,
   timeoutMs: number,
-  attempt: number,
+  attempt: Attempt,
 ): Promise<OngoingReassignment[]> {
   const response = await cluster.sendAny(ListPartitionReassignments, { timeoutMs, topics: null }, attempt);
   check(response);

@@ -16,11 +16,19 @@ import type {
   TopicListing,
 } from './types.ts';
 
+/** The replicas that are assigned to a broker, including those that are moving to it or away from it. */
+export interface ReplicaCount {
+  readonly total: number;
+  /** The part of `total` in topics that the caller may not describe. */
+  readonly hidden: number;
+}
+
 /** The methods of `Admin` that the modules in `operations.ts` call. Importing the class would create a cycle. */
 export interface AdminRequests {
   with(options: AdminOptions): AdminRequests;
   bestEffort<T>(call: (admin: AdminRequests) => Promise<T>): Promise<T | undefined>;
   describeCluster(): Promise<ClusterDescription>;
+  countReplicas(): Promise<ReadonlyMap<number, ReplicaCount>>;
   describeQuorum(): Promise<QuorumDescription>;
   listTopics(): Promise<TopicListing[]>;
   describeTopics(names: readonly string[] | null, options?: DescribeOptions): Promise<TopicDescription[]>;

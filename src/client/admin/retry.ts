@@ -5,6 +5,7 @@
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 
 /** After these errors, it is unknown whether the request took effect. */
 const AMBIGUOUS = new Set(['NETWORK_EXCEPTION', 'REQUEST_TIMED_OUT']);
@@ -25,13 +26,13 @@ export function retryChange<T>(
   cluster: Cluster,
   deadlineMs: number,
   doneCode: KafkaError['code'] | undefined,
-  attempt: (number: number, maybeDone: boolean) => Promise<T>,
+  attempt: (attempt: Attempt, maybeDone: boolean) => Promise<T>,
   signal?: AbortSignal | undefined,
 ): Promise<T> {
   let maybeDone = false;
-  const attempted = async (number: number) => {
+  const attempted = async (current: Attempt) => {
     try {
-      return await attempt(number, maybeDone);
+      return await attempt(current, maybeDone);
     } catch (error) {
       if (error instanceof KafkaError) {
         if (maybeDone && error.code === doneCode) return undefined as T;
@@ -57,12 +58,12 @@ export const isUnknownTopic = (error: unknown): boolean =>
 export function retryAtMostOnce<T>(
   cluster: Cluster,
   deadlineMs: number,
-  attempt: (number: number) => Promise<T>,
+  attempt: (attempt: Attempt) => Promise<T>,
   signal?: AbortSignal | undefined,
 ): Promise<T> {
-  const attempted = async (number: number) => {
+  const attempted = async (current: Attempt) => {
     try {
-      return await attempt(number);
+      return await attempt(current);
     } catch (error) {
       const isFinal = error instanceof KafkaError && (AMBIGUOUS.has(error.code) || FINAL.has(error.code));
       throw isFinal ? new FinalError(error) : error;
@@ -74,7 +75,7 @@ export function retryAtMostOnce<T>(
 async function retryUntilFinal<T>(
   cluster: Cluster,
   deadlineMs: number,
-  attempt: (number: number) => Promise<T>,
+  attempt: (attempt: Attempt) => Promise<T>,
   signal: AbortSignal | undefined,
 ): Promise<T> {
   try {

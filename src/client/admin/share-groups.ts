@@ -92,8 +92,14 @@ export function alterShareOffsets(
     groupId,
     topics: [...topics].map(([topicName, partitions]) => ({ topicName, partitions })),
   };
-  return calls.change(undefined, async () => {
-    const response = await calls.cluster.coordinators.send(groupId, AlterShareGroupOffsets, request, errorOf);
+  return calls.change(undefined, async (attempt) => {
+    const response = await calls.cluster.coordinators.send(
+      groupId,
+      AlterShareGroupOffsets,
+      request,
+      errorOf,
+      attempt,
+    );
     check(response);
     for (const { partitions } of response.responses) partitions.forEach(check);
   });
@@ -105,12 +111,13 @@ export function deleteShareOffsets(
   topics: readonly string[],
 ): Promise<void> {
   const request = { groupId, topics: topics.map((topicName) => ({ topicName })) };
-  return calls.change(undefined, async () => {
+  return calls.change(undefined, async (attempt) => {
     const response = await calls.cluster.coordinators.send(
       groupId,
       DeleteShareGroupOffsets,
       request,
       errorOf,
+      attempt,
     );
     check(response);
     response.responses.forEach(check);

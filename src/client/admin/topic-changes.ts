@@ -5,6 +5,7 @@ import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { OTHER_OPTIONS } from '../kafkajs-hints.ts';
 import { checkedLater, type Rules, unknownOptions } from '../option-rules.ts';
@@ -83,7 +84,7 @@ export async function deleteTopic(
   calls: AdminCalls,
   { name, topicId }: { readonly name: string; readonly topicId: string },
 ): Promise<void> {
-  const attempted = async (id: string, attempt: number) => {
+  const attempted = async (id: string, attempt: Attempt) => {
     const request = { topics: [{ name: null, topicId: id }], timeoutMs: calls.timeoutMs };
     check(only((await calls.cluster.sendAny(DeleteTopics, request, attempt)).responses));
   };

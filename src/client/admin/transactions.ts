@@ -5,6 +5,7 @@ import { DescribeTransactions } from '../../protocol/messages/describe-transacti
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { check, only } from './retry.ts';
 import type { TransactionDescription, TransactionListing } from './types.ts';
 
@@ -60,9 +61,13 @@ export async function describeTransaction(
  * Sends InitProducerId for the transactional id, which aborts the open transaction and fences its producer.
  * The caller retries until the transaction has completed.
  */
-export async function abortTransaction(cluster: Cluster, transactionalId: string): Promise<void> {
+export async function abortTransaction(
+  cluster: Cluster,
+  transactionalId: string,
+  attempt: Attempt,
+): Promise<void> {
   const { state, timeoutMs: transactionTimeoutMs } = await describeTransaction(cluster, transactionalId);
   if (!UNFINISHED.includes(state)) return;
   const request = { transactionalId, transactionTimeoutMs, producerId: -1, producerEpoch: -1 };
-  check(await cluster.coordinators.send(ANY, InitProducerId, request, ({ errorCode }) => errorCode));
+  check(await cluster.coordinators.send(ANY, InitProducerId, request, ({ errorCode }) => errorCode, attempt));
 }

@@ -6,6 +6,7 @@ import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { DescribeUserScramCredentials } from '../../protocol/messages/describe-user-scram-credentials.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import { check, only } from './retry.ts';
 import type { UserListing } from './types.ts';
 
@@ -29,7 +30,7 @@ export async function setPassword(
   cluster: Cluster,
   user: string,
   password: string,
-  attempt: number,
+  attempt: Attempt,
 ): Promise<void> {
   const salt = cluster.runtime.random.bytes(SALT_BYTES);
   const iterations = SCRAM_ITERATIONS.min;
@@ -39,9 +40,10 @@ export async function setPassword(
   check(only((await cluster.sendAny(AlterUserScramCredentials, request, attempt)).results));
 }
 
-export async function deleteUser(cluster: Cluster, user: string, attempt: number): Promise<void> {
-  const { results } = await cluster.sendHedged(DescribeUserScramCredentials, { users: [{ name: user }] });
-  const found = only(results);
+export async function deleteUser(cluster: Cluster, user: string, attempt: Attempt): Promise<void> {
+  const described = await cluster.sendHedged(DescribeUserScramCredentials, { users: [{ name: user }] });
+  check(described);
+  const found = only(described.results);
   check(found);
   const deletions = found.credentialInfos.map(({ mechanism }) => ({ name: user, mechanism }));
   const request = { deletions, upsertions: [] };

@@ -7,6 +7,7 @@ import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/mess
 import { RemoveRaftVoter } from '../../protocol/messages/remove-raft-voter.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import type { AdminCalls } from './calls.ts';
 import { check, retryChange } from './retry.ts';
 import type { QuorumDescription, VoterKey } from './types.ts';
@@ -120,11 +121,11 @@ function change(
   doneCode: KafkaError['code'],
   { deadlineMs, signal }: VoterCallOptions,
   send: (
-    attempt: number,
+    attempt: Attempt,
     timeoutMs: number,
   ) => Promise<{ readonly errorCode: number; readonly errorMessage: string | null }>,
 ): Promise<void> {
-  const attempted = async (attempt: number) => {
+  const attempted = async (attempt: Attempt) => {
     const leftMs = Math.max(1, Math.floor(deadlineMs - cluster.runtime.clock.monotonicMs()));
     check(await send(attempt, leftMs));
   };

@@ -24,7 +24,7 @@ import { channelOf, NodeLinks } from './node-links.ts';
 import { CONFIRMED, OwnChanges } from './own-changes.ts';
 import { Readiness } from './readiness.ts';
 import { retryUntil } from './retry.ts';
-import type { ClientRuntime, SendOptions } from './rpc.ts';
+import type { Attempt, ClientRuntime, SendOptions } from './rpc.ts';
 import { ClientStats } from './stats.ts';
 
 export type ClusterLimits = {
@@ -270,7 +270,7 @@ export class Cluster {
   /** Returns a topic's metadata once it includes the given partition, which may have just been added. */
   topicWithPartition(name: string, partition: number, deadlineMs: number): Promise<TopicMetadata> {
     return this.retry(deadlineMs, async (attempt) => {
-      if (attempt > 0) await this.#nextUpdate(name, deadlineMs);
+      if (attempt.number > 0) await this.#nextUpdate(name, deadlineMs);
       const topic = await this.topic(name, deadlineMs);
       if (topic.partitions[partition] !== undefined) return topic;
       const message = `${name} has ${topic.partitions.length} partitions, and no partition ${partition}`;
@@ -383,18 +383,20 @@ export class Cluster {
   }
 
   /**
-   * Sends a request to a single node, preferring nodes that have not failed recently. `attempt` counts from 0
-   * and selects among the candidates.
+   * Sends a request to a single node, preferring nodes that have not failed recently. The number of the
+   * attempt selects among the candidates.
    */
   sendAny<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
-    attempt: number,
+    attempt: Attempt | number,
     options: Parameters<Cluster['send']>[3] = {},
   ): Promise<Response> {
     const candidates = this.#candidates(true);
-    const url = candidates[attempt % candidates.length] as string;
-    return this.#unlessSuperseded(url, () => this.#sendTo(url, api, request, options)).finally(() =>
+    const { number, isAbandoned }: Attempt = typeof attempt === 'number' ? { number: attempt } : attempt;
+    const url = candidates[number % candidates.length] as string;
+    const all = { isAbandoned, ...options };
+    return this.#unlessSuperseded(url, () => this.#sendTo(url, api, request, all)).finally(() =>
       this.#changes.onEnded(api),
     );
   }
@@ -424,7 +426,7 @@ export class Cluster {
   /** Repeats `attempt` while it fails retriably, with backoff, until the deadline (monotonic). */
   retry<T>(
     deadlineMs: number,
-    attempt: (number: number) => Promise<T>,
+    attempt: (attempt: Attempt) => Promise<T>,
     signal?: AbortSignal | undefined,
   ): Promise<T> {
     return retryUntil(this, deadlineMs, attempt, signal);
@@ -466,9 +468,13 @@ export class Cluster {
       oneWay,
       channel,
       push,
+      isAbandoned,
     } = options;
     // Without a spread, all requests have options of one shape.
-    const all = { timeoutMs, nodeId, oneWay, channel, push } satisfies Record<keyof SendOptions, unknown>;
+    const all = { timeoutMs, nodeId, oneWay, channel, push, isAbandoned } satisfies Record<
+      keyof SendOptions,
+      unknown
+    >;
     return this.#links.send(url, api, request, all, {
       slowMs,
       onSlowOrFailed: (hasFailed) => (hasFailed ? this.requestUpdate() : this.#refresh.onSlowRequest()),

@@ -6,7 +6,7 @@ import { ERROR_CODE, errorDefinition, errorFor, KafkaError } from '../../protoco
 import { ANY_COORDINATOR, FindCoordinator } from '../../protocol/messages/find-coordinator.ts';
 import type { MetadataCache } from './metadata-cache.ts';
 import { notSentError } from './node-checks.ts';
-import type { ClientRuntime } from './rpc.ts';
+import type { Abandonable, ClientRuntime, SendOptions } from './rpc.ts';
 
 /** The part of `Cluster` that is needed to find a coordinator and to talk to it. */
 interface Nodes {
@@ -18,8 +18,15 @@ interface Nodes {
     nodeId: number,
     api: Api<Request, Response>,
     request: Request,
-    options: { readonly timeoutMs: number; readonly channel: string | undefined },
+    options: SendOptions,
   ): Promise<Response>;
+}
+
+interface CoordinatorSendOptions extends Abandonable {
+  readonly timeoutMs?: number;
+  readonly channel?: string | undefined;
+  /** Called once the coordinator is known, before the request is sent. */
+  readonly onFound?: () => void;
 }
 
 const GROUP_KEY_TYPE = 0;
@@ -36,31 +43,33 @@ export class Coordinators {
 
   /**
    * Sends a request to a group's coordinator. `errorOf` extracts the error code of the response, which shows
-   * whether the coordinator has moved. `onFound` is called once the coordinator is known, before the request is sent.
+   * whether the coordinator has moved.
    */
   async send<Request, Response>(
     groupId: string,
     api: Api<Request, Response>,
     request: Request,
     errorOf: (response: Response) => number,
-    timeoutMs = this.#nodes.limits.requestTimeoutMs,
-    onFound?: () => void,
-    channel?: string,
+    options: CoordinatorSendOptions = {},
   ): Promise<Response> {
+    const { timeoutMs = this.#nodes.limits.requestTimeoutMs, channel, onFound } = options;
     const { resets } = this.#nodes.metadata.history;
     const nodeId = await this.#nodeIdOf(groupId);
     if (this.#nodes.metadata.history.resets !== resets) throw notSentError();
     onFound?.();
     const watch = this.#watch(groupId, nodeId);
+    let hasFailed = false;
+    const isAbandoned = () => hasFailed || options.isAbandoned?.() === true;
     try {
       const response = await Promise.race([
-        this.#nodes.send(nodeId, api, request, { timeoutMs, channel }),
+        this.#nodes.send(nodeId, api, request, { timeoutMs, channel, isAbandoned }),
         watch.moved,
       ]);
       const { action } = errorDefinition(errorOf(response));
       if (action === 'refresh-metadata') this.#forget(groupId, nodeId);
       return response;
     } catch (error) {
+      hasFailed = true;
       this.#forget(groupId, nodeId);
       throw error;
     } finally {

@@ -12,6 +12,7 @@ import { KafkaError } from '../../protocol/errors/errors.ts';
 import { Fetch } from '../../protocol/messages/fetch.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
+import type { RpcError } from '../../transport/rpc/rpc-error.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError, isRetriable } from '../errors.ts';
@@ -123,6 +124,8 @@ export class NodeLinks {
     } catch (error) {
       // A node that rejects a subscription, for example because it is too old, has not failed.
       if (options.push && !isRetriable(error)) throw error;
+      // Nor has a node whose request was given up unsent.
+      if ((error as { cause?: Partial<RpcError> }).cause?.code === 'abandoned') throw error;
       this.#stats.requestsFailed++;
       const isNew = nodes.noteFailure(url);
       this.#lastFailure = { error, atMs: clock.monotonicMs() };

@@ -3,7 +3,7 @@
 import { closedError, isRetriable } from '../errors.ts';
 import { abortable, ChangeSignal, throwIfAborted } from '../waiting.ts';
 import { type BackoffLimits, retryDelayMs } from './backoff.ts';
-import type { ClientRuntime } from './rpc.ts';
+import type { Attempt, ClientRuntime } from './rpc.ts';
 
 /** The client on whose behalf a call is retried. */
 export interface Retrier {
@@ -27,21 +27,23 @@ const RETRIABLE: RetryPolicy = {
 
 /**
  * Repeats `attempt` while it fails retriably, with backoff. No retry starts after the deadline (monotonic), but a long
- * attempt may still succeed. Only the signal, such as that of `bounded`, ends the wait for an attempt in flight.
+ * attempt may still succeed. Only the signal, such as that of `bounded`, ends the wait for an attempt in flight,
+ * and abandons its unsent requests.
  */
 export async function retryUntil<T>(
   client: Retrier,
   deadlineMs: number,
-  attempt: (number: number) => Promise<T>,
+  attempt: (attempt: Attempt) => Promise<T>,
   signal?: AbortSignal | undefined,
   policy = RETRIABLE,
 ): Promise<T> {
   const { runtime } = client;
+  const isAbandoned = signal && (() => signal.aborted);
   for (let failures = 0; ; ) {
     if (client.closed) throw closedError('client');
     throwIfAborted(signal);
     try {
-      return await abortable(attempt(failures), signal);
+      return await abortable(attempt({ number: failures, isAbandoned }), signal);
     } catch (error) {
       throwIfAborted(signal);
       const delayMs = policy.delayMs(error, retryDelayMs(client.limits, ++failures, runtime.random));

@@ -53,14 +53,14 @@ export class RpcLink implements NodeLink, DirectoryLink {
   readonly #options: RpcLinkOptions;
   readonly #nodes: NodeDirectory;
   readonly #streams = new PushStreams();
+  /** The nodes for which requests are waiting for the handshake. */
+  readonly #wantedIds = new Set<number>();
   #client: RpcClient;
   /** The last client that was closed because of what its node said, and the error for its unsent calls. */
   #rejected: { readonly client: RpcClient; readonly error: KafkaError } | undefined;
   #hello: ApiVersionsResponse | undefined;
   /** The id of the cluster that the current connection leads to. */
   #clusterId: string | null | undefined;
-  /** The node that the last request for a particular node was meant for. */
-  #wantedId = -1;
   #startedAtMs = 0;
   #lastResponseMs = Number.NEGATIVE_INFINITY;
   /** True once the link has carried a subscription or a share session. */
@@ -101,9 +101,11 @@ export class RpcLink implements NodeLink, DirectoryLink {
     request: Request,
     options: SendOptions,
   ): Promise<Response> {
-    this.#wantedId = options.nodeId ?? this.#wantedId;
-    if (this.#client.connected) this.#checkNode();
     const client = this.#client;
+    const { nodeId } = options;
+    if (nodeId !== undefined && !client.connected) this.#wantedIds.add(nodeId);
+    const wrongNode = client.connected && this.#rejectUnless(nodeId);
+    if (wrongNode) throw this.#translate(new RpcError('closed', wrongNode), client);
     const sentAtMs = this.#options.clock.monotonicMs();
     if (options.channel || options.push) this.#hasSessions = true;
     if (!client.connected) this.#onConnecting(sentAtMs);
@@ -240,8 +242,9 @@ export class RpcLink implements NodeLink, DirectoryLink {
     const { url, clock, onOpen } = this.#options;
     const client = this.#client;
     this.#nodes.noteOpen(url, nodeId, clock.monotonicMs() - this.#startedAtMs);
-    this.#checkNode();
+    for (const wanted of this.#wantedIds) if (this.#rejectUnless(wanted)) return;
     if (client !== this.#client) return;
+    this.#wantedIds.clear();
     this.isOpen = true;
     onOpen?.(nodeId);
     this.#recheckLater(nodeId, 1);
@@ -291,15 +294,17 @@ export class RpcLink implements NodeLink, DirectoryLink {
   }
 
   /**
-   * Replaces a connection that has reached the wrong node, as when nodes restart with each other's IP addresses. A
-   * request that any node can serve is exempt, because only new metadata can show that the node has moved.
+   * Replaces a connection that has reached the wrong node, as when nodes restart with each other's IP addresses. The
+   * calls on that connection fail. A request that any node can serve is exempt, because only new metadata can show
+   * that the node has moved.
+   * @returns the reason, if it has replaced the connection
    */
-  #checkNode(): void {
+  #rejectUnless(wanted = -1): string | undefined {
     const found = this.#hello?.nodeId ?? -1;
-    const wanted = this.#wantedId;
-    this.#wantedId = -1;
-    if (found >= 0 && wanted >= 0 && found !== wanted)
-      this.reset(`${this.url} belongs to node ${found}, not node ${wanted}`);
+    if (found < 0 || wanted < 0 || found === wanted) return undefined;
+    const reason = `${this.url} belongs to node ${found}, not node ${wanted}`;
+    this.reset(reason);
+    return reason;
   }
 
   /** While this link bypasses an advertised address, tries that address now and then. The directory acts on a success. */
@@ -337,6 +342,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
   #leave(): void {
     this.isOpen = false;
     this.isReady = false;
+    this.#wantedIds.clear();
     this.#nodes.links.delete(this);
     if (this.#recheck) this.#options.timers.clear(this.#recheck);
     this.#recheckLink?.close();

@@ -7,7 +7,21 @@ import type { ClientTracer } from '../tracing.ts';
 import type { NodeDirectory } from './node-directory.ts';
 import type { PushListener, PushStream } from './push-streams.ts';
 
-export interface SendOptions {
+export interface Abandonable {
+  /**
+   * Returns true once the caller has given up. A request that is still waiting by then, as for a handshake or a
+   * throttle, is never sent, and fails with BROKER_NOT_AVAILABLE.
+   */
+  readonly isAbandoned?: (() => boolean) | undefined;
+}
+
+/** One attempt of a retried call. Every request that changes something must be sent with it. */
+export interface Attempt extends Abandonable {
+  /** Counts from 0. */
+  readonly number: number;
+}
+
+export interface SendOptions extends Abandonable {
   readonly timeoutMs: number;
   /** The node that the request is meant for. It is not sent if another node has responded at the address. */
   readonly nodeId?: number | undefined;

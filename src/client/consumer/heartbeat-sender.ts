@@ -112,12 +112,8 @@ export class HeartbeatSender {
 
   #exchange(request: ConsumerGroupHeartbeatRequest): Promise<ConsumerGroupHeartbeatResponse> {
     const { coordinators, limits } = this.#cluster;
-    return coordinators.send(
-      this.#groupId,
-      ConsumerGroupHeartbeat,
-      request,
-      ({ errorCode }) => errorCode,
-      Math.min(limits.requestTimeoutMs, this.#member.heartbeatTimeoutMs),
-    );
+    return coordinators.send(this.#groupId, ConsumerGroupHeartbeat, request, ({ errorCode }) => errorCode, {
+      timeoutMs: Math.min(limits.requestTimeoutMs, this.#member.heartbeatTimeoutMs),
+    });
   }
 }

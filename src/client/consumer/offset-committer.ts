@@ -152,7 +152,7 @@ export class OffsetCommitter {
         isExplicit === queued.isExplicit,
     );
     if (newer !== undefined || found.length === 0) return newer;
-    // The next commit must not overtake an attempt in flight, so the signal is checked only between attempts.
+    // The next commit must not overtake an attempt in flight, so the signal does not end the wait for one.
     await retryChange(this.#cluster, deadlineMs, undefined, () => {
       throwIfAborted(queued.signal);
       return this.#send(found, queued);
@@ -162,7 +162,7 @@ export class OffsetCommitter {
 
   async #send(
     commits: readonly Commit[],
-    { queuedMembership, resets, isExplicit }: QueuedCommit,
+    { queuedMembership, resets, isExplicit, signal }: QueuedCommit,
   ): Promise<void> {
     if (resets !== this.#cluster.metadata.history.resets)
       throw new ClientError(
@@ -181,6 +181,7 @@ export class OffsetCommitter {
       OffsetCommit,
       this.#requestOf(commits, identity),
       errorOf,
+      { isAbandoned: () => signal?.aborted === true },
     );
     const isRequired = (topicId: string) => isExplicit && !this.#isRecreated(topicId, commits);
     const rejection = firstRejection(response, isRequired);

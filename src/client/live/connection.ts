@@ -15,7 +15,7 @@ import { compareHistory, extendHistory, NO_HISTORY } from '../cluster/history.ts
 import { NodeDirectory } from '../cluster/node-directory.ts';
 import type { PushListener, PushStream } from '../cluster/push-streams.ts';
 import { Readiness } from '../cluster/readiness.ts';
-import type { ClientRuntime } from '../cluster/rpc.ts';
+import type { ClientRuntime, SendOptions } from '../cluster/rpc.ts';
 import { RpcLink, type RpcLinkOptions } from '../cluster/rpc-link.ts';
 import { closedError, isRetriable } from '../errors.ts';
 import { ChangeSignal } from '../waiting.ts';
@@ -87,12 +87,12 @@ export class LiveConnection {
   }
 
   /** Sends a request to `url`, or to the home node once the reconnect backoff has passed. */
-  async call<Q, R>(api: Api<Q, R>, request: Q, url?: string): Promise<R> {
+  async call<Q, R>(api: Api<Q, R>, request: Q, url?: string, options?: Partial<SendOptions>): Promise<R> {
     while (url === undefined && this.#nowMs() < this.#retryAtMs) await this.#wakeUp.next(this.#retryAtMs);
     if (api.key === Produce.key) this.#mayIdle = false;
     const link = this.#link(url);
     try {
-      return await link.send(api, request, { timeoutMs: this.runtime.requestTimeoutMs });
+      return await link.send(api, request, { timeoutMs: this.runtime.requestTimeoutMs, ...options });
     } catch (error) {
       const { cause, message } = error as KafkaError;
       if (!(isRetriable(error) && cause instanceof RpcError)) throw error;

@@ -147,13 +147,15 @@ export class TopicSender {
       delivery.builder = this.#fill(delivery, partitions.length);
     delivery.topicId = topicId;
     const { partition, records } = delivery;
-    const url = this.#connection.urlOf(partitions[partition]?.leaderId ?? -1);
+    const nodeId = partitions[partition]?.leaderId ?? -1;
+    const url = this.#connection.urlOf(nodeId);
     if (url === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
     const baseSequence = sequences[partition] ?? 0;
     const batch = delivery.builder.build({ producerId, producerEpoch, baseSequence });
     const topicData = [{ topicId, partitionData: [{ index: partition, records: [batch] }] }];
     const request = { transactionalId: null, acks: -1, timeoutMs: ACKS_TIMEOUT_MS, topicData };
-    const response = await this.#connection.call(Produce, request, url).catch((error) => {
+    const options = { nodeId, isAbandoned: () => !this.#isAwaited(delivery) };
+    const response = await this.#connection.call(Produce, request, url, options).catch((error) => {
       // A request is not sent before its connection is authenticated.
       delivery.maybeWritten ||= !isTokenUnavailable(error) && error.code !== 'SASL_AUTHENTICATION_FAILED';
       throw error;

@@ -20,7 +20,7 @@ export interface Delivery {
   begin?(tag: number): boolean;
   /** Called whenever the record has entered a batch. */
   placed?(tag: number, batch: ProducerBatch): void;
-  /** True if the record has timed out, and its caller was promised that it is never written. */
+  /** True if the call of the record has failed, so that it must not be sent unless it may be in the log already. */
   isWithdrawn?(tag: number): boolean;
   /**
    * Reports a successful write. `offset` is -1 if unknown, as with `acks=0`. `appendTimeMs` is -1 unless the

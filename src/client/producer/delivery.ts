@@ -191,14 +191,16 @@ export class InterruptibleDelivery implements Delivery {
   #onExpiry({ deadline, withdraw }: SendLimit): void {
     for (const [tag, topic] of this.#pending) {
       const isWithdrawn = withdraw(this.#batches.get(tag));
-      if (isWithdrawn) this.#withdrawn.add(tag);
-      else deadline.maybeWritten = true;
+      this.#withdrawn.add(tag);
+      if (!isWithdrawn) deadline.maybeWritten = true;
       this.failed(tag, deadline.error(topic, !isWithdrawn));
     }
   }
 
   readonly #onAbort = (): void => {
     for (const [tag, topic] of this.#pending) {
+      // An abort has never stopped a batch that is still being filled, and programs rely on that.
+      if (this.#batches.get(tag)?.state !== 'waiting') this.#withdrawn.add(tag);
       this.failed(
         tag,
         new DeliveryError('ABORTED', 'the send was aborted', {

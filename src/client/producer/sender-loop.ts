@@ -195,6 +195,7 @@ export class SenderLoop {
       const response = await this.#cluster.send(work.nodeId, Produce, exchange.request, {
         timeoutMs: limits.requestTimeoutMs,
         oneWay: acks === 0,
+        isAbandoned: () => this.core.isAbandoned(work),
       });
       const latencyMs = clock.monotonicMs() - sentAtMs;
       this.#stats.latencyMs.observe(latencyMs);

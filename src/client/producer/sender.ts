@@ -155,13 +155,34 @@ export class SenderCore {
     return isUnwritten;
   }
 
+  /**
+   * True if nobody awaits a record of a request that has not left yet. The request then fails unsent, and `plan` removes
+   * its records. That requires a new epoch, so no batch of their partitions may be in doubt (rule 3).
+   */
+  isAbandoned({ batches }: ProduceWork): boolean {
+    return batches.every(
+      (batch) =>
+        batch.state === 'done' ||
+        (!this.#limits.transactional &&
+          batch.tags.every((_, i) => isWithdrawnAt(batch, i)) &&
+          !this.accumulator.queue(batch.topic, batch.partition).inFlight.some((each) => each.maybeWritten)),
+    );
+  }
+
+  /** Removes the records whose calls have failed during attempts that turned out not to have written them. */
+  #withdrawBeforeRetry({ inFlight }: PartitionQueue): void {
+    for (const batch of [...inFlight])
+      if (batch.tags.some((_, i) => isWithdrawnAt(batch, i)) && this.withdrawFrom(batch))
+        this.#removeWithdrawn(batch);
+  }
+
   #removeWithdrawn(batch: ProducerBatch): void {
     this.#withdrawing.delete(batch);
-    const { state, deliveries, tags, lastError } = batch;
+    const { state, tags, lastError } = batch;
     if (state === 'done') return;
     const queue = this.accumulator.queue(batch.topic, batch.partition);
     if (state === 'retry') queue.mustBumpEpoch = this.#bumpsEpochs;
-    const isWithdrawn = (i: number) => deliveries[i]?.isWithdrawn?.(tags[i] as number) === true;
+    const isWithdrawn = (i: number) => isWithdrawnAt(batch, i);
     const parts = tags.every((_, i) => isWithdrawn(i))
       ? [batch]
       : halvesOf(batch, this.#limits.format, isWithdrawn);
@@ -180,6 +201,7 @@ export class SenderCore {
     let needsProducerId = false;
     let records = 0;
     for (const queue of this.accumulator.active) {
+      if (queue.inFlight[0]?.state === 'retry') this.#withdrawBeforeRetry(queue);
       this.#expire(queue, leaders, nowMs);
       const { oldest } = queue;
       if (oldest === undefined) {
@@ -543,6 +565,9 @@ export class SenderCore {
     if (!batch.expired) this.#settled.push({ batch, offset, appendTimeMs, error, skipped });
   }
 }
+
+const isWithdrawnAt = ({ deliveries, tags }: ProducerBatch, index: number): boolean =>
+  deliveries[index]?.isWithdrawn?.(tags[index] as number) === true;
 
 type BatchHalves = readonly [ProducerBatch, ProducerBatch];
 

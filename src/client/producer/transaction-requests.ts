@@ -13,6 +13,7 @@ import {
 } from '../../protocol/messages/txn-offset-commit.ts';
 import { check, retryChange } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Attempt } from '../cluster/rpc.ts';
 import type { Consumed } from '../consumer/offset-committer.ts';
 import { ClientError } from '../errors.ts';
 import { addTo } from '../grouping.ts';
@@ -106,7 +107,7 @@ export class TransactionRequests {
     const { maxBlockMs, requestTimeoutMs } = this.#limits;
     const deadlineMs = runtime.clock.monotonicMs() + maxBlockMs;
     const { resets } = metadata.history;
-    const attempt = async () => {
+    const attempt = async ({ isAbandoned }: Attempt) => {
       // Stop retrying if the cluster was restored or replaced since the first attempt, because the producer
       // id in the request is no longer valid. InitProducerId is exempt, because it requests a new id.
       if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
@@ -114,17 +115,14 @@ export class TransactionRequests {
       const timeoutMs = Math.min(requestTimeoutMs, leftMs);
       let isFound = false;
       try {
-        const response = await coordinators.send(
-          this.#transactionalId,
-          api,
-          request,
-          errorOf,
+        const response = await coordinators.send(this.#transactionalId, api, request, errorOf, {
           timeoutMs,
-          () => {
+          isAbandoned,
+          onFound: () => {
             throwIfAborted(signal);
             isFound = true;
           },
-        );
+        });
         check(failureIn(response, errorOf(response)));
         return response;
       } catch (error) {

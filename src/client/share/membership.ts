@@ -122,9 +122,7 @@ export class Membership {
       ShareGroupHeartbeat,
       request,
       ({ errorCode }) => errorCode,
-      cluster.limits.requestTimeoutMs,
-      undefined,
-      this.channel,
+      { channel: this.channel },
     );
     if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
     return response;

@@ -1,6 +1,7 @@
 /** Sends the requests of one backup to the cluster, and retries them across failovers. */
 
 import type { Cluster } from '../../client/cluster/cluster.ts';
+import type { Attempt } from '../../client/cluster/rpc.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { levelMessage } from '../../protocol/feature-levels.ts';
@@ -80,7 +81,7 @@ export class BackupSource {
     const cluster = this.#cluster;
     return this.#retry(async (attempt) => {
       const known = cluster.metadata.partition(request.topic, request.partition);
-      const nodeId = known || attempt > 0 ? known?.leaderId : leaderId;
+      const nodeId = known || attempt.number > 0 ? known?.leaderId : leaderId;
       try {
         // If no leader is known, any node can report whether the topic still exists.
         const chunk = await (nodeId === undefined
@@ -105,7 +106,7 @@ export class BackupSource {
     return this.#retry((attempt) => this.#cluster.sendAny(api, request, attempt));
   }
 
-  async #retry<T>(send: (attempt: number) => Promise<T>): Promise<T> {
+  async #retry<T>(send: (attempt: Attempt) => Promise<T>): Promise<T> {
     const deadlineMs = this.#cluster.runtime.clock.monotonicMs() + RETRY_MS;
     try {
       return await this.#cluster.retry(deadlineMs, send, this.#signal);

@@ -158,8 +158,8 @@ export class RemoteCluster {
     return retryUntil(
       { runtime, limits: BACKOFF, closed: false },
       runtime.clock.monotonicMs() + timeoutMs,
-      async (failures) => {
-        if (failures > 0) await this.refresh();
+      async (attempt) => {
+        if (attempt.number > 0) await this.refresh();
         return step();
       },
     );

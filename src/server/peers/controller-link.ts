@@ -48,10 +48,8 @@ export class ControllerLink {
       return Promise.reject(new KafkaError('NOT_CONTROLLER', 'no controller is elected at the moment'));
     }
     if (controllerId === nodeId) return this.#options.handle(api, request);
-    return this.#untilReplaced(
-      controllerId,
-      `${api.name} to node ${controllerId}`,
-      peers.call(channel, controllerId, api, request, timeoutMs),
+    return this.#untilReplaced(controllerId, `${api.name} to node ${controllerId}`, (isAbandoned) =>
+      peers.call(channel, controllerId, api, request, timeoutMs, isAbandoned),
     );
   }
 
@@ -66,7 +64,11 @@ export class ControllerLink {
     for (const waiting of this.#waiting) if (waiting.controllerId !== controllerId) waiting.giveUp();
   }
 
-  #untilReplaced<T>(controllerId: number, what: string, response: Promise<T>): Promise<T> {
+  #untilReplaced<T>(
+    controllerId: number,
+    what: string,
+    send: (isAbandoned: () => boolean) => Promise<T>,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       const waiting: Waiting = {
         controllerId,
@@ -76,7 +78,9 @@ export class ControllerLink {
         },
       };
       this.#waiting.add(waiting);
-      response.finally(() => this.#waiting.delete(waiting)).then(resolve, reject);
+      send(() => !this.#waiting.has(waiting))
+        .finally(() => this.#waiting.delete(waiting))
+        .then(resolve, reject);
     });
   }
 }

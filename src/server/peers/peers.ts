@@ -52,6 +52,8 @@ export interface PeersOptions {
   readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'logger'>;
   readonly limits: Pick<NodeConfig['limits'], 'electionTimeoutMs' | 'fetchBytesMax' | 'requestBytesMax'>;
   image(): MetadataImage;
+  /** The id of this node's cluster, once it is known. */
+  readonly clusterId?: () => string | undefined;
   /**
    * Returns whether this node may connect to an address from the metadata log. If the data directory is a
    * copy, the address may belong to the original cluster.
@@ -111,12 +113,13 @@ export class Peers {
     api: Api<Request, Response>,
     request: Request,
     timeoutMs: number,
+    isAbandoned?: () => boolean,
   ): Promise<Response> {
     const url = this.#addresses.urlOf(id);
     if (this.#closed || url === undefined) {
       return Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', `node ${id} has no known address`));
     }
-    return this.#client(channel, id, url).call(api, request, { timeoutMs });
+    return this.#client(channel, id, url).call(api, request, { timeoutMs, isAbandoned });
   }
 
   /** Sends a health probe. After a failure, the next one uses a new connection. */
@@ -212,7 +215,7 @@ export class Peers {
     if (this.#closed || url === undefined)
       throw new KafkaError('BROKER_NOT_AVAILABLE', `node ${id} has no known address`);
     const timeoutMs = this.#onDemandTimeoutMs;
-    const client = this.#open(id, url, timeoutMs, this.#options.platform.network, login);
+    const client = this.#open(id, url, timeoutMs, this.#options.platform.network, { login });
     try {
       await client.call(Metadata, { topics: [], allowAutoTopicCreation: false }, { timeoutMs });
     } finally {
@@ -249,7 +252,9 @@ export class Peers {
     existing?.close();
     const grownMs = this.#connectTimeoutMs * (this.#timeoutFactors.get(id) ?? 1);
     const timeoutMs = Math.max(grownMs, channel === 'http' ? this.#onDemandTimeoutMs : 0);
-    const client = this.#open(id, url, timeoutMs, this.#options.platform.network);
+    // Raft compares cluster ids itself, and reports a mismatch to the operator.
+    const clusterId = channel === 'control' ? undefined : this.#options.clusterId;
+    const client = this.#open(id, url, timeoutMs, this.#options.platform.network, { clusterId });
     this.#clients.set(key, client);
     return client;
   }
@@ -272,7 +277,10 @@ export class Peers {
     url: string,
     connectTimeoutMs: number,
     dialer: Dialer,
-    login = this.#options.login(id),
+    {
+      login = this.#options.login(id),
+      clusterId,
+    }: { login?: ClientAuthenticator | undefined; clusterId?: PeersOptions['clusterId'] } = {},
   ): RpcClient {
     const { platform, clientId, catalogueVersion } = this.#options;
     const client: RpcClient = new RpcClient({
@@ -285,6 +293,7 @@ export class Peers {
       connectTimeoutMs,
       responseBytesMax: this.#responseBytesMax,
       serverId: id,
+      serverClusterId: clusterId,
       login,
       onOpen: () => this.#found(id, url),
       onClose: (reason, wasOpen) => {

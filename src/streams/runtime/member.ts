@@ -202,7 +202,7 @@ export class Member {
       StreamsGroupHeartbeat,
       request,
       ({ errorCode }) => errorCode,
-      HEARTBEAT_TIMEOUT_MS,
+      { timeoutMs: HEARTBEAT_TIMEOUT_MS },
     );
     if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
     return response;

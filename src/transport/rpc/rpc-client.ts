@@ -29,6 +29,12 @@ const DEFAULTS = {
 
 const CORRELATION_ID_MAX = ANNOUNCEMENT_CORRELATION_ID - 1;
 
+export interface RpcCallOptions {
+  readonly timeoutMs?: number;
+  /** Asked just before the request is sent. If it returns true, the call fails instead. */
+  readonly isAbandoned?: (() => boolean) | undefined;
+}
+
 /** A call that is queued or awaiting its response. */
 interface Call {
   readonly api: AnyApi;
@@ -37,6 +43,7 @@ interface Call {
   readonly deadline: Deadline;
   readonly resolve: (response: unknown) => void;
   readonly reject: (error: Error) => void;
+  readonly isAbandoned: RpcCallOptions['isAbandoned'];
   correlationId: number | undefined;
 }
 
@@ -83,18 +90,14 @@ export class RpcClient {
   call<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
-    options?: { readonly timeoutMs?: number },
+    options?: RpcCallOptions,
   ): Promise<Response> {
-    return this.#enqueue(api, request, true, options?.timeoutMs) as Promise<Response>;
+    return this.#enqueue(api, request, true, options) as Promise<Response>;
   }
 
   /** Sends a request that has no response (`acks=0`). Resolves once it is queued on the connection. */
-  async send<Request>(
-    api: Api<Request, unknown>,
-    request: Request,
-    options?: { readonly timeoutMs?: number },
-  ): Promise<void> {
-    await this.#enqueue(api, request, false, options?.timeoutMs);
+  async send<Request>(api: Api<Request, unknown>, request: Request, options?: RpcCallOptions): Promise<void> {
+    await this.#enqueue(api, request, false, options);
   }
 
   /** Closes the connection and rejects all pending calls. */
@@ -106,12 +109,7 @@ export class RpcClient {
     this.#failAll((sent) => new RpcError('closed', message, sent));
   }
 
-  #enqueue(
-    api: AnyApi,
-    request: unknown,
-    expectsResponse: boolean,
-    timeoutMs = this.#options.requestTimeoutMs,
-  ) {
+  #enqueue(api: AnyApi, request: unknown, expectsResponse: boolean, options: RpcCallOptions | undefined) {
     return new Promise<unknown>((resolve, reject) => {
       if (this.#closed) throw new RpcError('closed', `the client of ${this.url} is closed`);
       if (this.#queue.length >= this.#options.queuedRequestsMax) {
@@ -120,7 +118,7 @@ export class RpcClient {
           `the request queue for ${this.url} is full (${this.#queue.length} calls)`,
         );
       }
-      this.#queue.push(this.#callOf(api, request, expectsResponse, resolve, reject, timeoutMs));
+      this.#queue.push(this.#callOf(api, request, expectsResponse, resolve, reject, options));
       if (this.#session === undefined) this.#connect();
       this.#pump();
     });
@@ -132,10 +130,20 @@ export class RpcClient {
     expectsResponse: boolean,
     resolve: Call['resolve'],
     reject: Call['reject'],
-    timeoutMs: number,
+    options?: RpcCallOptions,
   ): Call {
+    const timeoutMs = options?.timeoutMs ?? this.#options.requestTimeoutMs;
     const deadline = this.#deadlines.set(timeoutMs, () => this.#expire(call, timeoutMs));
-    const call: Call = { api, request, expectsResponse, resolve, reject, deadline, correlationId: undefined };
+    const call: Call = {
+      api,
+      request,
+      expectsResponse,
+      resolve,
+      reject,
+      deadline,
+      isAbandoned: options?.isAbandoned,
+      correlationId: undefined,
+    };
     return call;
   }
 
@@ -169,15 +177,16 @@ export class RpcClient {
       if (session.awaitsAuthentication()) return;
       const call = this.#queue.shift();
       if (call === undefined) return;
-      this.#transmit(session, call);
+      if (call.isAbandoned?.())
+        this.#fail(call, new RpcError('abandoned', `${call.api.name} to ${this.url} was given up unsent`));
+      else this.#transmit(session, call);
     }
   }
 
   /** Sends a request ahead of the queue. */
   #callAheadOfQueue<Q, R>(session: RpcSession, api: Api<Q, R>, request: Q): Promise<R> {
     return new Promise<unknown>((resolve, reject) => {
-      const { requestTimeoutMs } = this.#options;
-      this.#transmit(session, this.#callOf(api as AnyApi, request, true, resolve, reject, requestTimeoutMs));
+      this.#transmit(session, this.#callOf(api as AnyApi, request, true, resolve, reject));
     }) as Promise<R>;
   }
 

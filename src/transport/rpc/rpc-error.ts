@@ -8,9 +8,16 @@ import { int16, string, struct } from '../../protocol/schema.ts';
  * - `timeout`: no response arrived in time;
  * - `unsupported-version`: the client and server have no version of the API in common;
  * - `overloaded`: the request queue has reached `queuedRequestsMax`;
- * - `closed`: this client was closed.
+ * - `closed`: this client was closed;
+ * - `abandoned`: the caller gave up while the request was queued, so it was not sent.
  */
-export type RpcErrorCode = 'disconnected' | 'timeout' | 'unsupported-version' | 'overloaded' | 'closed';
+export type RpcErrorCode =
+  | 'disconnected'
+  | 'timeout'
+  | 'unsupported-version'
+  | 'overloaded'
+  | 'closed'
+  | 'abandoned';
 
 /** A transport-level failure of a call. Errors returned by the server are `KafkaError`s instead. */
 export class RpcError extends Error {

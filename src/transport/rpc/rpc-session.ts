@@ -74,6 +74,8 @@ export interface RpcSessionOptions {
   readonly responseBytesMax?: number;
   /** The expected node id. If set, the connection is closed when a different node responds. */
   readonly serverId?: number;
+  /** Returns the expected cluster id, if it is known. The connection is closed when a node of another cluster responds. */
+  readonly serverClusterId?: (() => string | undefined) | undefined;
   readonly handshake?: ClientHandshake;
   /** Authenticates each connection. If omitted, no SASL exchange takes place. */
   readonly login?: Login | undefined;
@@ -347,7 +349,7 @@ export class RpcSession {
     if (frame.correlationId !== HELLO_CORRELATION_ID) throw new Error('no response to ApiVersions');
     const response: ApiVersionsResponse = decodeResponseBody(ApiVersions, frame);
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
-    this.#checkServer(response.nodeId);
+    this.#checkServer(response);
     this.#served = new Map(response.apiKeys.map((range) => [range.apiKey, range]));
     this.#protocolVersion = negotiatedVersion(this.#options.catalogueVersion, response.catalogueVersion);
     // Check that the response has a checksum exactly if the negotiated version requires one. The ApiVersions
@@ -369,10 +371,13 @@ export class RpcSession {
     else void this.renew();
   }
 
-  /** Verifies the node id, since the address may have been reassigned to another node. */
-  #checkServer(nodeId = -1): void {
-    const { serverId } = this.#options;
+  /** Verifies the node id and the cluster id, since the address may have been reassigned to another node. */
+  #checkServer({ nodeId = -1, clusterId }: ApiVersionsResponse): void {
+    const { serverId, serverClusterId } = this.#options;
     this.#nodeId = nodeId;
+    const expected = serverClusterId?.();
+    if (expected && clusterId && clusterId !== expected)
+      throw new Error(`the address belongs to the cluster ${clusterId}, not ${expected}`);
     if (serverId === undefined || nodeId < 0 || nodeId === serverId) return;
     throw new Error(`the address belongs to node ${nodeId}, not node ${serverId}`);
   }

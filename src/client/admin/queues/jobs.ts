@@ -94,8 +94,8 @@ export async function discardJobs(
       partition,
       ranges: ranges.slice(at, at + SHARE_RANGES_PER_REQUEST_MAX),
     };
-    const responses = await calls.sendToLeaders([{ topic, partition }], (_, { leaderId }) =>
-      calls.cluster.send(leaderId ?? -1, DiscardShareRecords, request),
+    const responses = await calls.sendToLeaders([{ topic, partition }], (_, { leaderId }, attempt) =>
+      calls.cluster.send(leaderId ?? -1, DiscardShareRecords, request, attempt),
     );
     discarded.push(only(responses).discarded);
   }

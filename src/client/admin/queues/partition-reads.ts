@@ -19,6 +19,7 @@ import {
 import { decodeRecords, type RecordData } from '../../../protocol/records/record-decoder.ts';
 import { continues } from '../../cluster/lineage.ts';
 import type { PartitionMetadata } from '../../cluster/metadata-cache.ts';
+import type { Attempt } from '../../cluster/rpc.ts';
 import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../consumer/offset-resolver.ts';
 import { ISOLATION } from '../../consumer/options.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
@@ -55,13 +56,13 @@ export const partitionsOf = (topic: TopicDescription | undefined): PartitionRef[
 export async function atLeader<T>(
   calls: AdminCalls,
   of: PartitionRef,
-  send: (leaderId: number, metadata: PartitionMetadata, topicId: string) => Promise<T>,
+  send: (leaderId: number, metadata: PartitionMetadata, topicId: string, attempt: Attempt) => Promise<T>,
 ): Promise<T> {
-  const results = await calls.sendToLeaders([of], async (_, metadata) => {
+  const results = await calls.sendToLeaders([of], async (_, metadata, attempt) => {
     const topic = calls.cluster.metadata.topic(of.topic);
     if (!topic || (topic.topicId !== of.topicId && !(await continues(calls.cluster, topic, of.topicId))))
       throw new KafkaError('UNKNOWN_TOPIC_ID', `the topic ${of.topic} was deleted and recreated`);
-    return send(metadata.leaderId ?? -1, metadata, topic.topicId);
+    return send(metadata.leaderId ?? -1, metadata, topic.topicId, attempt);
   });
   return only(results);
 }

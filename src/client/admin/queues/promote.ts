@@ -21,8 +21,11 @@ export async function promoteDelayed(calls: AdminCalls, queue: string, id: strin
   if (!of) return false;
   await checkOwner(calls, queue, 'delayed');
   try {
-    return (await atLeader(calls, of, (leader) => calls.cluster.send(leader, PromoteDelayedRecords, request)))
-      .promoted;
+    return (
+      await atLeader(calls, of, (leader, _metadata, _topicId, attempt) =>
+        calls.cluster.send(leader, PromoteDelayedRecords, request, attempt),
+      )
+    ).promoted;
   } catch (error) {
     const isTooOld = error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION';
     throw isTooOld ? unsupported(FEATURE_LEVEL.jobRecords, 'promoting a job requires') : error;

@@ -245,7 +245,7 @@ export async function deleteQueue(calls: AdminCalls, name: string): Promise<stri
         'GROUP_AUTHORIZATION_FAILED',
         `not authorized to reset the configs of the group ${name}`,
       );
-    await calls.change('GROUP_ID_NOT_FOUND', () => deleteGroup(cluster, name));
+    await calls.change('GROUP_ID_NOT_FOUND', (attempt) => deleteGroup(cluster, name, attempt));
   }
   // Group configs outlive their group, and would apply to a new queue with the same name.
   if (resets.length > 0)

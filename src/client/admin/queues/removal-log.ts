@@ -131,9 +131,9 @@ export class RemovalLog {
     try {
       const prefixes = (await this.read()).map(({ removed, ...of }) => ({ ...of, offset: removed.floor }));
       for (const before of [...prefixes, { ...this.#partition, offset: this.#stateOffset }])
-        await atLeader(this.#calls, before, (_, metadata) =>
+        await atLeader(this.#calls, before, (_, metadata, _topicId, attempt) =>
           // Idle followers would take seconds to confirm the deletion.
-          deleteRecords(cluster, before, metadata, 0).catch((error: unknown) => {
+          deleteRecords(cluster, before, metadata, attempt, 0).catch((error: unknown) => {
             // A backup can hold the topic for hours, so a retry would only delay the caller.
             const isHeld = error instanceof KafkaError && error.code === 'THROTTLING_QUOTA_EXCEEDED';
             throw isHeld ? new Error(error.message, { cause: error }) : error;

@@ -88,8 +88,8 @@ export async function removeRetries(
   const ids = new Set(retries.map(({ id }) => id));
   const deadlineMs = calls.cluster.runtime.clock.monotonicMs() + MOVE_WAIT_MS;
   try {
-    await calls.retry(async (failures) => {
-      const current = failures === 0 ? retries : await findRetries(calls, queue, ids);
+    await calls.retry(async (attempt) => {
+      const current = attempt.number === 0 ? retries : await findRetries(calls, queue, ids);
       for (const { key, job, entry } of current.filter(({ key }) => left.has(key)))
         if (
           (await (job ? remover.fromQueue([job]) : remover.fromDelayTopic(entry ? [entry] : []))).length > 0

@@ -12,6 +12,7 @@ import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { retryUntil } from '../../cluster/retry.ts';
+import type { Attempt } from '../../cluster/rpc.ts';
 import { isRetriable } from '../../errors.ts';
 import { idleBackoffFactor } from '../../share/crowd.ts';
 import { bounded, throwIfAborted } from '../../waiting.ts';
@@ -34,7 +35,7 @@ export interface Outcome {
 
 interface Submitted {
   readonly isChange: boolean;
-  readonly attempt: number;
+  readonly attempt: Attempt;
   take(): CallBatch;
   resolve(outcome: Outcome): void;
   reject(error: unknown): void;
@@ -70,7 +71,7 @@ export class JobOwner {
   }
 
   /** Sends a batch at the end of this turn of the event loop. `take` returns it then, with the calls made meanwhile. */
-  submit(isChange: boolean, take: () => CallBatch, attempt: number): Promise<Outcome> {
+  submit(isChange: boolean, take: () => CallBatch, attempt: Attempt): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       if (this.#submitted.push({ isChange, take, attempt, resolve, reject }) === 1)
         this.cluster.runtime.timers.soon(() => this.#flush());
@@ -78,7 +79,7 @@ export class JobOwner {
   }
 
   /** Sends one request. A query has one batch. */
-  async send(isChange: boolean, batches: CallBatch[], attempt = 0, waitMs = 0): Promise<Outcome[]> {
+  async send(isChange: boolean, batches: CallBatch[], attempt: Attempt, waitMs = 0): Promise<Outcome[]> {
     const { cluster } = this;
     const topic = this.#topic;
     if (isChange) {
@@ -115,26 +116,26 @@ export class JobOwner {
   }
 
   /** Repeats `attempt` while it fails retriably, and creates the queue if that is missing. */
-  retry<T>(attempt: (number: number) => Promise<T>, limits: RetryLimits): Promise<T> {
+  retry<T>(attempt: (attempt: Attempt) => Promise<T>, limits: RetryLimits): Promise<T> {
     if (!limits.endsAttempt || limits.isWait) return this.#retry(attempt, limits);
     return bounded(this.cluster, limits, ({ signal }) => this.#retry(attempt, { ...limits, signal }));
   }
 
   async #retry<T>(
-    attempt: (number: number) => Promise<T>,
+    attempt: (attempt: Attempt) => Promise<T>,
     { timeoutMs, signal, mayCreate, isWait }: RetryLimits,
   ): Promise<T> {
     const { cluster } = this;
     const deadlineMs = cluster.runtime.clock.monotonicMs() + timeoutMs;
     let isMissing = false;
-    const prepared = (number: number) =>
+    const prepared = (current: Attempt) =>
       isMissing
         ? this.#create().then(() => {
             // An abandoned attempt must not take the calls of the next one.
             throwIfAborted(signal);
-            return attempt(number);
+            return attempt(current);
           })
-        : attempt(number);
+        : attempt(current);
     try {
       return await retryUntil(cluster, deadlineMs, prepared, signal, {
         delayMs: (error, backoffMs) => {
@@ -171,10 +172,12 @@ export class JobOwner {
   }
 
   #dispatch(isChange: boolean, parts: readonly [Submitted, CallBatch][]): void {
+    // The sessions that still wait retry without the one that has given up.
+    const isAbandoned = () => parts.some(([{ attempt }]) => attempt.isAbandoned?.());
     this.send(
       isChange,
       parts.map(([, batch]) => batch),
-      parts[0]?.[0].attempt,
+      { number: parts[0]?.[0].attempt.number ?? 0, isAbandoned },
     ).then(
       (outcomes) => {
         // A caller must learn of its job before a worker announces it. These all run before the next flush.

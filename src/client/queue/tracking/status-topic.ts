@@ -48,6 +48,7 @@ import {
 import { AdminCalls } from '../../admin/calls.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
+import type { Attempt } from '../../cluster/rpc.ts';
 import { hasLongInteger, parseExact } from '../../exact-json.ts';
 import type { JsonContext } from '../../json-options.ts';
 import { BATCH_KEYS_MAX, haveLeft, LookupBatches, type LookupCall } from '../../live/lookup-batches.ts';
@@ -544,8 +545,13 @@ class Lane {
       const unsent = batch.flatMap(({ deadline }) => (deadline && !deadline.maybeWritten ? deadline : []));
       for (const deadline of unsent) deadline.maybeWritten = true;
       const request = { topic: this.#topic, commands: batch.map(({ command }) => command) };
+      // The next attempt sends the commands that are still awaited.
+      const isAbandoned = () =>
+        attempt.isAbandoned?.() ||
+        batch.some(({ signal }) => signal?.aborted) ||
+        unsent.some(({ isExpired }) => isExpired);
       try {
-        return await toLeader(this.#calls, this.#topic, UpdateJobs, request, attempt);
+        return await toLeader(this.#calls, this.#topic, UpdateJobs, request, { ...attempt, isAbandoned });
       } catch (error) {
         for (const deadline of unsent) deadline.maybeWritten = !isUnsent(error);
         for (const { deadline } of batch) if (deadline) deadline.cause = error;
@@ -573,7 +579,7 @@ export async function toLeader<Request, Response>(
   topic: string,
   api: Api<Request, Response>,
   request: Request,
-  attempt: number,
+  attempt: Attempt,
   options?: Parameters<Cluster['send']>[3],
 ): Promise<Response> {
   cluster.addInterest(topic);
@@ -581,7 +587,7 @@ export async function toLeader<Request, Response>(
   try {
     return await (leaderId === undefined
       ? cluster.sendAny(api, request, attempt, options)
-      : cluster.send(leaderId, api, request, options));
+      : cluster.send(leaderId, api, request, { isAbandoned: attempt.isAbandoned, ...options }));
   } catch (error) {
     cluster.requestUpdate([topic]);
     throw error;

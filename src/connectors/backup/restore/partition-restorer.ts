@@ -58,7 +58,7 @@ export class PartitionRestorer {
     const { target, topic, plan, resumeOffset: endOffset } = this.#options;
     const { startOffset } = plan.selection;
     await target.retry(async (attempt, progressed) => {
-      if (attempt > 0) await this.#findLeader();
+      if (attempt.number > 0) await this.#findLeader();
       const fromOffset = await this.#send([]);
       if (fromOffset > endOffset)
         throw new RestoreError(

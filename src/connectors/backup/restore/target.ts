@@ -3,6 +3,7 @@
 import { Admin } from '../../../client/admin/admin.ts';
 import type { Cluster } from '../../../client/cluster/cluster.ts';
 import { retryUntil } from '../../../client/cluster/retry.ts';
+import type { Attempt } from '../../../client/cluster/rpc.ts';
 import { isRetriable } from '../../../client/errors.ts';
 import { abortedError } from '../../../client/waiting.ts';
 import { asError } from '../../../platform/as-error.ts';
@@ -44,7 +45,7 @@ export class Target {
   }
 
   /** Repeats `step` while the cluster or the store is unavailable. The step calls `progressed` to renew its time. */
-  retry<T>(step: (attempt: number, progressed: () => void) => Promise<T>): Promise<T> {
+  retry<T>(step: (attempt: Attempt, progressed: () => void) => Promise<T>): Promise<T> {
     const { clock } = this.cluster.runtime;
     let progressMs = clock.monotonicMs();
     const progressed = () => {
