@@ -65,13 +65,22 @@ export function movesJson(moves: readonly PlannedReassignment[], throttle: numbe
   return { moves: shown, copiedBytes: copiesOf(moves).bytes, seconds: secondsOf(moves, throttle) };
 }
 
-/** Executes a plan, or only prints it with `--dry-run`. */
+/**
+ * Executes a plan, or only prints it with `--dry-run`. It returns only once the replicas have arrived.
+ * @param moving the moves in progress that the command also waits for, such as those of an interrupted run
+ */
 export async function executePlan(
   connection: Connection,
-  moves: readonly PlannedReassignment[],
+  planned: readonly PlannedReassignment[],
   options: ReassignmentOptions,
+  moving: readonly PlannedReassignment[] = [],
 ): Promise<void> {
   const { json, throttle } = options;
+  const targetOf = (move: PlannedReassignment) => `${partitionName(move)} ${move.replicas}`;
+  const running = new Set(moving.map(targetOf));
+  const added = planned.filter((move) => !running.has(targetOf(move)));
+  const replaced = new Set(added.map(partitionName));
+  const moves = [...added, ...moving.filter((move) => !replaced.has(partitionName(move)))];
   const { bytes } = copiesOf(moves);
   if (options['dry-run']) {
     if (json) sayJson(movesJson(moves, throttle));
@@ -87,22 +96,29 @@ export async function executePlan(
     }
     return;
   }
-  await setCopyRate(connection, [...copiesOf(moves).toEach.keys()], throttle);
-  if (moves.length > 0 && !(await runMoves(connection, moves, options, interruption()))) return;
+  // Moves in progress keep their throttle, unless this command sets one.
+  await setCopyRate(
+    connection,
+    [...copiesOf(throttle === undefined ? added : moves).toEach.keys()],
+    throttle,
+  );
+  if (moves.length > 0 && !(await runMoves(connection, moves, options, interruption(), added)))
+    throw new Error('interrupted; moves that have started continue. Repeat the command to wait for them');
   if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
   else say(moves.length === 0 ? 'Nothing to move.' : `Moved ${partitions(moves.length)}.`);
 }
 
-/** Starts moves and waits for them. Returns false if `signal` ends the wait. */
+/** Starts the `unstarted` part of `moves`, and waits for all of them. Returns false if `signal` ends the wait. */
 export async function runMoves(
   connection: Connection,
   moves: readonly PlannedReassignment[],
   options: ReassignmentOptions,
   signal: AbortSignal,
+  unstarted = moves,
 ): Promise<boolean> {
   const { json, throttle } = options;
   if (!json) say(`Moving ${summaryOf(moves, throttle)}. Ctrl-C stops waiting, but does not cancel the move.`);
-  const results = await connection.admin.alterPartitionReassignments(moves);
+  const results = await connection.admin.alterPartitionReassignments(unstarted);
   // Applications may delete topics at any time.
   throwIfRejected(results.filter(({ error }) => error?.code !== 'UNKNOWN_TOPIC_OR_PARTITION'));
   if (!(await awaitMoves(connection, moves, options, signal))) return false;

@@ -2,9 +2,13 @@
 
 import type { Argv } from 'yargs';
 import type { PlacedPartition } from '../../client/admin/rebalance/layout.ts';
-import { readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
-import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
+import { hiddenReplicasText, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
+import { assign, changeFactor, rebalance } from '../../client/admin/rebalance/plan.ts';
 import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
+import { CONFIRMED } from '../../client/cluster/own-changes.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
+import { Metadata } from '../../protocol/messages/metadata.ts';
 import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
@@ -29,6 +33,8 @@ interface DrainOptions extends Options {
 }
 
 export const REPLICAS_MAX = 100;
+const CLOSING_POLL_MS = 200;
+const CLOSING_POLLS_MAX = 10;
 
 export const withPlanOptions = <T>(command: Argv<T>, defaultRate = 'unlimited') =>
   command
@@ -197,7 +203,7 @@ function move(options: MoveOptions): Promise<void> {
   if ([to !== undefined, factor !== undefined, options.cancel].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: --to NODES, --replication-factor N, --cancel');
   return withConnection(options.bootstrap, async (connection) => {
-    const { hosts, partitions } = await readPlacement(connection.admin, () => factor !== undefined);
+    const { hosts, partitions, moving } = await readPlacement(connection.admin, () => factor !== undefined);
     for (const name of isNamed ? names : [])
       if (!partitions.some(chosenBy([name]))) throw new Error(`no partition matches "${name}"`);
     const isChosen = isNamed ?? chosenBy(await ownedTopics(connection, partitions, options));
@@ -212,7 +218,7 @@ function move(options: MoveOptions): Promise<void> {
     const moves = to
       ? assign(partitions.filter(isChosen), to)
       : changeFactor(partitions, hosts, isChosen, factor ?? 0);
-    return await executePlan(connection, moves.map(toReassignment), options);
+    return await executePlan(connection, moves.map(toReassignment), options, moving.filter(isChosen));
   });
 }
 
@@ -236,10 +242,11 @@ async function ownedTopics(
 function rebalanceCluster(options: Options): Promise<void> {
   return withConnection(options.bootstrap, async (connection) => {
     if (options.cancel) return await cancelMoves(connection, options.json, () => true);
-    const moves = await connection.admin.planRebalance();
+    const { hosts, partitions, moving } = await readPlacement(connection.admin);
+    const moves = rebalance(partitions, hosts).map(toReassignment);
     const warning = singleCopyWarning(moves);
     if (warning) note(warning);
-    return await executePlan(connection, moves, options);
+    return await executePlan(connection, moves, options, moving);
   });
 }
 
@@ -258,9 +265,42 @@ function drainNode(options: DrainOptions): Promise<void> {
     // Cordon the node so that it receives no new replicas. Then compute the drain plan again, because a
     // replica may have been placed on the node between the first plan and the cordon.
     await admin.alterConfigs({ broker: node }, { [CORDONED]: '*' });
-    await executePlan(connection, await admin.planDrain(node), options);
+    const { moving } = await readPlacement(admin, () => false);
+    const leaving = moving.filter(
+      ({ currentReplicas, replicas }) => currentReplicas.includes(node) && !replicas.includes(node),
+    );
+    await executePlan(connection, await admin.planDrain(node), options, leaving);
+    await checkEmpty(connection, node);
     if (!json) await printNextStep(connection, node);
   });
+}
+
+/** @throws Error unless the cluster confirms that a node has no replica, not even of a topic that the caller cannot see */
+async function checkEmpty(connection: Connection, node: number): Promise<void> {
+  const count = (await connection.admin.countReplicas()).get(node);
+  const left = count?.total ?? (await countOnOlderCluster(connection, node));
+  if (left === 0) return;
+  const reason = count?.hidden
+    ? hiddenReplicasText(count.hidden)
+    : `still has replicas (${left}). Repeat this command; the replicas of a restore or of a standby's deleted topics stay until that has finished`;
+  throw new Error(`do not stop node ${node}: it ${reason}`);
+}
+
+/** Nodes before protocol version 25 do not count replicas, so only the node itself knows those of hidden topics. */
+async function countOnOlderCluster({ admin, client }: Connection, node: number): Promise<number> {
+  const cluster = client.internalCluster();
+  const { brokers } = await admin.describeCluster();
+  if (brokers.some(({ id, isFenced }) => id === node && isFenced))
+    throw new Error(
+      `cannot confirm that node ${node} is empty, because it is down. "odradek cluster remove ${node}" checks that`,
+    );
+  // The node closes the logs that have moved once it has applied the metadata.
+  await cluster.send(node, Metadata, CONFIRMED);
+  for (let polls = 1; ; polls++) {
+    const { length } = (await admin.describeLogDirs(node, null)).flatMap(({ replicas }) => replicas);
+    if (length === 0 || polls === CLOSING_POLLS_MAX) return length;
+    await sleep(nodeTimers, CLOSING_POLL_MS);
+  }
 }
 
 function undoDrain({ bootstrap, json, node }: CommonOptions & { readonly node: number }): Promise<void> {

@@ -76,6 +76,10 @@ export function scaleCluster(options: ScaleOptions): Promise<void> {
     for (const warning of warnings) note(warning);
     if (options['dry-run']) return await change.preview(state, plan);
     await change.reach(state, planner, plan);
+    for (const warning of await unreached(connection)) {
+      warnings.push(warning);
+      note(warning);
+    }
     await change.report(
       `The cluster is at its target${warnings.length > 0 ? ', except for the warnings above' : ''}.`,
       { warnings },
@@ -114,8 +118,19 @@ export function removeNodes(options: RemoveOptions): Promise<void> {
   });
 }
 
+/** Returns what keeps the cluster from its target although the plan is empty. */
+async function unreached({ admin }: Connection): Promise<string[]> {
+  const [moving, counts] = await Promise.all([admin.listPartitionReassignments(), admin.countReplicas()]);
+  const warnings = [];
+  if (moving.length > 0)
+    warnings.push(`partitions are still moving (${moving.length}), or waiting for a node that is down`);
+  if ([...counts.values()].some(({ hidden }) => hidden > 0))
+    warnings.push('the topics that this principal may not describe were not changed');
+  return warnings;
+}
+
 async function readState({ admin, client }: Connection, leaving: readonly number[] = []): Promise<State> {
-  const [{ hosts, partitions, logs }, { currentVoters }] = await Promise.all([
+  const [{ hosts, partitions, logs, moving }, { currentVoters }] = await Promise.all([
     readPlacement(admin, (id) => !leaving.includes(id)),
     admin.describeQuorum(),
   ]);
@@ -133,7 +148,7 @@ async function readState({ admin, client }: Connection, leaving: readonly number
     ...new Set(partitions.map(({ topic }) => topic)),
   ]);
   const voters = currentVoters.map(({ replicaId }) => replicaId).sort((a, b) => a - b);
-  return { hosts, partitions, logs, voters, minIsrs, defaults };
+  return { hosts, partitions, logs, moving, voters, minIsrs, defaults };
 }
 
 class ClusterChange {
@@ -158,7 +173,7 @@ class ClusterChange {
   }
 
   /** Plans and executes until nothing is left to do. */
-  async reach(initial: ClusterState, planner: Planner, first: ClusterPlan): Promise<void> {
+  async reach(initial: State, planner: Planner, first: ClusterPlan): Promise<void> {
     const hasWaited = await this.#resume(initial);
     for (let pass = 0; pass < PASSES_MAX; pass++) {
       const isCurrent = pass === 0 && !hasWaited;
@@ -209,16 +224,13 @@ class ClusterChange {
   }
 
   /** Waits for the moves of an earlier run, whose copies a new plan could discard. Returns false if none can proceed. */
-  async #resume({ hosts, partitions }: ClusterState): Promise<boolean> {
-    const listed = await this.#connection.admin.listPartitionReassignments();
-    const ongoing = new Map(listed.map((each) => [partitionName(each), each]));
-    const moves = partitions.flatMap((placed) => {
-      const move = ongoing.get(partitionName(placed));
-      if (!move || placed.isOffline || hosts.some(({ id, isDown }) => isDown && placed.replicas.includes(id)))
-        return [];
-      const original = move.replicas.filter((id) => !move.addingReplicas.includes(id));
-      return toReassignment({ from: { ...placed, replicas: original }, replicas: placed.replicas });
-    });
+  async #resume({ hosts, partitions, moving }: State): Promise<boolean> {
+    const offline = new Set(partitions.filter(({ isOffline }) => isOffline).map(partitionName));
+    const moves = moving.filter(
+      (move) =>
+        !offline.has(partitionName(move)) &&
+        !hosts.some(({ id, isDown }) => isDown && move.replicas.includes(id)),
+    );
     if (moves.length === 0) return false;
     const { throttle } = this.#options;
     this.#say(`Resuming the move of ${summaryOf(moves, throttle)}.`);

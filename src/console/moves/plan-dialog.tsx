@@ -34,7 +34,7 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
         <Form submit={begin} action="Move" isReady={moves.length > 0}>
           <p>
             {moves.length === 0
-              ? 'No partitions need to move.'
+              ? 'There is nothing to start. Moves that are in progress continue.'
               : `${counted(moves.length, 'partition')} to move, ${bytes(copiedBytes(moves))} to copy. The partitions stay available.`}
           </p>
           {warning && <p class="failure">{warning}</p>}

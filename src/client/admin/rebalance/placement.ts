@@ -1,5 +1,6 @@
 /** Reads the current replica placement from the cluster, and runs the planners in `plan.ts` on it. */
 
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { ClientError } from '../../errors.ts';
 import { partitionName } from '../../topic-partition.ts';
 import { fetchBrokerLogs } from '../health/cluster-health.ts';
@@ -14,6 +15,8 @@ export interface Placement {
   readonly hosts: readonly Host[];
   readonly partitions: readonly PlacedPartition[];
   readonly logs: BrokerLogs;
+  /** The moves in progress of `partitions`, from their original replicas to their targets. */
+  readonly moving: readonly PlannedReassignment[];
 }
 
 export async function planRebalance(admin: AdminRequests): Promise<PlannedReassignment[]> {
@@ -22,10 +25,38 @@ export async function planRebalance(admin: AdminRequests): Promise<PlannedReassi
 }
 
 export async function planDrain(admin: AdminRequests, broker: number): Promise<PlannedReassignment[]> {
-  const { hosts, partitions } = await readPlacement(admin, (id) => id !== broker);
+  const { hosts, partitions, moving } = await readPlacement(admin, (id) => id !== broker);
   if (!hosts.some(({ id }) => id === broker))
     throw new ClientError('INVALID_CONFIG', `planDrain: there is no broker ${JSON.stringify(broker)}`);
-  return drain(partitions, hosts, broker).map(toReassignment);
+  const planned = [
+    ...drain(partitions, hosts, broker).map(toReassignment),
+    ...moving.filter(
+      ({ currentReplicas, replicas }) => currentReplicas.includes(broker) && !replicas.includes(broker),
+    ),
+  ];
+  // An empty plan would say that the broker is empty.
+  const hidden = planned.length === 0 ? (await admin.countReplicas()).get(broker)?.hidden : 0;
+  if (hidden)
+    throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', `node ${broker} ${hiddenReplicasText(hidden)}`);
+  return planned;
+}
+
+export const hiddenReplicasText = (count: number): string =>
+  `still has replicas of topics that this principal may not describe (${count})`;
+
+/** Describes a reassignment in progress as a move from the original replicas. */
+function ongoingMove(
+  { topic, partition, replicas, addingReplicas, removingReplicas }: OngoingReassignment,
+  sizeBytes: number,
+): PlannedReassignment {
+  return {
+    topic,
+    partition,
+    currentReplicas: replicas.filter((id) => !addingReplicas.includes(id)),
+    replicas: replicas.filter((id) => !removingReplicas.includes(id)),
+    sizeBytes,
+    bytesToCopy: addingReplicas.length * sizeBytes,
+  };
 }
 
 export function toReassignment({ from, replicas }: Move): PlannedReassignment {
@@ -56,7 +87,7 @@ export async function readPlacement(
   const logs = new ReplicaLogs(sizes);
   const isCordoned = (id: number) => sizes.get(id)?.some((dir) => dir.isCordoned) ?? false;
   const inProgress = new Map(ongoing.map((each) => [partitionName(each), each]));
-  return {
+  const placement = {
     logs: sizes,
     hosts: cluster.brokers.map(({ id, rack, machine, isFenced }) => ({
       id,
@@ -81,6 +112,11 @@ export async function readPlacement(
       })),
     ),
   };
+  const moving = placement.partitions.flatMap((placed) => {
+    const move = inProgress.get(partitionName(placed));
+    return move ? [ongoingMove(move, placed.sizeBytes)] : [];
+  });
+  return { ...placement, moving };
 }
 
 function withoutLeaving(

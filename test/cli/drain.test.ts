@@ -1,0 +1,84 @@
+/** The commands that move partitions report success only for replicas that have arrived. */
+
+import { randomBytes } from 'node:crypto';
+import { afterEach, expect, test, vi } from 'vitest';
+import yargs from 'yargs';
+import { odradekCommandLine } from '../../src/cli/command-line.ts';
+import { COPY_RATE } from '../../src/cli/execute-reassignments.ts';
+import * as interrupt from '../../src/cli/interrupt.ts';
+import { Admin } from '../../src/client/admin/admin.ts';
+import { startCluster, type TestCluster } from '../../src/testing/index.ts';
+import { oauthBearer, tokenOf } from '../server/http/support.ts';
+import { security } from '../server/support/owner.ts';
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.unstubAllEnvs();
+});
+
+/** Runs a command in this process, and returns its output and its error. */
+async function odradek({ bootstrap }: TestCluster, line: string): Promise<string> {
+  let output = '';
+  const write = vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
+    output += text;
+    return true;
+  });
+  try {
+    await odradekCommandLine(yargs([...line.split(' '), '--bootstrap', bootstrap])).parseAsync();
+  } catch (error) {
+    output += `failed: ${(error as Error).message}`;
+  }
+  write.mockRestore();
+  return output;
+}
+
+async function createOnNode2(admin: Admin, topic: string): Promise<void> {
+  await admin.createTopic({ name: topic, partitions: 1, replicationFactor: 1 });
+  await admin.alterPartitionReassignments([{ topic, partition: 0, replicas: [2] }]);
+  await expect.poll(() => admin.listPartitionReassignments(), { timeout: 10_000 }).toEqual([]);
+}
+
+test('an interrupted or repeated drain, rebalance or move waits for the moves in progress', async () => {
+  await using cluster = await startCluster({ nodes: 3 });
+  const admin = cluster.client().admin();
+  await createOnNode2(admin, 't');
+  const records = Array.from({ length: 16 }, () => ({ topic: 't', value: randomBytes(2 ** 19) }));
+  await cluster.client().producer().sendMany(records);
+  await admin.alterConfigs({ broker: 3 }, { [COPY_RATE]: 2 ** 17 });
+  await admin.alterPartitionReassignments([{ topic: 't', partition: 0, replicas: [3] }]);
+  expect(await admin.planDrain(2)).toMatchObject([{ currentReplicas: [2], replicas: [3] }]);
+  const interruption = vi.spyOn(interrupt, 'interruption').mockReturnValue(AbortSignal.abort());
+  for (const line of ['topics move t --to 3', 'cluster rebalance', 'cluster drain 2'])
+    expect(await odradek(cluster, line)).toContain('failed: interrupted');
+  interruption.mockReturnValue(new AbortController().signal);
+  await admin.alterConfigs({ broker: 3 }, { [COPY_RATE]: null });
+  expect(await odradek(cluster, 'cluster drain 2')).toContain('Node 2 holds no partitions');
+  expect((await admin.countReplicas()).get(2)).toEqual({ total: 0, hidden: 0 });
+}, 30_000);
+
+test('a drain fails while the node has replicas of a topic that the principal may not describe', async () => {
+  await using cluster = await startCluster({ nodes: 3, config: { security: { ...security, oauthBearer } } });
+  vi.spyOn(interrupt, 'interruption').mockReturnValue(new AbortController().signal);
+  const admin = cluster.client({ sasl: { token: () => tokenOf('admin') } }).admin();
+  for (const name of ['seen', 'secret']) await createOnNode2(admin, name);
+  await admin.createAcls([
+    {
+      principal: 'User:ops',
+      resource: 'cluster',
+      name: 'kafka-cluster',
+      operation: 'all',
+      permission: 'allow',
+    },
+    { principal: 'User:ops', resource: 'topic', name: 'seen', operation: 'all', permission: 'allow' },
+  ]);
+  vi.stubEnv('ODRADEK_TOKEN', await tokenOf('ops'));
+  expect(await odradek(cluster, 'cluster drain 2')).toMatch(
+    /Moved 1 .*failed: do not stop node 2.*may not describe/s,
+  );
+  expect(await odradek(cluster, 'cluster drain 2')).toMatch(/^failed: .*may not describe/);
+  // Nodes of release 1.0.0 do not count replicas.
+  vi.spyOn(Admin.prototype, 'countReplicas').mockResolvedValue(new Map());
+  expect(await odradek(cluster, 'cluster drain 2')).toContain('failed: do not stop node 2');
+  vi.stubEnv('ODRADEK_TOKEN', await tokenOf('admin'));
+  expect(await odradek(cluster, 'cluster drain 2')).toContain('Node 2 holds no partitions');
+}, 30_000);
