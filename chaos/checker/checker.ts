@@ -7,6 +7,7 @@
  * family of rules has its own file.
  */
 
+import { earlyDeletions } from './deletion-rules.ts';
 import { commitsGoingBack, ownersStartingElsewhere, readsWithoutOwning, twoOwners } from './group-rules.ts';
 import type { Anomaly, History } from './history.ts';
 import { offsetsNotLinearizable, topicsNotLinearizable } from './linearizability-rules.ts';
@@ -22,6 +23,7 @@ import { versionsOf } from './versions.ts';
 export function checkHistory(history: History): Anomaly[] {
   const versions = versionsOf(history);
   return [
+    ...earlyDeletions(history),
     ...conflictingOffsets(history, versions),
     ...sendAnomalies(history, versions),
     ...readerAnomalies(history, versions),

@@ -83,6 +83,26 @@ export interface LogStart {
   readonly offset: number;
   /** The reporting node's high watermark at that moment. */
   readonly highWatermark?: number;
+  /** The advance is legitimate if one of these allows it. Otherwise it excuses no loss. */
+  readonly grounds: {
+    /** The offset below which a request, finished jobs or the topic's deletion allow records to be deleted. */
+    readonly deletableEnd: number;
+    /** The true age of the last deleted record, if the topic has `retention.ms`. */
+    readonly age?: { readonly ms: number; readonly retentionMs: number };
+    /** The size of the remaining records, if the topic has `retention.bytes`. */
+    readonly size?: { readonly bytes: number; readonly retentionBytes: number };
+  };
+}
+
+/** Something that expires by time was found missing. */
+export interface Missing {
+  readonly type: 'missing';
+  readonly what: 'tombstone' | 'committed offset' | 'producer' | 'job result';
+  readonly name: string;
+  /** The true time since it was written. */
+  readonly ageMs: number;
+  /** Its retention in the right config. */
+  readonly retentionMs: number;
 }
 
 interface Timed {
@@ -178,6 +198,7 @@ export type Operation =
   | Poll
   | Reposition
   | LogStart
+  | Missing
   | Commit
   | FetchedOffset
   | Ownership
@@ -213,6 +234,7 @@ export interface Anomaly {
     | 'middle loss'
     | 'suffix loss'
     | 'log start beyond the high watermark'
+    | 'deleted too early'
     | 'topics not linearizable'
     | 'topic from nowhere'
     | 'offsets not linearizable'

@@ -1,3 +1,4 @@
+import { isJustified } from './deletion-rules.ts';
 import type { History, LogStart } from './history.ts';
 
 /** A partition's version order: all observed offsets, with a dense index because offsets can have gaps. */
@@ -112,14 +113,14 @@ function markPolled(history: History, sightings: ReadonlyMap<string, Sighting>) 
   return { polledUpTo, hasFinalReaders };
 }
 
-/** The recorded log start offsets of each partition. Records below them were deleted legitimately. */
+/** The justified log start offsets of each partition. Records below them were deleted legitimately. */
 class LogStarts {
   readonly #moves = new Map<string, { readonly position: number; readonly offset: number }[]>();
 
   constructor(history: History) {
     let position = 0;
     for (const operation of history) {
-      if (operation.type === 'logStart') this.#add(operation, position);
+      if (operation.type === 'logStart' && isJustified(operation)) this.#add(operation, position);
       position += 1;
     }
   }

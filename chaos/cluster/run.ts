@@ -23,6 +23,7 @@ import { ERASURE_DEADLINE_MS } from '../workloads/erasure.ts';
 import { Intrusion } from '../workloads/intruder.ts';
 import { TINY_JOB_MEMORY } from '../workloads/job-stores.ts';
 import { Recorder } from '../workloads/recorder.ts';
+import { LONG_ERASURE_DEADLINE_MS } from '../workloads/retained.ts';
 import { TIERED_NODE, TIERED_TOPIC } from '../workloads/tiers/index.ts';
 import { Stuck } from '../workloads/workload.ts';
 import { Workloads } from '../workloads/workloads.ts';
@@ -134,6 +135,8 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   const isTiered = Boolean(plan.pausesMs.tiers);
   const cluster = new SimCluster(world, plan.nodes, {
     ...(isTiered && TIERED_NODE),
+    ...(plan.pausesMs.retained ? { erasureDeadlineMs: LONG_ERASURE_DEADLINE_MS } : {}),
+    ...(plan.pausesMs.guarded ? { allowTopicDeletion: false } : {}),
     ...(plan.pausesMs.erasure ? { erasureDeadlineMs: ERASURE_DEADLINE_MS } : {}),
     limits: {
       ...(isTiered && TIERED_NODE.limits),
@@ -158,7 +161,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   const watch = new ClusterWatch(cluster, [
     (...about) => new Situations(...about, coverage),
     () => new Handovers(cluster, plan),
-    (_, image) => new LogStarts(image, recorder),
+    (_, image) => new LogStarts(cluster, image, recorder),
     () => (isTiered ? tiers : {}),
   ]);
   const image = () => watch.images.image;
@@ -184,7 +187,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   cluster.startAll();
   if (!(await world.runUntil(() => cluster.isReady, READY_TIMEOUT_MS)))
     throw new Stuck('the cluster did not start');
-  if (hasLogins) await world.settle(addClient(workloads.machine('owner')));
+  if (hasLogins) await world.settle(addClient(workloads.machine('owner'), Boolean(plan.pausesMs.guarded)));
   await world.settle(workloads.createTopic());
   workloads.start(plan);
   await world.run(world.nowMs + WARM_UP_MS);

@@ -11,9 +11,11 @@ import { DiskError } from '../../src/platform/ports.ts';
 import type { NodeConfigInput } from '../../src/server/config/config.ts';
 import { nodeConfig } from '../../src/server/config/config-check.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { DiskSnapshot } from '../sim/disk.ts';
 import type { SimNode } from '../sim/node.ts';
 import { SimObjectStore } from '../sim/object-store.ts';
 import type { SimWorld } from '../sim/world.ts';
+import { NodeClocks } from './node-clocks.ts';
 
 const PORT = 7001;
 
@@ -38,7 +40,7 @@ export class SimCluster {
   readonly onRestart: ((member: ClusterNode) => void)[] = [];
   /** Called after a node's recovery and before its start, so that observers can attach. */
   readonly onOpened: ((member: ClusterNode, node: OdradekNode) => void)[] = [];
-  /** Called when a node's disk was wiped. */
+  /** Called when a node's disk was wiped, or has lost a part of its contents. */
   readonly onWiped: ((member: ClusterNode) => void)[] = [];
   /** Called when a node cannot start because its Raft log is corrupt. */
   readonly onCorruptRaftLog: ((member: ClusterNode) => void)[] = [];
@@ -48,14 +50,18 @@ export class SimCluster {
   readonly configuredVoters: Set<ClusterNode>;
   /** The nodes that stay down until they are released. */
   readonly held = new Set<ClusterNode>();
-  readonly #overrides: Partial<NodeConfigInput>;
+  /** The config that all nodes share, unless their own overrides it. */
+  readonly config: Partial<NodeConfigInput>;
+  readonly clocks: NodeClocks = new NodeClocks(this);
+  /** The number of host names that moves and twins have used. */
+  #hosts = 0;
 
   /** @param nodes The number of nodes. The first three are voters. */
   constructor(world: SimWorld, nodes: number, overrides: Partial<NodeConfigInput> = {}, hostPrefix = 'n') {
     this.world = world;
     this.objectStore = new SimObjectStore(world, 'tier');
     this.objectStores = [this.objectStore];
-    this.#overrides = overrides;
+    this.config = overrides;
     this.nodes = Array.from({ length: nodes }, (_, index) => ({
       id: index + 1,
       machine: world.node(`${hostPrefix}${index + 1}`),
@@ -75,7 +81,12 @@ export class SimCluster {
   }
 
   get hasLogins(): boolean {
-    return this.#overrides.security?.loginRequired === true;
+    return this.config.security?.loginRequired === true;
+  }
+
+  /** Returns the host name that a node advertises. */
+  hostOf({ config, machine }: ClusterNode): string {
+    return config.advertisedHost ?? machine.name;
   }
 
   member(id: number): ClusterNode {
@@ -87,6 +98,7 @@ export class SimCluster {
   /** Starts a node that is down; the start itself takes virtual time. */
   start(member: ClusterNode): void {
     if (this.held.has(member)) return;
+    const isTwin = !this.nodes.includes(member);
     if (!member.machine.running) for (const observe of this.onRestart) observe(member);
     const platform = member.machine.running ? member.machine.platform : member.machine.restart();
     const incarnation = member.machine.incarnation;
@@ -97,7 +109,7 @@ export class SimCluster {
       port: PORT,
       rack: `rack-${member.id}`,
       voters: [...this.configuredVoters].map(({ id, machine }) => `${id}@${machine.name}:${PORT}`),
-      ...this.#overrides,
+      ...this.config,
       ...member.config,
     });
     const open = async () => {
@@ -106,7 +118,7 @@ export class SimCluster {
       const node = await OdradekNode.open(config, { ...platform, logger, objectStore });
       if (!incarnation.alive) return;
       member.node = node;
-      for (const observe of this.onOpened) observe(member, node);
+      if (!isTwin) for (const observe of this.onOpened) observe(member, node);
       await (await node.start()).joined;
     };
     open().catch((error: unknown) => {
@@ -150,9 +162,44 @@ export class SimCluster {
 
   /** Powers the machine off and erases its disk. */
   wipe(member: ClusterNode): void {
+    this.replaceDisk(member, new Map());
+  }
+
+  /** Powers the machine off and gives its disk other contents. */
+  replaceDisk(member: ClusterNode, contents: DiskSnapshot): void {
     this.kill(member, 'power');
-    member.machine.disk.wipe();
+    member.machine.disk.restore(contents);
     for (const observe of this.onWiped) observe(member);
+  }
+
+  /** Gives a node a new address from its next start on. The other nodes' `voters` keep the old one. */
+  move(member: ClusterNode): void {
+    const advertisedHost = `host-${++this.#hosts}`;
+    this.world.network.registerHost(advertisedHost, member.machine.name);
+    member.config = { ...member.config, advertisedHost };
+  }
+
+  /**
+   * Starts a second process with a node's id on another machine, which the invariants do not observe.
+   * @param formerHost An address from which the node has moved. By default, the twin has a new one.
+   */
+  startTwin({ id, config }: ClusterNode, contents: DiskSnapshot, formerHost?: string): ClusterNode {
+    const machine = this.world.node(`twin-${++this.#hosts}`);
+    const advertisedHost = formerHost ?? machine.name;
+    const twin: ClusterNode = { id, machine, node: undefined, config: { ...config, advertisedHost } };
+    machine.onCrash = () => {
+      twin.node = undefined;
+    };
+    this.world.network.registerHost(advertisedHost, machine.name);
+    machine.disk.restore(contents);
+    this.start(twin);
+    return twin;
+  }
+
+  /** Kills a twin. Its address then leads to the original, because clients and `voters` may still list it. */
+  removeTwin(twin: ClusterNode): void {
+    this.kill(twin, 'process');
+    this.world.network.registerHost(this.hostOf(twin), this.member(twin.id).machine.name);
   }
 
   /** Shuts the node down gracefully. */

@@ -24,6 +24,8 @@ export interface FaultContext {
   kill(member: ClusterNode, how: 'process' | 'power'): () => void;
   /** Starts every node that is down. */
   restartAll(): void;
+  /** Undoes all active faults and restarts stopped nodes. */
+  endFaults(): void;
 }
 
 /** Undoes a fault. It is safe to call after the fault has ended. */
@@ -31,6 +33,8 @@ export type Undo = () => void;
 
 /** Returned when a fault is skipped because it has no target or replication could not recover from it. */
 export const SKIPPED = Symbol('held back');
+
+type Injected = Undo | undefined | typeof SKIPPED;
 
 /**
  * A kind of fault: a generator for its parameters and a function that injects it. Every fault is temporary
@@ -41,7 +45,8 @@ export interface FaultKind<K extends string = string, P extends object = object>
   /** The relative frequency of this kind in plans that enable it. */
   readonly weight: number;
   readonly params: fc.Arbitrary<P>;
-  inject(params: P, on: FaultContext): Undo | undefined | typeof SKIPPED;
+  /** An asynchronous function runs the simulation itself. The fault's duration and the next step wait for it. */
+  inject(params: P, on: FaultContext): Injected | Promise<Injected>;
 }
 
 /** Defines a kind of fault with inferred types. */

@@ -6,10 +6,21 @@ import type { FaultContext } from './fault.ts';
 const VOTERS_MIN = 3;
 
 /**
- * Returns true if every node is up, every ISR is full and every voter has its disk. Destructive faults
- * require this, so that one disk is re-replicated before the next is lost.
+ * Returns true if the cluster is settled and every partition has several replicas. Destructive faults require this, so
+ * that one disk is re-replicated before the next is lost.
  */
-export function isHealthy({ cluster }: FaultContext): boolean {
+export function isHealthy(on: FaultContext): boolean {
+  const controller = on.cluster.controller?.node?.controller;
+  return (
+    isSettled(on) &&
+    [...(controller?.speculativeImage().sortedTopics() ?? [])].every(({ partitions }) =>
+      partitions.every(({ replicas }) => replicas.length > 1),
+    )
+  );
+}
+
+/** Returns true if every node is up, every ISR is full and every voter has its disk. */
+export function isSettled({ cluster }: FaultContext): boolean {
   const { node: leader } = cluster.controller ?? {};
   if (!leader?.raft.canPropose) return false;
   // Below this feature level, a voter that lost its disk cannot be replaced.
@@ -30,7 +41,7 @@ export function isHealthy({ cluster }: FaultContext): boolean {
     cluster.nodes.every(({ machine }) => !machine.disk.isRotten) &&
     // Include uncommitted ISR changes, which may commit after the disk is lost.
     [...decided.sortedTopics()].every(({ partitions }) =>
-      partitions.every(({ isr, replicas }) => isr.length === replicas.length && replicas.length > 1),
+      partitions.every(({ isr, replicas }) => isr.length === replicas.length),
     )
   );
 }

@@ -51,6 +51,7 @@ import {
 } from './process.ts';
 import { recoverQuorum } from './quorum-recovery.ts';
 import { replaceDisks } from './replace-disks.ts';
+import { WRONG_NODE_FAULTS } from './wrong-node.ts';
 
 export const FAULTS = [
   kill,
@@ -98,6 +99,7 @@ export const FAULTS = [
   flakyStore,
   recoverQuorum,
   ...PARTIAL_FAULTS,
+  ...WRONG_NODE_FAULTS,
 ] as const;
 
 /** The faults that random plans use. Faults with weight 0 appear only with a feature or in specific scenarios. */

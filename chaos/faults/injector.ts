@@ -62,21 +62,30 @@ export class FaultInjector implements FaultContext {
     for (const { afterMs, forMs: faultMs, fault } of steps) {
       await world.run(world.nowMs + afterMs);
       world.trace.add(`fault ${JSON.stringify(fault)}`);
-      this.#inject(fault, faultMs);
+      await this.#inject(fault, faultMs);
     }
     const lastMs = Math.max(LAST_MS_MIN, steps.at(-1)?.forMs ?? 0);
     await world.run(Math.max(startMs + forMs, world.nowMs + lastMs));
   }
 
-  /** Undoes all active faults and restarts stopped nodes. */
+  /** Undoes all active faults, completes an upgrade and restarts stopped nodes. */
   heal(): void {
-    for (const undo of this.#open) undo();
-    this.#open.clear();
+    this.#undoAll();
     this.workloads.recorder.faultsEndMs = this.world.nowMs;
-    this.world.network.heal();
-    for (const { machine } of this.cluster.nodes) machine.disk.clearFaults();
     this.#finishUpgrade();
     this.restartAll();
+  }
+
+  endFaults(): void {
+    this.#undoAll();
+    this.restartAll();
+  }
+
+  #undoAll(): void {
+    for (const undo of this.#open) undo();
+    this.#open.clear();
+    this.world.network.heal();
+    for (const { machine } of this.cluster.nodes) machine.disk.clearFaults();
   }
 
   /** Completes a partial rolling upgrade, because new features stay disabled until every node supports them. */
@@ -101,12 +110,15 @@ export class FaultInjector implements FaultContext {
     for (const member of this.cluster.nodes) if (!member.machine.running) this.cluster.start(member);
   }
 
-  #inject(fault: Fault, forMs: number): void {
+  async #inject(fault: Fault, forMs: number): Promise<void> {
     const kind = KINDS.get(fault.kind);
     if (!kind) throw new Error(`there is no fault ${fault.kind}`);
     const { recorder } = this.workloads;
-    recorder.faultsEndMs = Math.max(recorder.faultsEndMs, this.world.nowMs + forMs);
-    const undo = kind.inject(fault, this);
+    const { faultsEndMs } = recorder;
+    recorder.faultsEndMs = Number.POSITIVE_INFINITY;
+    const injected = kind.inject(fault, this);
+    const undo = injected instanceof Promise ? await injected : injected;
+    recorder.faultsEndMs = Math.max(faultsEndMs, this.world.nowMs + forMs);
     this.coverage.note(undo === SKIPPED ? 'held back' : 'fault', fault.kind);
     if (undo === undefined || undo === SKIPPED) return;
     if (this.#open.size > 0) this.coverage.note('situation', 'two faults at once');

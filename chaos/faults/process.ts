@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { faultKind, SKIPPED } from './fault.ts';
-import { aTarget } from './target.ts';
+import { aTarget, type Target } from './target.ts';
 
 /** Kills a process or powers its machine off, and restarts it later. */
 export const kill = faultKind({
@@ -156,16 +156,25 @@ export const powerWhilePaused = faultKind({
   },
 });
 
+interface ClockJump {
+  readonly target: Target;
+  readonly offsetMs: number;
+  /** Leaves earlier jumps in place, so that a majority can be wrong, or no two clocks agree. */
+  readonly keepsOthers?: boolean;
+}
+
 /**
  * Shifts a machine's wall clock by half an hour, which keeps any two clocks within the allowed timestamp
- * skew.
+ * skew. By default, it corrects the other clocks.
  */
 export const clockJump = faultKind({
   kind: 'clockJump',
   weight: 1,
-  params: fc.record({ target: aTarget, offsetMs: fc.constantFrom<number[]>(-1_800_000, 1_800_000) }),
-  inject: ({ target, offsetMs }, on) => {
-    on.resolve(target).machine.wallOffsetMs = offsetMs;
+  params: fc.record<ClockJump>({ target: aTarget, offsetMs: fc.constantFrom(-1_800_000, 1_800_000) }),
+  inject: ({ target, offsetMs, keepsOthers }, { cluster, workloads, resolve }) => {
+    // A recovered quorum has one voter, whose clock is a majority.
+    if (!keepsOthers && (cluster.held.size > 0 || workloads.recorder.recoveries > 0)) return SKIPPED;
+    cluster.clocks.jump(resolve(target).id, offsetMs, keepsOthers);
     return undefined;
   },
 });
@@ -177,8 +186,12 @@ export const clockDrift = faultKind({
   params: fc.record({ target: aTarget, rate: fc.constantFrom<number[]>(0.9, 1.1) }),
   inject: ({ target, rate }, on) => {
     const { machine } = on.resolve(target);
-    machine.drift(rate);
-    return () => machine.drift(1);
+    const drift = (to: number) => {
+      on.cluster.clocks.measure();
+      machine.drift(to);
+    };
+    drift(rate);
+    return () => drift(1);
   },
 });
 

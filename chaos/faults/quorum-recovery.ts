@@ -102,6 +102,8 @@ async function recoverFrom(lost: readonly ClusterNode[], delays: Delays, on: Fau
     return;
   }
   for (const member of lost) cluster.wipe(member);
+  // The only voter of the recovered quorum has no other clock to compare its own with.
+  cluster.clocks.correct();
 
   const chosen = cluster.member(best.self.id);
   let preview: RecoveryPreview | undefined;

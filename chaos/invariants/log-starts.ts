@@ -3,16 +3,33 @@ import type { MetadataImage, TopicImage } from '../../src/cluster/metadata/image
 import { sharePartitionOf } from '../../src/cluster/metadata/sections/share-state.ts';
 import { gapsIn } from '../../src/cluster/metadata/sections/topic-origins.ts';
 import { topicConfigOf } from '../../src/cluster/metadata/topic-config.ts';
+import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { pastGaps } from '../../src/protocol/recovery/offset-gaps.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
-import type { ClusterNode } from '../cluster/sim-cluster.ts';
+import { isJustified } from '../checker/deletion-rules.ts';
+import type { LogStart } from '../checker/history.ts';
+import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Longer than any run, even with clock jumps. */
-const FOREVER_MS = 24 * 3_600_000;
+/** No producer retries for this long, so an older timestamp comes from a wrong clock. */
+const DELIVERY_MS_MAX = 600_000;
+
+/** A batch that a leader has appended. It may have been truncated since. */
+interface Appended {
+  readonly lastOffset: number;
+  readonly bytes: number;
+  /** The true time from which retention may count. */
+  readonly writtenMs: number;
+}
+
+/** The lowest limits that a topic ever had, which a node with stale metadata may still apply. */
+interface Limits {
+  readonly retentionMs: number;
+  readonly retentionBytes: number;
+}
 
 /** Retention or a DeleteRecords request advanced the log start offset of a replica. */
 export interface StartMoved {
@@ -20,6 +37,7 @@ export interface StartMoved {
   readonly partition: number;
   readonly offset: number;
   readonly highWatermark: number;
+  readonly grounds: LogStart['grounds'];
 }
 
 /** Tracks DeleteRecords requests and receives changes of log start offsets. */
@@ -30,24 +48,29 @@ interface Deletions {
 
 /**
  * Checks that a log start offset advances only through retention, DeleteRecords, a queue's finished jobs or the
- * committed offsets of a repartition topic.
+ * committed offsets of a repartition topic. Retention is judged by the true time and size.
  */
 export class LogStarts implements Invariant {
   readonly #image: () => MetadataImage;
   readonly #deletions: Deletions;
-  /** Topics that ever had a retention limit. A node with stale metadata may still apply it. */
-  readonly #limited = new Set<string>();
+  readonly #cluster: SimCluster;
+  /** By topic id. */
+  readonly #limits = new Map<string, Limits>();
+  /** By log name. */
+  readonly #appended = new Map<string, Appended[]>();
+  readonly #watched = new WeakSet<PartitionLog>();
   /** The last seen start offset of each open log. */
   readonly #starts = new WeakMap<object, number>();
 
-  constructor(image: () => MetadataImage, deletions: Deletions) {
+  constructor(cluster: SimCluster, image: () => MetadataImage, deletions: Deletions) {
+    this.#cluster = cluster;
     this.#image = image;
     this.#deletions = deletions;
   }
 
   onCommitted(before: MetadataImage, after: MetadataImage): void {
     for (const topic of deltaOf(before.topics, after.topics).changed)
-      if (hasLimit(topic)) this.#limited.add(topic.id);
+      this.#limits.set(topic.id, lowestLimits(topic, this.#limits.get(topic.id)));
   }
 
   onReplicaChanged(
@@ -56,6 +79,7 @@ export class LogStarts implements Invariant {
     { led }: Partition,
     log: PartitionLog,
   ): void {
+    if (!this.#watched.has(log)) this.#watchAppends(log);
     const { topicId, partition, logStartOffset: offset, highWatermark } = log;
     const before = this.#starts.get(log) ?? 0;
     // A corrupt log may end before its recorded start offset, but it is never read.
@@ -78,12 +102,47 @@ export class LogStarts implements Invariant {
       gapsIn(this.#image(), topicId, partition),
       Math.max(this.#deletions.deletedBefore(place), finished?.startOffset ?? 0, processed?.offset ?? 0),
     );
-    if (!this.#limited.has(topicId) && offset > deletableEnd && !awaitsCut(this.#image(), topicId))
+    const isAnyAllowed =
+      awaitsCut(this.#image(), topicId) || topic.configs.get('remote.log.delete.on.disable') === 'true';
+    const grounds = { deletableEnd: isAnyAllowed ? offset : deletableEnd, ...this.#retentionOf(log) };
+    if (!isJustified({ offset, grounds }))
       throw new InvariantViolation(
         'records deleted that are to be kept',
-        `${topic.name}-${partition}, node ${nodeId}: the log begins at ${offset}, beyond ${deletableEnd}`,
+        `${topic.name}-${partition}, node ${nodeId}: the log begins at ${offset}; ${JSON.stringify(grounds)}`,
       );
-    this.#deletions.logStartMoved({ ...place, offset, highWatermark });
+    this.#deletions.logStartMoved({ ...place, offset, highWatermark, grounds });
+  }
+
+  #watchAppends(log: PartitionLog): void {
+    this.#watched.add(log);
+    const appended = this.#appended.get(log.name) ?? [];
+    this.#appended.set(log.name, appended);
+    const append = log.appendAsLeader.bind(log);
+    log.appendAsLeader = (batch, ...rest) => {
+      const { maxTimestamp } = readBatchHeader(batch);
+      const result = append(batch, ...rest);
+      const { trueMs } = this.#cluster.clocks;
+      const writtenMs = maxTimestamp < trueMs - DELIVERY_MS_MAX ? trueMs : Math.min(maxTimestamp, trueMs);
+      if (!result.duplicate) appended.push({ lastOffset: result.lastOffset, bytes: batch.length, writtenMs });
+      return result;
+    };
+  }
+
+  /** Returns upper bounds on the age of the last deleted batch and on the size of the remaining ones. */
+  #retentionOf({ name, topicId, logStartOffset }: PartitionLog): Omit<LogStart['grounds'], 'deletableEnd'> {
+    const { retentionMs = Infinity, retentionBytes = Infinity } = this.#limits.get(topicId) ?? {};
+    const { clocks, world } = this.#cluster;
+    const appended = this.#appended.get(name) ?? [];
+    const last = appended.find(({ lastOffset }) => lastOffset >= logStartOffset - 1);
+    const ms = clocks.latestMs - (last?.writtenMs ?? world.startWallMs);
+    const bytes = appended.reduce(
+      (sum, each) => sum + (each.lastOffset >= logStartOffset ? each.bytes : 0),
+      0,
+    );
+    return {
+      ...(retentionMs < Infinity && { age: { ms, retentionMs } }),
+      ...(retentionBytes < Infinity && { size: { bytes, retentionBytes } }),
+    };
   }
 }
 
@@ -93,6 +152,8 @@ export function awaitsCut({ mirrorTopics, standbyCuts }: MetadataImage, topicId:
   return cut !== undefined && !cut.topics.has(topicId);
 }
 
-function hasLimit({ config }: TopicImage): boolean {
-  return config.retentionBytes >= 0 || (config.retentionMs >= 0 && config.retentionMs < FOREVER_MS);
+function lowestLimits({ config }: TopicImage, before: Limits | undefined): Limits {
+  const lowest = (name: keyof Limits) =>
+    Math.min(config[name] < 0 ? Infinity : config[name], before?.[name] ?? Infinity);
+  return { retentionMs: lowest('retentionMs'), retentionBytes: lowest('retentionBytes') };
 }

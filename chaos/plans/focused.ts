@@ -136,6 +136,7 @@ export const FOCUSED = {
             kind: kind('clockJump'),
             target: anyNode,
             offsetMs: fc.constantFrom(10_000, 1_800_000),
+            keepsOthers: fc.constant(true),
           }),
         ),
       ),

@@ -26,6 +26,7 @@ import {
 import { STREAMS } from './streams.ts';
 import { SUBSCRIPTIONS } from './subscriptions.ts';
 import { TIERS } from './tiers.ts';
+import { WRONG_NODE } from './wrong-node.ts';
 
 const SHORT_STEPS_MAX = 8;
 
@@ -284,6 +285,7 @@ export const SCENARIOS = {
   ...SUBSCRIPTIONS,
   ...TIERS,
   ...PARTIAL,
+  ...WRONG_NODE,
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;
 
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -53,6 +53,9 @@ interface InFlightWrite {
   readonly isDirect: boolean;
 }
 
+/** The contents of a disk by path. A directory has no bytes, and precedes its entries. */
+export type DiskSnapshot = ReadonlyMap<string, Uint8Array | undefined>;
+
 /** The capacity that an unlimited disk reports. */
 const UNBOUNDED_SHOWN_BYTES = 2 ** 40;
 const READ_MS = 0.1;
@@ -214,6 +217,34 @@ export class SimDisk {
     this.#tree = emptyTree();
     this.#rot.clear();
     this.#inFlight.clear();
+  }
+
+  /** Copies the disk at one instant, including the page cache. */
+  snapshot(): DiskSnapshot {
+    const snapshot = new Map<string, Uint8Array | undefined>();
+    const visit = (directory: string): void => {
+      for (const name of this.#tree.names(directory)) {
+        const path = `${directory}/${name}`;
+        const bytes = this.peek(path);
+        snapshot.set(path, bytes?.slice());
+        if (!bytes) visit(path);
+      }
+    };
+    visit('');
+    return snapshot;
+  }
+
+  /** Replaces the contents of the disk. They are all durable. */
+  restore(snapshot: DiskSnapshot): void {
+    this.wipe();
+    for (const [path, bytes] of snapshot) {
+      if (bytes) {
+        const file = this.#tree.openFile(path, true);
+        file.write(0, bytes);
+        file.sync(file.lastChangeId);
+      } else this.#tree.mkdir(path);
+      this.#tree.syncDirectory(path.slice(0, path.lastIndexOf('/')));
+    }
   }
 
   /** Simulates a process crash. A random prefix of each write in flight reaches the page cache. */

@@ -59,6 +59,10 @@ export class SimNode implements Machine {
     return this.#platform;
   }
 
+  wallMs(): number {
+    return Math.floor(this.#timeline.startWallMs + this.#monotonicMs() + this.wallOffsetMs);
+  }
+
   /** Makes this machine's clocks run at `rate` times the speed of virtual time. */
   drift(rate: number): void {
     this.#clockMs = this.#monotonicMs();
@@ -141,7 +145,7 @@ export class SimNode implements Machine {
     });
     const time: Pick<Platform, 'clock' | 'timers'> = {
       clock: {
-        wallMs: () => Math.floor(timeline.startWallMs + this.#monotonicMs() + this.wallOffsetMs),
+        wallMs: () => this.wallMs(),
         monotonicMs: () => this.#monotonicMs(),
       },
       timers: {

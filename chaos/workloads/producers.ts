@@ -104,3 +104,14 @@ export const large: WorkloadKind = {
     );
   },
 };
+
+/** Writes to a topic with one replica, of which each node has a partition. No fault destroys a disk in such a run. */
+export const soleCopies: WorkloadKind = {
+  name: 'soleCopies',
+  pausesMs: [],
+  start: (context) => {
+    const configs = { 'min.insync.replicas': '1' };
+    const options = { name: 'sole', partitions: context.cluster.nodes.length, replicationFactor: 1, configs };
+    return new SideTopic(context, options, (topic) => [new ProducerLoop(context, { name: 'sole-p', topic })]);
+  },
+};

@@ -87,9 +87,9 @@ export class Recorder {
   }
 
   /** Records that a log start offset advanced legitimately. */
-  logStartMoved({ topic, partition, offset, highWatermark }: StartMoved): void {
+  logStartMoved({ topic, partition, offset, highWatermark, grounds }: StartMoved): void {
     const { partition: name } = this.seen({ topic, partition, offset, value: null });
-    this.add({ type: 'logStart', partition: name, offset, highWatermark });
+    this.add({ type: 'logStart', partition: name, offset, highWatermark, grounds });
   }
 
   /** Records a DeleteRecords request. */

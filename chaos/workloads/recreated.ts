@@ -123,7 +123,13 @@ class TopicRecreator implements Workload {
     for (const topicId of this.#begun.filter((each) => each !== this.#present))
       for (let index = 0; index < PARTITIONS; index += 1) {
         const partition = nameOf(topicId, index);
-        this.#context.recorder.add({ type: 'logStart', partition, offset: Number.MAX_SAFE_INTEGER });
+        const offset = Number.MAX_SAFE_INTEGER;
+        this.#context.recorder.add({
+          type: 'logStart',
+          partition,
+          offset,
+          grounds: { deletableEnd: offset },
+        });
       }
   }
 }

@@ -12,6 +12,7 @@ import { consoleUser } from './console-user.ts';
 import { journalDrill } from './drills/journal-drill.ts';
 import { erasure } from './erasure.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
+import { guarded } from './guarded.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
 import { jobModel, jobModelSteps } from './job-model/index.ts';
@@ -20,11 +21,13 @@ import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { standbys } from './mirrors/standbys.ts';
 import { mixedLimits } from './mixed-limits.ts';
+import { soleCopies } from './producers.ts';
 import { noEviction, progress } from './progress.ts';
 import { FAIR_QUEUE_WORKLOADS, QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
 import { removedUsers } from './removed-users.ts';
 import { replacements } from './replacements.ts';
+import { retained } from './retained.ts';
 import { staleMembers } from './stale-member.ts';
 import { commitTimes } from './streams/commit-times.ts';
 import { streamProcessing } from './streams/index.ts';
@@ -72,6 +75,9 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   jobModelSteps,
   mixedLimits,
   replacements,
+  retained,
+  guarded,
+  soleCopies,
 ];
 
 export interface WorkloadsOptions {

@@ -7,10 +7,12 @@ import {
   created,
   deleted,
   described,
+  expiredTo,
   fetched,
   inGeneration,
   isSet,
   logStart,
+  missing,
   named,
   nodeLog,
   owns,
@@ -125,6 +127,16 @@ describe('unusual histories that are valid', () => {
       'a node that deleted what it was told to, before another',
       [nodeLog('1', [0, 1, 2, 3]), startingAt(2, nodeLog('2', [2, 3])), logStart(2)],
     ],
+    [
+      'records past retention.ms',
+      [
+        nodeLog('1', [0, 1, 2, 3]),
+        startingAt(2, nodeLog('2', [2, 3])),
+        expiredTo(2, { age: { ms: 1000, retentionMs: 1000 } }),
+      ],
+    ],
+    ['records beyond retention.bytes', [expiredTo(2, { size: { bytes: 1000, retentionBytes: 1000 } })]],
+    ['a tombstone past its retention', [missing('tombstone', 1000, 1000)]],
     [
       'records that were deleted before anybody saw them',
       [

@@ -7,10 +7,12 @@ import {
   created,
   deleted,
   described,
+  expiredTo,
   fetched,
   inGeneration,
   isSet,
   logStart,
+  missing,
   named,
   nodeLog,
   owns,
@@ -265,6 +267,26 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
     },
     { rule: 'log start beyond the high watermark', history: [logStart(5, 4)] },
     {
+      rule: 'deleted too early',
+      name: 'more records than requested',
+      history: [expiredTo(3, { deletableEnd: 2 })],
+    },
+    {
+      rule: 'deleted too early',
+      name: 'records within retention.ms',
+      history: [expiredTo(2, { age: { ms: 999, retentionMs: 1000 } })],
+    },
+    {
+      rule: 'deleted too early',
+      name: 'records within retention.bytes',
+      history: [expiredTo(2, { size: { bytes: 999, retentionBytes: 1000 } })],
+    },
+    ...(['tombstone', 'committed offset', 'producer', 'job result'] as const).map((what) => ({
+      rule: 'deleted too early' as const,
+      name: `a ${what} within its retention`,
+      history: [missing(what, 999, 1000)],
+    })),
+    {
       rule: 'log start beyond the high watermark',
       name: 'of a node',
       history: [startingAt(5, nodeLog('1', [], 4)), logStart(5)],
@@ -347,6 +369,18 @@ describe('each invalid history has only its intended anomaly', () => {
     expect(new Set(rules)).toEqual(new Set([rule]));
   });
 
+  test('a log start that nothing justifies excuses no loss', () => {
+    const history = [
+      send(0, 0, 'v0'),
+      expiredTo(2, {}),
+      startingAt(2, nodeLog('1', [2, 3])),
+      poll('final', ABCD.slice(2), true),
+    ];
+    expect(checkHistory(history).map(({ rule }) => rule)).toEqual(
+      expect.arrayContaining(['deleted too early', 'lost write', 'unseen', 'prefix loss']),
+    );
+  });
+
   test('every rule has an invalid history', () => {
     const rules: Record<Anomaly['rule'], true> = {
       'inconsistent offsets': true,
@@ -370,6 +404,7 @@ describe('each invalid history has only its intended anomaly', () => {
       'middle loss': true,
       'suffix loss': true,
       'log start beyond the high watermark': true,
+      'deleted too early': true,
       'topics not linearizable': true,
       'topic from nowhere': true,
       'offsets not linearizable': true,

@@ -1,6 +1,14 @@
 /** Builders for the operations of small test histories. Most use a single partition, group or topic. */
 
-import type { NodeLog, Operation, Outcome, Ownership, TopicChange } from '../../../chaos/checker/history.ts';
+import type {
+  LogStart,
+  Missing,
+  NodeLog,
+  Operation,
+  Outcome,
+  Ownership,
+  TopicChange,
+} from '../../../chaos/checker/history.ts';
 
 export const send = (sequence: number, offset: number, value: string, process = 'p'): Operation => ({
   type: 'send',
@@ -62,7 +70,22 @@ export const logStart = (offset: number, highWatermark?: number): Operation => (
   type: 'logStart',
   partition: 't-0',
   offset,
+  grounds: { deletableEnd: offset },
   ...(highWatermark === undefined ? {} : { highWatermark }),
+});
+/** A log start that no request has advanced, unless `grounds` says so. */
+export const expiredTo = (offset: number, grounds: Partial<LogStart['grounds']>): Operation => ({
+  type: 'logStart',
+  partition: 't-0',
+  offset,
+  grounds: { deletableEnd: 0, ...grounds },
+});
+export const missing = (what: Missing['what'], ageMs: number, retentionMs: number): Operation => ({
+  type: 'missing',
+  what,
+  name: 'x',
+  ageMs,
+  retentionMs,
 });
 export const isSet = (
   offset: number,

@@ -211,7 +211,13 @@ class CorrectSystem {
     partition.start = Math.min(partition.end, partition.start + much);
     const { name, start, end } = partition;
     this.#nodeStarts.set(`${at(NODES, much)} ${name}`, start);
-    this.#history.push({ type: 'logStart', partition: name, offset: start, highWatermark: end });
+    this.#history.push({
+      type: 'logStart',
+      partition: name,
+      offset: start,
+      highWatermark: end,
+      grounds: { deletableEnd: start },
+    });
   }
 
   #change(

@@ -1,0 +1,201 @@
+/**
+ * Creates data that only expires by time, and then leaves it alone: tombstones, idle producers, committed offsets and
+ * job results. Reports what goes missing to the history checker, with its true age.
+ */
+
+import '../../src/client/admin/queues/queues.ts';
+import '../../src/client/queue/engine.ts';
+import { splitBatches } from '../../src/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import type { Missing } from '../checker/history.ts';
+import { ActionLoop } from './action-loop.ts';
+import { persist } from './queues/queue-run.ts';
+import { SideTopic } from './side-topic.ts';
+import { type Part, together, type WorkloadContext, type WorkloadKind } from './workload.ts';
+
+const TOPIC = 'retained';
+const DAY_MS = 86_400_000;
+/** The default retention of each kind of data. */
+const RETENTION_MS: Record<Missing['what'], number> = {
+  tombstone: DAY_MS,
+  producer: DAY_MS,
+  'committed offset': 7 * DAY_MS,
+  'job result': DAY_MS,
+};
+/** The `erasureDeadlineMs` of the nodes, unless the run checks erasure. It shortens none of these defaults. */
+export const LONG_ERASURE_DEADLINE_MS = 7 * DAY_MS;
+/** The number of groups, of jobs and of producers. */
+const ITEMS_MAX = 4;
+const READ_BYTES = 1_000_000;
+
+export const retained: WorkloadKind = {
+  name: 'retained',
+  pausesMs: [],
+  start(context) {
+    const isDefaultShortened = context.cluster.config.erasureDeadlineMs !== LONG_ERASURE_DEADLINE_MS;
+    const configs = {
+      'cleanup.policy': 'compact',
+      'segment.bytes': '1024',
+      'min.cleanable.dirty.ratio': '0.1',
+      ...(isDefaultShortened && { 'delete.retention.ms': `${RETENTION_MS.tombstone}` }),
+    };
+    return together([
+      new SideTopic(context, { name: TOPIC, partitions: 1, replicationFactor: 3, configs }, () => [
+        tombstones(context),
+        producers(context),
+        offsets(context),
+      ]),
+      jobResults(context),
+    ]);
+  },
+};
+
+/** Remembers when each item of one kind was created. */
+class Items {
+  readonly #context: WorkloadContext;
+  readonly #what: Missing['what'];
+  readonly #createdMs = new Map<string, number>();
+
+  constructor(context: WorkloadContext, what: Missing['what']) {
+    this.#context = context;
+    this.#what = what;
+  }
+
+  get names(): string[] {
+    return [...this.#createdMs.keys()];
+  }
+
+  add(name: string): void {
+    this.#createdMs.set(name, this.#context.world.nowMs);
+  }
+
+  /** Reports an item once. */
+  onMissing(name: string, where = ''): void {
+    const { recorder, world } = this.#context;
+    const what = this.#what;
+    const ageMs = world.nowMs - (this.#createdMs.get(name) ?? 0);
+    this.#createdMs.delete(name);
+    recorder.add({ type: 'missing', what, name: name + where, ageMs, retentionMs: RETENTION_MS[what] });
+  }
+}
+
+function repeating(context: WorkloadContext, name: string, act: (count: number) => Promise<void>): Part {
+  let count = 0;
+  const own = { ...context, random: context.random.fork(name) };
+  const loop = new ActionLoop(own, context.machine(TOPIC), () => act(count++));
+  return { stop: () => loop.stop(), waitingFor: () => (loop.isBusy ? [`${name} wait for a response`] : []) };
+}
+
+/** Returns the open, valid logs of the topic. */
+function replicas({
+  cluster,
+  image,
+}: WorkloadContext): { readonly id: number; readonly log: PartitionLog }[] {
+  const topicId = image().topicByName(TOPIC)?.id ?? '';
+  return cluster.nodes.flatMap(({ id, node }) => {
+    const log = node?.logs.get(topicId, 0);
+    return log && !log.failed ? { id, log } : [];
+  });
+}
+
+function tombstones(context: WorkloadContext): Part {
+  const items = new Items(context, 'tombstone');
+  const client = context.machine(TOPIC).client();
+  let producer = client.producer();
+  const writing = repeating(context, 'tombstones', async (count) => {
+    // The earlier producers stay idle.
+    if (count > 0 && count < ITEMS_MAX) producer = client.producer();
+    const key = `deleted-${count}`;
+    // The large value fills the segment, so that compaction reaches the tombstones.
+    await Promise.all([
+      producer.send({ topic: TOPIC, key, value: null }),
+      producer.send({ topic: TOPIC, key: 'filler', value: 'x'.repeat(500) }),
+    ]);
+    items.add(key);
+  });
+  return {
+    ...writing,
+    async finalCheck() {
+      for (const { id, log } of replicas(context)) {
+        const keys = await keysIn(log);
+        for (const key of items.names) if (!keys.has(key)) items.onMissing(key, ` on node ${id}`);
+      }
+    },
+  };
+}
+
+async function keysIn(log: PartitionLog): Promise<Set<string>> {
+  const keys = new Set<string>();
+  for (let offset = log.logStartOffset; offset < log.highWatermark; ) {
+    const { records, nextOffset } = await log.read(offset, READ_BYTES, log.highWatermark);
+    for (const { key } of records.flatMap(splitBatches).flatMap((batch) => decodeRecords(batch)))
+      keys.add(new TextDecoder().decode(key ?? undefined));
+    offset = nextOffset;
+  }
+  return keys;
+}
+
+/** A restart can rebuild a producer's state from the log, so the replicas are checked throughout the run. */
+function producers(context: WorkloadContext): Part {
+  const items = new Items(context, 'producer');
+  /** The offset of a committed batch of each producer. */
+  const written = new Map<string, number>();
+  return repeating(context, 'producers', async () => {
+    for (const { id, log } of replicas(context)) {
+      const known = new Map(log.producers().map(({ producerId, batches }) => [`${producerId}`, batches[0]]));
+      for (const [name, batch] of known) {
+        if (!batch || batch.lastOffset >= log.highWatermark || written.has(name)) continue;
+        written.set(name, batch.lastOffset);
+        items.add(name);
+      }
+      for (const name of items.names)
+        if (!known.has(name) && (written.get(name) ?? 0) < log.highWatermark)
+          items.onMissing(name, ` on node ${id}`);
+    }
+  });
+}
+
+function offsets(context: WorkloadContext): Part {
+  const items = new Items(context, 'committed offset');
+  const machine = context.machine(TOPIC);
+  const admin = machine.client().admin({ timeoutMs: 5000 });
+  const committing = repeating(context, 'offset commits', async (count) => {
+    if (items.names.length === ITEMS_MAX) return;
+    await admin.alterOffsets(`idle-${count}`, [{ topic: TOPIC, partition: 0, offset: 0 }]);
+    items.add(`idle-${count}`);
+  });
+  return {
+    ...committing,
+    async finalCheck() {
+      for (const group of items.names)
+        if ((await persist(machine, () => admin.fetchOffsets(group))).length === 0) items.onMissing(group);
+    },
+  };
+}
+
+function jobResults(context: WorkloadContext): Part {
+  const items = new Items(context, 'job result');
+  const machine = context.machine(TOPIC);
+  const queue = machine
+    .client()
+    .queue<string, string>('retained-jobs', { partitions: 1, replicationFactor: 3 });
+  const worker = queue.work(({ value }) => value);
+  let pending: string | undefined;
+  const adding = repeating(context, 'jobs', async (count) => {
+    if (items.names.length === ITEMS_MAX) return;
+    pending ??= (await queue.add('result', { jobId: `job-${count}` })).id;
+    if ((await queue.getJob(pending))?.result === undefined) return;
+    items.add(pending);
+    pending = undefined;
+    // An idle worker would only cost CPU time.
+    if (items.names.length === ITEMS_MAX) await worker.close();
+  });
+  return {
+    ...adding,
+    async finalCheck() {
+      for (const id of items.names)
+        if ((await persist(machine, () => queue.getJob(id)))?.result === undefined) items.onMissing(id);
+    },
+  };
+}
