@@ -154,6 +154,8 @@ export const FEATURE_LEVEL = {
   agreedTime: 25,
   /** Nodes compare their settings for security, retention, erasure and defaults. */
   comparedSettings: 25,
+  /** The metadata log marks each disk sector, so that recovery tells a torn write from corruption exactly. */
+  sectorMarks: 25,
 };
 
 /** The start of a message, such as "backups require". */

@@ -172,9 +172,8 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     name: 'damage of the quorum log taken for a torn tail',
     row: 'crash or corruption? (FAST 18)',
     file: 'src/cluster/raft/wal-recovery.ts',
-    replace:
-      'const isTorn = isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, position);',
-    by: 'const isTorn = true;',
+    replace: 'isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, sequence, position);',
+    by: 'true;',
     scenario: 'rot',
     seedsMax: 2000,
     test: { file: 'test/cluster/raft/storage.test.ts', title: 'distinguishes corruption from a torn tail' },

@@ -2,6 +2,7 @@ import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import type { Disk, DiskFile, Logger } from '../../platform/ports.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { RaftError } from './errors.ts';
 import type { LogBase, LogPosition } from './log-view.ts';
 import type { SnapshotHeader } from './snapshot-file.ts';
@@ -14,7 +15,7 @@ import {
 } from './snapshot-file.ts';
 import type { Entry, HardState, PersistEffect, SnapshotMeta, Voter } from './types.ts';
 import type { WalRecord } from './wal-format.ts';
-import { encodeFrame, recordBytes } from './wal-format.ts';
+import { encodeFrame, fitsMarkedFrame, recordBytes } from './wal-format.ts';
 import type { WalFile } from './wal-recovery.ts';
 import { recoverWal, walName, walSequences } from './wal-recovery.ts';
 
@@ -35,6 +36,8 @@ export interface RaftStorageOptions {
   readonly dir: string;
   readonly logger: Logger;
   readonly limits: RaftStorageLimits;
+  /** Returns the cluster's committed feature level. Without it, the WAL keeps the format that it has. */
+  featureLevel?(): number;
   crash(error: Error): never;
 }
 
@@ -81,6 +84,8 @@ export class RaftStorage {
   /** Set while `eraseThrough` has work left. */
   #erasedSequence: number | undefined;
   #snapshotIndex = 0;
+  /** True once frames get sector marks. It survives a restart, after which a node may vote before it knows the level. */
+  #isMarked = false;
   #closed = false;
 
   private constructor(options: RaftStorageOptions) {
@@ -117,6 +122,7 @@ export class RaftStorage {
     const wal = await recoverWal(disk, dir, sequences, header, logger);
     this.#clusterId = header.clusterId;
     this.#files = wal.files;
+    this.#isMarked = wal.isMarked;
     this.#snapshotIndex = header.index;
     this.#hardState = wal.hardState;
     this.#resetTo = wal.isDetached ? header : undefined;
@@ -266,6 +272,7 @@ export class RaftStorage {
   }
 
   async #writeFrame(records: readonly WalRecord[], hardStateChanged: boolean): Promise<void> {
+    this.#isMarked ||= (this.#options.featureLevel?.() ?? 0) >= FEATURE_LEVEL.sectorMarks;
     const { file, meta } = await this.#fileToAppendTo();
     const isNew = meta.sizeBytes === 0;
     // Write only the latest epoch and vote (the hard state): a WAL frame is recovered entirely or not at all,
@@ -273,7 +280,7 @@ export class RaftStorage {
     // survive the deletion of older files.
     const hardState: WalRecord = { kind: 'hardState', hardState: this.#hardState };
     const all = isNew || hardStateChanged ? [hardState, ...records] : records;
-    const frame = encodeFrame(all, meta.sequence, meta.sizeBytes);
+    const frame = encodeFrame(all, meta.sequence, meta.sizeBytes, this.#isMarked);
     await file.writeDurably(meta.sizeBytes, [frame]);
     if (isNew) await this.#options.disk.syncDir(this.#options.dir);
     meta.sizeBytes += frame.length;
@@ -286,7 +293,13 @@ export class RaftStorage {
   async #fileToAppendTo(): Promise<{ readonly file: DiskFile; readonly meta: WalFile }> {
     const { disk, dir, limits } = this.#options;
     let meta = this.#files.at(-1);
-    if (!meta || meta.sizeBytes >= limits.walFileBytes || meta.sequence <= this.#rolledSequence) {
+    const isMisaligned = this.#isMarked && !fitsMarkedFrame(meta?.sizeBytes ?? 0);
+    if (
+      !meta ||
+      isMisaligned ||
+      meta.sizeBytes >= limits.walFileBytes ||
+      meta.sequence <= this.#rolledSequence
+    ) {
       meta = { sequence: (meta?.sequence ?? 0) + 1, sizeBytes: 0, maxIndex: 0 };
       this.#files.push(meta);
       await this.#current?.close();

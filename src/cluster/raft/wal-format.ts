@@ -1,5 +1,7 @@
-import { endsWithUnwrittenSector, hasUnwrittenSector } from '../../platform/disk/blocks.ts';
+import { assert } from '../../platform/assert.ts';
+import { hasHole, holesIn, SECTOR_BYTES } from '../../platform/disk/blocks.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import { isChecksumTorn } from '../../protocol/bytes/torn-checksum.ts';
 import { RaftError } from './errors.ts';
 import type { Entry, HardState } from './types.ts';
 import { decodeVoterSet, encodeVoterSet } from './voter-set.ts';
@@ -9,7 +11,7 @@ import { decodeVoterSet, encodeVoterSet } from './voter-set.ts';
  * leaves at most one torn frame, whose fsync never returned.
  *
  *     frame  = u32 crc32c of all that follows | u32 bodyBytes | u32 file sequence | u32 position | body
- *     body   = record*
+ *     body   = record* | mark record* zeros
  *     record = u8 1 | f64 epoch | f64 voted id or -1 | u8 n | n bytes directory id  hard state
  *            | u8 2 | f64 index | f64 epoch | u32 n | n bytes payload               entry
  *            | u8 4 | f64 index | f64 epoch | u32 n | n bytes voter set             entry with a voter set
@@ -17,8 +19,16 @@ import { decodeVoterSet, encodeVoterSet } from './voter-set.ts';
  *
  * The checksum covers the file's sequence number and the frame's position, so a misdirected write or a
  * payload that looks like a frame is never accepted as one. All numbers are big-endian.
+ *
+ * From feature level 25 on, a frame is *marked*: its body begins with `MARK`, which is also inserted at the start of
+ * each further sector of the file, even inside a record. Zeros fill the last sector if the next frame's header and mark
+ * would not fit. Each sector thus holds at least two non-zero bytes of each of its frames, whatever the payloads. If it
+ * holds only zeros, it was never written, because one changed byte cannot cause that.
  */
 const FRAME_HEADER_BYTES = 16;
+/** Older releases read the first byte as an unknown record type, and ask for an upgrade instead of truncating. */
+const MARK = Uint8Array.of(5, 0xa5);
+const MARKED_HEADER_BYTES = FRAME_HEADER_BYTES + MARK.length;
 
 export type WalRecord =
   | { readonly kind: 'hardState'; readonly hardState: HardState }
@@ -34,19 +44,70 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Encodes the records of one group commit as a frame, which is valid only at `position` in file `sequence`. */
-export function encodeFrame(records: readonly WalRecord[], sequence: number, position: number): Uint8Array {
+export function encodeFrame(
+  records: readonly WalRecord[],
+  sequence: number,
+  position: number,
+  isMarked: boolean,
+): Uint8Array {
   let bytes = FRAME_HEADER_BYTES;
   for (const record of records) bytes += recordBytes(record);
-  const frame = new Uint8Array(bytes);
+  const frame = new Uint8Array(isMarked ? markedBytes(bytes - FRAME_HEADER_BYTES, position) : bytes);
   const view = new DataView(frame.buffer);
-  view.setUint32(4, bytes - FRAME_HEADER_BYTES);
+  view.setUint32(4, frame.length - FRAME_HEADER_BYTES);
   view.setUint32(8, sequence);
   view.setUint32(12, position);
   let at = FRAME_HEADER_BYTES;
   for (const record of records) at = writeRecord(frame, view, at, record);
+  if (isMarked) insertMarks(frame, position, bytes);
   view.setUint32(0, crc32c(frame, 4));
   return frame;
 }
+
+const leftInSector = (position: number): number => SECTOR_BYTES - (position % SECTOR_BYTES);
+
+/** True if a marked frame can begin at `position`, which is always so after another marked frame. */
+export const fitsMarkedFrame = (position: number): boolean => leftInSector(position) >= MARKED_HEADER_BYTES;
+
+function markedBytes(recordsBytes: number, position: number): number {
+  assert(fitsMarkedFrame(position), 'the header of a marked frame lies within one sector');
+  const bytes = MARKED_HEADER_BYTES + recordsBytes;
+  const sectors = Math.ceil(Math.max(0, bytes - leftInSector(position)) / (SECTOR_BYTES - MARK.length));
+  const end = position + bytes + sectors * MARK.length;
+  return end - position + (fitsMarkedFrame(end) ? 0 : leftInSector(end));
+}
+
+/** Returns the positions of the marks in a frame of `sizeBytes` that begins at `position` in its file. */
+function marksOf(sizeBytes: number, position: number): number[] {
+  const marks = [FRAME_HEADER_BYTES];
+  for (let at = leftInSector(position); at < sizeBytes; at += SECTOR_BYTES) marks.push(at);
+  return marks;
+}
+
+/** Moves the records, which end at `recordsEnd`, apart to make room for the marks. */
+function insertMarks(frame: Uint8Array, position: number, recordsEnd: number): void {
+  let end = recordsEnd;
+  for (const [before, at] of [...marksOf(frame.length, position).entries()].reverse()) {
+    const start = at - before * MARK.length;
+    frame.copyWithin(at + MARK.length, start, end).set(MARK, at);
+    end = start;
+  }
+}
+
+/** Returns the body of a marked frame without its marks. */
+function withoutMarks(frame: Uint8Array, position: number): Uint8Array {
+  const marks = marksOf(frame.length, position);
+  const body = new Uint8Array(frame.length - FRAME_HEADER_BYTES - marks.length * MARK.length);
+  for (const [before, at] of marks.entries())
+    body.set(
+      frame.subarray(at + MARK.length, marks[before + 1]),
+      at - FRAME_HEADER_BYTES - before * MARK.length,
+    );
+  return body;
+}
+
+const hasMark = (frame: Uint8Array): boolean =>
+  MARK.every((byte, i) => frame[FRAME_HEADER_BYTES + i] === byte);
 
 /** Returns the encoded size of a record. */
 export function recordBytes(record: WalRecord): number {
@@ -89,7 +150,7 @@ export function decodeFrame(
   file: Uint8Array,
   sequence: number,
   position: number,
-): { readonly records: WalRecord[]; readonly end: number } | undefined {
+): { readonly records: WalRecord[]; readonly end: number; readonly isMarked: boolean } | undefined {
   if (file.length - position < FRAME_HEADER_BYTES) return undefined;
   const view = new DataView(file.buffer, file.byteOffset, file.byteLength);
   const end = position + FRAME_HEADER_BYTES + view.getUint32(position + 4);
@@ -98,15 +159,18 @@ export function decodeFrame(
   if (view.getUint32(position + 8) !== sequence || view.getUint32(position + 12) !== position)
     return undefined;
   if (end > file.length || crc32c(file, position + 4, end) !== view.getUint32(position)) return undefined;
+  const frame = file.subarray(position, end);
+  const isMarked = hasMark(frame);
+  const body = isMarked ? withoutMarks(frame, position) : frame.subarray(FRAME_HEADER_BYTES);
+  const bodyView = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const records: WalRecord[] = [];
-  let at = position + FRAME_HEADER_BYTES;
-  while (at < end) {
-    const record = readRecord(file, view, at, end);
+  for (let at = 0; at < body.length && !(isMarked && body[at] === 0); ) {
+    const record = readRecord(body, bodyView, at, body.length);
     if (!record) return undefined;
     records.push(record.record);
     at = record.end;
   }
-  return { records, end };
+  return { records, end, isMarked };
 }
 
 function readRecord(
@@ -151,13 +215,20 @@ function readRecord(
  * frame with unwritten sectors. A complete but invalid frame is corruption, because its vote or entries may
  * have been acknowledged.
  */
-export function isTornFrame(file: Uint8Array, position: number): boolean {
-  const tail = file.slice(position);
-  if (tail.length < FRAME_HEADER_BYTES || hasUnwrittenSector(tail, position)) return true;
-  if (endsWithUnwrittenSector(tail, position)) return true;
+export function isTornFrame(file: Uint8Array, sequence: number, position: number): boolean {
+  const tail = new Uint8Array(file.subarray(position));
+  if (tail.length < FRAME_HEADER_BYTES) return true;
+  const holes = holesIn(tail, position);
+  // A hole here has cleared the whole length or the first record's type, which are never zero.
+  if (hasHole(holes, 7, FRAME_HEADER_BYTES + 1)) return true;
   const view = new DataView(tail.buffer);
+  if (view.getUint32(8) !== sequence || view.getUint32(12) !== position) return false;
+  const declaredBytes = view.getUint32(4);
   const bodyBytes = tail.length - FRAME_HEADER_BYTES;
-  if (view.getUint32(4) <= bodyBytes) return false;
+  // The next write began only after this frame's fsync, unless a hole has shortened the length.
+  if (declaredBytes < bodyBytes) return hasHole(holes, 4, 8);
+  if (declaredBytes === bodyBytes)
+    return hasMark(tail) ? holes.length > 0 : isChecksumTorn(tail, 0, tail.length, holes);
   // A frame that seems incomplete may be a complete frame with a corrupt length field. Substitute the actual
   // length: if the checksum then matches, this is corruption and not a torn write.
   view.setUint32(4, bodyBytes);

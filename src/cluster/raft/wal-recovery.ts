@@ -22,6 +22,8 @@ export interface RecoveredWal {
    * entries are then discarded.
    */
   readonly isDetached: boolean;
+  /** True if the WAL has a marked frame, which shows that the feature level allows them. */
+  readonly isMarked: boolean;
 }
 
 const PATTERN = /^(\d{10})\.wal$/;
@@ -55,7 +57,8 @@ export async function recoverWal(
     files.push(await replayFile(disk, dir, sequence, sequence === run.at(-1), replay, logger));
   }
   const entries = replay.entriesAbove(snapshot);
-  return { files, hardState: replay.hardState, entries: entries ?? [], isDetached: entries === undefined };
+  const { hardState, isMarked } = replay;
+  return { files, hardState, entries: entries ?? [], isDetached: entries === undefined, isMarked };
 }
 
 async function replayFile(
@@ -77,13 +80,15 @@ async function replayFile(
       const frame = decodeFrame(bytes, sequence, position);
       if (!frame) break;
       for (const record of frame.records) maxIndex = Math.max(maxIndex, replay.add(record));
+      replay.isMarked ||= frame.isMarked;
       lastPosition = position;
       position = frame.end;
     }
     if (position < bytes.length) {
       // Each frame is fsynced before the next is written, so only the last frame of the last file can be
       // torn. Anything else is corruption, and truncating it could lose acknowledged votes or entries.
-      const isTorn = isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, position);
+      const isTorn =
+        isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, sequence, position);
       if (!isTorn) {
         throw new RaftError(
           'RAFT_LOG_CORRUPT',
@@ -112,6 +117,7 @@ async function replayFile(
 /** The log in memory, rebuilt record by record. */
 class Replay {
   hardState: HardState = { epoch: 0, votedFor: undefined };
+  isMarked = false;
   readonly #dir: string;
   #base: { readonly index: number; readonly epoch: number | undefined } | undefined;
   #entries: Entry[] = [];

@@ -15,7 +15,7 @@ export const BLOCK_BYTES = 4096;
  */
 export const PADDING_MARK = 0xff;
 /** Disks write whole sectors. After a power loss, sectors may be missing from the middle of a write. */
-const SECTOR_BYTES = 512;
+export const SECTOR_BYTES = 512;
 
 export const blockStart = (position: number): number => position - (position % BLOCK_BYTES);
 export const blockEnd = (position: number): number => blockStart(position + BLOCK_BYTES - 1);
@@ -29,25 +29,32 @@ export function isPadding(bytes: Uint8Array, position: number): boolean {
   return endsItsBlock && bytes.every((byte, at) => byte === (at === 0 ? PADDING_MARK : 0));
 }
 
+/** A range of zeros that a write may have failed to reach. The zeros can also be valid data. */
+export interface Hole {
+  readonly start: number;
+  readonly end: number;
+}
+
 /**
- * Returns whether `bytes`, read from `filePosition`, contains a sector that was never written. In an
- * append-only file such a sector reads as zeros.
+ * Returns the holes in `bytes`, the content of a file from `filePosition` to its end. In an append-only file, an
+ * unwritten sector reads as zeros. The first and the last sector count however few of their bytes belong to `bytes`.
  */
-export function hasUnwrittenSector(bytes: Uint8Array, filePosition: number): boolean {
+export function holesIn(bytes: Uint8Array, filePosition: number): Hole[] {
+  const holes: Hole[] = [];
   for (let start = 0; start < bytes.length; ) {
-    const end = start + SECTOR_BYTES - ((filePosition + start) % SECTOR_BYTES);
-    if (end > bytes.length) return false;
-    if (bytes.subarray(start, end).every((byte) => byte === 0)) return true;
+    const end = Math.min(bytes.length, start + SECTOR_BYTES - ((filePosition + start) % SECTOR_BYTES));
+    let at = start;
+    while (at < end && bytes[at] === 0) at++;
+    if (at === end) holes.push({ start, end });
     start = end;
   }
-  return false;
+  return holes;
 }
 
-/** Valid data can end with a few zeros, so fewer than these are no evidence of a torn write. */
-const UNWRITTEN_BYTES_MIN = 16;
+/** Returns whether any byte from `start` to `end` lies in a hole. */
+export const hasHole = (holes: readonly Hole[], start: number, end: number): boolean =>
+  holes.some((hole) => hole.start < end && hole.end > start);
 
-/** Like `hasUnwrittenSector`, for the partial sector at the end of a file. The size can be durable before the data. */
-export function endsWithUnwrittenSector(bytes: Uint8Array, filePosition: number): boolean {
-  const length = Math.min(bytes.length, (filePosition + bytes.length) % SECTOR_BYTES);
-  return length >= UNWRITTEN_BYTES_MIN && bytes.subarray(-length).every((byte) => byte === 0);
-}
+/** Returns the holes as seen from `position`. */
+export const holesFrom = (holes: readonly Hole[], position: number): Hole[] =>
+  holes.map(({ start, end }) => ({ start: start - position, end: end - position }));

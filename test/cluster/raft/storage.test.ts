@@ -8,9 +8,11 @@ import {
 } from '../../../src/cluster/raft/storage.ts';
 import type { Entry, HardState, PersistEffect } from '../../../src/cluster/raft/types.ts';
 import { decodeFrame, encodeFrame } from '../../../src/cluster/raft/wal-format.ts';
+import { walName } from '../../../src/cluster/raft/wal-recovery.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
 import { DiskError } from '../../../src/platform/ports.ts';
 import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
+import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { MemoryDisk } from './support/memory-disk.ts';
 
 const DIR = 'data/raft';
@@ -321,7 +323,7 @@ describe('compatibility with other releases', () => {
   });
 
   it('an unknown record type fails startup instead of being truncated', async () => {
-    const frame = encodeFrame([{ kind: 'entry', entry: entry(1, 1) }], 1, 0);
+    const frame = encodeFrame([{ kind: 'entry', entry: entry(1, 1) }], 1, 0, false);
     frame[16] = 9;
     new DataView(frame.buffer).setUint32(0, crc32c(frame, 4));
     expect(() => decodeFrame(frame, 1, 0)).toThrow(expect.objectContaining({ code: 'CATALOGUE_TOO_OLD' }));
@@ -344,5 +346,43 @@ describe('the voter set', () => {
     await again.saveSnapshot({ index: 2, epoch: 1, voterSet: next }, [new Uint8Array(2)]);
     await again.close();
     expect((await open(disk)).recovered?.header.voterSet).toEqual(next);
+  });
+});
+
+describe('sector marks', () => {
+  const vote = { epoch: 1, votedFor: undefined };
+  const limits = DEFAULT_STORAGE_LIMITS;
+  const crash = (error: Error): never => expect.fail(error.message);
+  const openAt = (disk: MemoryDisk, featureLevel: () => number) =>
+    RaftStorage.open({ disk, dir: DIR, logger: silent, limits, crash, featureLevel });
+
+  function marksOf(disk: MemoryDisk): boolean[] {
+    return [1, 2].flatMap((sequence) => {
+      const bytes = disk.files.get(`${DIR}/${walName(sequence)}`) ?? new Uint8Array(0);
+      const marks = [];
+      for (
+        let frame = decodeFrame(bytes, sequence, 0);
+        frame;
+        frame = decodeFrame(bytes, sequence, frame.end)
+      )
+        marks.push(frame.isMarked);
+      return marks;
+    });
+  }
+
+  it('begin with their feature level wherever the log ends, and continue after a restart', async () => {
+    for (let length = 430; length < 470; length++) {
+      const disk = new MemoryDisk();
+      let level = FEATURE_LEVEL.sectorMarks - 1;
+      const { storage } = await openAt(disk, () => level);
+      await storage.initialize('cluster', VOTERS);
+      const entries = [entry(1, 1, 'x'.repeat(length)), entry(2, 1), entry(3, 1)];
+      await persist(storage, entries.slice(0, 1), vote);
+      level++;
+      await persist(storage, entries.slice(1, 2));
+      await persist((await openAt(disk, () => 0)).storage, entries.slice(2));
+      expect(marksOf(disk)).toEqual([false, true, true]);
+      expect((await open(disk)).recovered).toMatchObject({ entries, hardState: vote });
+    }
   });
 });

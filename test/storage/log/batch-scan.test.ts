@@ -89,7 +89,8 @@ describe('corruption', () => {
     flush: 'sync',
   };
   test.each<[string, Partial<Corruption>, string]>([
-    ['at the very end', {}, 'torn'],
+    ['complete at the log end', {}, 'corrupt'],
+    ['at the log end, a sector missing', { unwrittenSector: true }, 'torn'],
     ['incomplete at the log end', { pageCacheLost: false, isIncomplete: true }, 'torn'],
     ['complete at the log end, without a power loss', { pageCacheLost: false }, 'corrupt'],
     ['padding', { pageCacheLost: false, isPadding: true }, 'padding'],

@@ -1,8 +1,10 @@
 /** Encodes and decodes the frames of a journal file, without I/O. docs/internals/journal.md has the layout. */
 
+import { type Hole, hasHole, holesFrom, holesIn } from '../../../platform/disk/blocks.ts';
 import { readInt64, readUint32, writeInt32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
-import { scanBatches } from '../recovery/batch-scan.ts';
+import { RecordBatchError, verifyBatch } from '../../../protocol/records/record-batch.ts';
+import { hasUnwrittenSector, scanBatches } from '../recovery/batch-scan.ts';
 
 /** A write to a segment. An entry without bytes is a *release*: it cancels all earlier entries of its log. */
 export interface JournalEntry {
@@ -87,7 +89,7 @@ export function encodeFrame(
 
 /**
  * Decodes a journal file from the frame at `from` on. Frames are written one at a time, so only the last can be torn. A killed process can
- * only shorten it, whereas a power loss (`pageCacheLost`) can leave any of its bytes invalid.
+ * only shorten it, whereas a power loss (`pageCacheLost`) can also leave any of its sectors unwritten.
  */
 export function decodeFile(bytes: Uint8Array, salt: number, pageCacheLost: boolean, from = 0): DecodedFile {
   const entries: DecodedEntry[] = [];
@@ -96,15 +98,16 @@ export function decodeFile(bytes: Uint8Array, salt: number, pageCacheLost: boole
   let position = from;
   while (position + HEADER.bytes <= bytes.length) {
     const head = nextHead(bytes, salt, position);
-    if (head === undefined && pageCacheLost) break;
+    const mayBeTorn = pageCacheLost && (head === undefined || head.endPosition === bytes.length);
+    const holes = mayBeTorn ? holesFrom(holesIn(bytes.subarray(position), position), -position) : [];
+    if (head === undefined && holes.length > 0) break;
     const start = head?.position ?? bytes.length;
     if (start > position) lostRanges.push({ position, endPosition: start });
     position = start;
     if (head === undefined || head.endPosition > bytes.length) break;
     const found = entriesOf(bytes, head);
-    const mayBeTorn = pageCacheLost && head.endPosition === bytes.length;
-    if (mayBeTorn && found.some(({ isCorrupt }) => isCorrupt)) break;
-    if (!mayBeTorn && !hasEqualCopies(bytes, head)) corruptHeads.push(position);
+    if (holes.length > 0 && isTorn(head, found, holes)) break;
+    if (!hasEqualCopies(bytes, head) && !hasHoleInHead(head, holes)) corruptHeads.push(position);
     for (const entry of found) entries.push(entry);
     position = head.endPosition;
   }
@@ -146,6 +149,48 @@ function nextHead(bytes: Uint8Array, salt: number, from: number): Head | undefin
 function hasEqualCopies(bytes: Uint8Array, { count, position, endPosition }: Head): boolean {
   const length = headBytes(count);
   return crc32c(bytes, position, position + length) === crc32c(bytes, endPosition - length, endPosition);
+}
+
+function hasHoleInHead({ count, position, endPosition }: Head, holes: readonly Hole[]): boolean {
+  const length = headBytes(count);
+  return hasHole(holes, position, position + length) || hasHole(holes, endPosition - length, endPosition);
+}
+
+/** Returns whether an unwritten sector explains a corrupt entry. The frame's fsync has then never returned. */
+function isTorn(
+  { count, position }: Head,
+  entries: readonly DecodedEntry[],
+  holes: readonly Hole[],
+): boolean {
+  let at = position + headBytes(count);
+  for (const entry of entries) {
+    if (entry.isCorrupt && isEntryTorn(entry, holesFrom(holes, at))) return true;
+    at += entry.bytes.length;
+  }
+  return false;
+}
+
+function isEntryTorn({ bytes, endOffset }: JournalEntry, holes: readonly Hole[]): boolean {
+  const isTornAt = (at: number, offset?: number) =>
+    hasUnwrittenSector(bytes.subarray(at), holesFrom(holes, at), offset);
+  const batches = [];
+  for (let at = 0; at < bytes.length; ) {
+    try {
+      const header = verifyBatch(bytes, at);
+      batches.push({ at, header });
+      at += header.sizeBytes;
+    } catch (error) {
+      if (error instanceof RecordBatchError) return isTornAt(at);
+      throw error;
+    }
+  }
+  // All checksums match, so a base offset is wrong. The expected ones follow from the entry's end offset.
+  let offset = endOffset;
+  for (const { at, header } of batches.reverse()) {
+    offset -= header.lastOffsetDelta + 1;
+    if (header.baseOffset !== offset) return isTornAt(at, offset);
+  }
+  return false;
 }
 
 function entriesOf(file: Uint8Array, { at, count, position }: Head): DecodedEntry[] {

@@ -4,8 +4,12 @@
  * were never acknowledged.
  */
 
+import { type Hole, hasHole } from '../../../platform/disk/blocks.ts';
+import { readInt32, readUint32, writeInt64 } from '../../../protocol/bytes/bytes.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
+import { isChecksumTorn } from '../../../protocol/bytes/torn-checksum.ts';
 import {
+  FIELD,
   lastOffsetOf,
   RECORD_BATCH_HEADER_BYTES,
   RECORD_BATCH_MAGIC,
@@ -78,9 +82,8 @@ function checkBatch(
  * trusted.
  */
 export function findValidBatch(bytes: Uint8Array, position: number, brokenOffset: number): number {
-  const MAGIC_AT = 16;
   for (let at = position; at + RECORD_BATCH_HEADER_BYTES <= bytes.length; at++) {
-    if (bytes[at + MAGIC_AT] !== RECORD_BATCH_MAGIC) continue;
+    if (bytes[at + FIELD.magic] !== RECORD_BATCH_MAGIC) continue;
     try {
       const header = readBatchHeader(bytes, at);
       if (header.baseOffset <= brokenOffset || header.sizeBytes > bytes.length - at) continue;
@@ -95,20 +98,59 @@ export function findValidBatch(bytes: Uint8Array, position: number, brokenOffset
 
 /**
  * Returns whether the file ends in the middle of the batch at `offset`. `bytes` must run from the start of
- * that batch to the end of the file. If the checksum matches the available bytes, the batch is complete and
- * its length field is corrupt, so the result is false.
+ * that batch to the end of the file.
  */
 export function isIncomplete(bytes: Uint8Array, offset: number): boolean {
-  const MAGIC_AT = 16;
-  const CRC_AT = 17;
-  const CRC_FROM = 21;
   if (bytes.length < RECORD_BATCH_HEADER_BYTES) return true;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const sizeBytes = LENGTH_END + view.getInt32(LENGTH_END - 4);
   // An interrupted write leaves the start of the batch intact. A wrong base offset or magic byte therefore
   // means that the batch is corrupt, not merely incomplete.
-  if (view.getBigInt64(0) !== BigInt(offset) || bytes[MAGIC_AT] !== RECORD_BATCH_MAGIC) return false;
-  return sizeBytes > bytes.length && crc32c(bytes, CRC_FROM, bytes.length) !== view.getUint32(CRC_AT);
+  if (wrongOffsetBytes(bytes, offset).length > 0 || bytes[FIELD.magic] !== RECORD_BATCH_MAGIC) return false;
+  return LENGTH_END + readInt32(bytes, FIELD.length) > bytes.length && !hasCorruptLength(bytes);
+}
+
+/**
+ * Returns whether unwritten sectors explain why the batch at the start of `bytes` is invalid. Its own zeros are no
+ * evidence: a batch begins with zeros, and most end with one. `offset` is its expected base offset, if that is known.
+ */
+export function hasUnwrittenSector(bytes: Uint8Array, holes: readonly Hole[], offset?: number): boolean {
+  if (bytes.length < RECORD_BATCH_HEADER_BYTES) return false;
+  // A hole here has cleared the whole base offset or the magic byte.
+  if (hasHole(holes, FIELD.length - 1, FIELD.magic + 1)) return true;
+  const wrong = offset === undefined ? [] : wrongOffsetBytes(bytes, offset);
+  if (wrong.length > 0) return wrong.every((at) => hasHole(holes, at, at + 1));
+  const sizeBytes = LENGTH_END + readInt32(bytes, FIELD.length);
+  const isWhole = sizeBytes >= RECORD_BATCH_HEADER_BYTES && sizeBytes <= bytes.length;
+  if (!isWhole || bytes[FIELD.magic] !== RECORD_BATCH_MAGIC || hasCorruptLength(bytes)) return false;
+  return isChecksumTorn(bytes, FIELD.crc, sizeBytes, holes);
+}
+
+/** Returns the positions at which a batch's base offset differs from `offset`. */
+function wrongOffsetBytes(bytes: Uint8Array, offset: number): number[] {
+  const expected = new Uint8Array(FIELD.length);
+  writeInt64(expected, 0, offset);
+  return [...expected.keys()].filter((at) => bytes[at] !== expected[at]);
+}
+
+/**
+ * Returns whether a batch is complete although its length field, which the checksum omits, says otherwise. The checksum
+ * then matches at the end of `bytes`, or at a length that differs from the field in one byte.
+ */
+function hasCorruptLength(bytes: Uint8Array): boolean {
+  const length = readInt32(bytes, FIELD.length);
+  const ends = [bytes.length];
+  for (let shift = 0; shift < 32; shift += 8)
+    for (let mask = 1; mask <= 0xff; mask++) {
+      const end = LENGTH_END + (length ^ (mask << shift));
+      if (end >= RECORD_BATCH_HEADER_BYTES && end < bytes.length) ends.push(end);
+    }
+  let crc = 0;
+  let position: number = FIELD.attributes;
+  for (const end of Uint32Array.from(ends).sort()) {
+    crc = crc32c(bytes, position, end, crc);
+    position = end;
+    if (crc === readUint32(bytes, FIELD.crc)) return true;
+  }
+  return false;
 }
 
 /** Describes the point where the valid batches end before the expected end of the log. */
@@ -121,7 +163,7 @@ export interface Corruption {
   readonly isIncomplete: boolean;
   /** True if the rest of the file is the padding that a direct (`O_DIRECT`) write adds after its last batch. */
   readonly isPadding: boolean;
-  /** True if the invalid region contains a disk sector that was never written. */
+  /** True if a disk sector that was never written explains why the batch is invalid. */
   readonly unwrittenSector: boolean;
   /**
    * True if the machine has restarted since the log was last open, so unsynced writes may be only partly on
@@ -146,12 +188,6 @@ export function classifyCorruption(corruption: Corruption): Verdict {
   }
   if (!corruption.validAfter && corruption.isPadding)
     return { verdict: 'padding', reason: 'it fills the last block' };
-  if (!corruption.validAfter && corruption.pageCacheLost) {
-    // After a machine restart, invalid bytes at the very end are treated as an interrupted write. Truncating
-    // them is safe even if that guess is wrong, because such a replica must catch up before it rejoins the
-    // ISR (KIP-966).
-    return { verdict: 'torn', reason: 'nothing valid follows' };
-  }
   if (!corruption.validAfter && corruption.isIncomplete)
     return { verdict: 'torn', reason: 'the last write is incomplete' };
   if (corruption.pageCacheLost && corruption.flush === 'os') {
@@ -160,11 +196,11 @@ export function classifyCorruption(corruption: Corruption): Verdict {
     return { verdict: 'torn', reason: 'flush=os, and the page cache was lost' };
   }
   if (corruption.pageCacheLost && corruption.unwrittenSector) {
-    // A multi-batch write was interrupted. Its fsync never returned, so none of its batches was acknowledged.
+    // The write was interrupted. Its fsync never returned, so none of its batches was acknowledged.
     return { verdict: 'torn', reason: 'a sector of the last write is missing' };
   }
   // No interrupted write explains the invalid bytes, so they are corruption. Killing a process can only
-  // shorten its last write; it cannot change the bytes that were written.
+  // shorten its last write, and a power loss can also leave sectors unwritten. Neither changes a written byte.
   const reason = corruption.validAfter
     ? 'a valid batch follows the invalid one'
     : 'the last batch is complete but invalid';

@@ -1,10 +1,23 @@
 /** Reads a segment file in large chunks and validates each batch. */
 
-import { hasUnwrittenSector, isPadding, PADDING_MARK } from '../../../platform/disk/blocks.ts';
+import {
+  BLOCK_BYTES,
+  type Hole,
+  holesIn,
+  isPadding,
+  PADDING_MARK,
+  SECTOR_BYTES,
+} from '../../../platform/disk/blocks.ts';
 import type { RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
 import { isUnreadable } from '../files/file-helpers.ts';
 import type { LogFiles } from '../files/log-files.ts';
-import { type Corruption, findValidBatch, isIncomplete, scanBatches } from '../recovery/batch-scan.ts';
+import {
+  type Corruption,
+  findValidBatch,
+  hasUnwrittenSector,
+  isIncomplete,
+  scanBatches,
+} from '../recovery/batch-scan.ts';
 
 const CHUNK_BYTES = 2 ** 20;
 /**
@@ -94,7 +107,7 @@ async function readOrNothing(
  * or -1.
  */
 export async function inspectCorruption(
-  files: LogFiles,
+  files: Pick<LogFiles, 'read'>,
   baseOffset: number,
   at: { readonly position: number; readonly offset: number; readonly endPosition: number },
 ): Promise<
@@ -110,12 +123,9 @@ export async function inspectCorruption(
       incomplete = isIncomplete(bytes, at.offset);
       padding = isPadding(bytes, position);
     }
-    // Padding from a direct write is a marker byte followed by zeros. If the next write was interrupted, that
-    // padding may still be here. Clear the marker in this buffer, so that the sector is recognized as never
-    // written.
-    if (position === at.position && bytes[0] === PADDING_MARK) bytes[0] = 0;
+    if (position === at.position)
+      unwrittenSector = hasUnwrittenSector(bytes, holesOfSegment(bytes, position), at.offset);
     const next = findValidBatch(bytes, position === at.position ? 1 : 0, at.offset);
-    unwrittenSector ||= hasUnwrittenSector(next < 0 ? bytes : bytes.subarray(0, next), position);
     if (next >= 0)
       return {
         validAfter: true,
@@ -126,4 +136,20 @@ export async function inspectCorruption(
       };
   }
   return { validAfter: false, validAt: -1, unwrittenSector, isIncomplete: incomplete, isPadding: padding };
+}
+
+/**
+ * Returns the holes in the end of a segment. Where an interrupted write has not replaced the padding of the previous
+ * direct write, that padding is a hole too.
+ */
+function holesOfSegment(bytes: Uint8Array, position: number): Hole[] {
+  const holes = holesIn(bytes, position);
+  if (bytes[0] === PADDING_MARK) {
+    const firstSector = Uint8Array.of(0, ...bytes.subarray(1, SECTOR_BYTES - (position % SECTOR_BYTES)));
+    holes.push(...holesIn(firstSector, position));
+  }
+  const zerosFrom = bytes.findLastIndex((byte) => byte !== 0) + 1;
+  if ((position + bytes.length) % BLOCK_BYTES === 0 && zerosFrom < bytes.length)
+    holes.push({ start: zerosFrom, end: bytes.length });
+  return holes;
 }
