@@ -1,7 +1,8 @@
 import * as fc from 'fast-check';
+import { PADDING_MARK, SECTOR_BYTES } from '../../src/platform/disk/blocks.ts';
 import { scanBatches } from '../../src/storage/log/recovery/batch-scan.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
-import { trustsPageCache } from '../invariants/recovery-points.ts';
+import { trustsPageCache, zeroingsOf } from '../invariants/recovery-points.ts';
 import { type FaultContext, faultKind, SKIPPED, type Undo } from './fault.ts';
 import { hasQuorumWithout, isHealthy } from './health.ts';
 import { aLog, aTarget, type Target } from './target.ts';
@@ -30,12 +31,17 @@ function readableFiles(member: ClusterNode, log: string, { image, workloads }: F
 /** Extra downtime that lets the node leave the ISR, so that `restoreEligibleReplicas` keeps the corruption. */
 const untilFencedMs = (log: string): number => (log === 'log' ? FENCED_MS : 0);
 
+/** Records corruption of partition logs that may leave a sector of zeros, exactly as a torn write does. */
+function zeroing({ machine }: ClusterNode, log: string, undo: Undo): Undo {
+  if (log !== 'raft') zeroingsOf(machine.disk).push(undo);
+  return undo;
+}
+
 /**
- * Reverts partition log corruption if the restarting node is still in an ISR or ELR.
+ * Reverts zeroed sectors in partition logs if the restarting node is still in an ISR or ELR. Bit rot stays.
  *
- * After a power loss or disk failure, recovery treats a corrupt tail as a torn write and truncates it
- * silently. If the replica were still eligible and the others lost power too, it would become leader without
- * those records.
+ * After a power loss or disk failure, recovery treats such a sector after the recovery point as a torn write. If the
+ * replica were still eligible and the others lost power too, it could become leader without those records.
  */
 export function restoreEligibleReplicas({ id, machine }: ClusterNode, on: FaultContext): void {
   if ((machine.powered && trustsPageCache(machine)) || !machine.disk.isRotten) return;
@@ -43,13 +49,14 @@ export function restoreEligibleReplicas({ id, machine }: ClusterNode, on: FaultC
     .image()
     .sortedTopics()
     .flatMap((topic) => topic.partitions);
-  if (partitions.some(({ isr, elr }) => isr.includes(id) || elr.includes(id))) machine.disk.mend('/log/');
+  if (partitions.some(({ isr, elr }) => isr.includes(id) || elr.includes(id)))
+    for (const undo of zeroingsOf(machine.disk)) undo();
 }
 
 /** Restarts the node if needed so that it reads the corrupt data, and reverts the corruption afterwards. */
 function exposeCorruption(
   member: ClusterNode,
-  { log, restart }: { readonly log: string; readonly restart: Restart },
+  { log, restart, offMs = 0 }: { readonly log: string; readonly restart: Restart; readonly offMs?: number },
   on: FaultContext,
   undo: Undo,
 ): Undo {
@@ -57,7 +64,6 @@ function exposeCorruption(
     log === 'raft' || restart !== 'none'
       ? on.kill(member, restart === 'power' ? 'power' : 'process')
       : () => {};
-  const offMs = restart === 'power' ? untilFencedMs(log) : 0;
   return () => {
     on.world.schedule(offMs, 'restart from the damage', start);
     on.world.schedule(offMs + DETECTION_MS, 'end of the damage', undo);
@@ -104,10 +110,14 @@ export const bitRot = faultKind({
     const { disk } = member.machine;
     const position = checksummedPosition(disk.peek(path) ?? new Uint8Array(0), fromEnd, path);
     const undo = disk.rot(path, position, mask);
+    if (looksUnwritten(disk.peek(path)?.[position])) zeroing(member, log, undo);
     if (isOld) return untilGone(member, path, position, on, undo);
     return exposeCorruption(member, { log, restart }, on, undo);
   },
 });
+
+/** Such a byte may be all that a write has in its sector, which then equals an unwritten one, or its padding. */
+const looksUnwritten = (byte: number | undefined): boolean => byte === 0 || byte === PADDING_MARK;
 
 /** Returns true if the file is a segment other than the last of its log. */
 function isClosed(path: string, _: number, paths: readonly string[]): boolean {
@@ -147,8 +157,6 @@ function checksummedPosition(bytes: Uint8Array, fromEnd: number, path: string): 
   return covered;
 }
 
-const SECTOR_BYTES = 512;
-
 /**
  * Writes sectors to the wrong position in a file, which leaves a gap and overwrites other data. Like
  * `bitRot`, it is injected only when other replicas have the data.
@@ -176,9 +184,10 @@ export const misdirectedWrite = faultKind({
     const from = Math.max(1, last + 1 - fromEnd);
     const length = Math.min(sectors * SECTOR_BYTES, (files.get(path) ?? 0) - from * SECTOR_BYTES);
     const to = Math.max(0, from - astray);
-    const undo = disk.misdirect(path, from * SECTOR_BYTES, to * SECTOR_BYTES, length);
+    const undo = zeroing(member, log, disk.misdirect(path, from * SECTOR_BYTES, to * SECTOR_BYTES, length));
     // A gap at the end of the Raft log looks like a torn write, so combine it with a power loss.
-    return exposeCorruption(member, { log, restart: log === 'raft' ? 'power' : restart }, on, undo);
+    const offMs = restart === 'power' ? untilFencedMs(log) : 0;
+    return exposeCorruption(member, { log, restart: log === 'raft' ? 'power' : restart, offMs }, on, undo);
   },
 });
 
@@ -197,7 +206,7 @@ export const lyingSync = faultKind({
     const lie = member.machine.disk.lie(`/${log}/`);
     return () => {
       if (!isHealthy(on) || !hasQuorumWithout(member, on)) return lie.end();
-      const isOver = lie.expose();
+      const isOver = zeroing(member, log, lie.expose());
       on.coverage.note('situation', 'data lost to a lying fsync');
       const start = on.kill(member, 'power');
       const offMs = downMs + untilFencedMs(log);

@@ -1,14 +1,24 @@
 import { decodeOffsets } from '../../src/storage/log/checkpoints/checkpoint-format.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
+import type { SimDisk } from '../sim/disk.ts';
 import type { SimNode } from '../sim/node.ts';
 
 const NONE: ReadonlyMap<string, number> = new Map();
 
 /**
  * Returns true if the boot marker exists, which lets the next start trust the page cache. A node removes it
- * on a disk error. Recovery then treats a corrupt tail as a torn write, as it does after a power loss.
+ * on a disk error. Recovery then treats a sector of zeros as a torn write, as it does after a power loss.
  */
 export const trustsPageCache = ({ disk }: SimNode) => disk.peek('data/log/.boot') !== undefined;
+
+const ZEROINGS = new WeakMap<SimDisk, (() => void)[]>();
+
+/** Returns the undo functions of all faults that have ever zeroed sectors in a disk's partition logs. */
+export function zeroingsOf(disk: SimDisk): (() => void)[] {
+  const zeroings = ZEROINGS.get(disk) ?? [];
+  ZEROINGS.set(disk, zeroings);
+  return zeroings;
+}
 
 /**
  * Remembers each node's recovery points at its last crash. Recovery uses them to distinguish corruption from

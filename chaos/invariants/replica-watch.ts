@@ -11,7 +11,7 @@ import { DeposedLeaders } from './deposed-leaders.ts';
 import { DurableJournal } from './durable-journal.ts';
 import { ErasedRecords } from './erased-records.ts';
 import type { Invariant } from './invariant.ts';
-import type { RecoveryPoints } from './recovery-points.ts';
+import { type RecoveryPoints, zeroingsOf } from './recovery-points.ts';
 import type { UnsyncedCopies } from './unsynced-copies.ts';
 import { InvariantViolation } from './violation.ts';
 
@@ -55,8 +55,8 @@ export class ReplicaWatch implements Invariant {
   readonly #copies: UnsyncedCopies;
   readonly #recoveryPoints: RecoveryPoints;
   readonly #replicas = new Map<number, Map<string, Replica>>();
-  /** Each disk's count of injected corruptions at the node's last start. */
-  readonly #rotCounts = new Map<number, number>();
+  /** Each disk's count of faults that zeroed sectors, at the node's last start. */
+  readonly #zeroingCounts = new Map<number, number>();
   readonly #deposed = new DeposedLeaders();
   readonly #erased = new ErasedRecords(() => this.#image());
   readonly #leaders = new Map<string, string>();
@@ -77,15 +77,15 @@ export class ReplicaWatch implements Invariant {
       replica.log = undefined;
       replica.led = undefined;
     }
-    const { rotCount } = member.machine.disk;
-    const isRotten = rotCount !== (this.#rotCounts.get(member.id) ?? 0);
-    this.#rotCounts.set(member.id, rotCount);
-    // If the page cache was lost, bit rot after the recovery point is indistinguishable from a torn write.
+    const zeroingCount = zeroingsOf(member.machine.disk).length;
+    const isZeroed = zeroingCount !== (this.#zeroingCounts.get(member.id) ?? 0);
+    this.#zeroingCounts.set(member.id, zeroingCount);
+    // If the page cache was lost, a zeroed sector after the recovery point is indistinguishable from a torn write.
     const cacheLost = this.#copies.lostPower(member.id) || this.#recoveryPoints.isDistrustful(member.id);
     for (const log of node.logs.all()) {
       const replica = this.#replica(member.id, log.name);
       const mayBeTorn = log.logEndOffset >= this.#recoveryPoints.of(member.id, log.name);
-      const isExcused = isRotten && cacheLost && mayBeTorn && log.logEndOffset < replica.syncedOffset;
+      const isExcused = isZeroed && cacheLost && mayBeTorn && log.logEndOffset < replica.syncedOffset;
       if (log.failed) this.#lose(replica);
       if (log.failed || isExcused) replica.lostEpoch = this.#brokerEpoch(member.id);
       // Record an excused loss now, in case the node crashes again at once. A corrupt log's loss is not
