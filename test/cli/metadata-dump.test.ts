@@ -1,7 +1,10 @@
 import { expect, test, vi } from 'vitest';
 import { JsonLines } from '../../src/cli/dump/json-lines.ts';
 import { MetadataDump } from '../../src/cli/dump/metadata-dump.ts';
+import { readRaftDirectory } from '../../src/cli/dump/raft-directory.ts';
 import { encodeRecords, type MetadataRecord } from '../../src/cluster/metadata/records.ts';
+import { encodeFrame } from '../../src/cluster/raft/wal-format.ts';
+import { MemoryDisk } from '../cluster/raft/support/memory-disk.ts';
 
 /** Its base64 is the same at any alignment. */
 const KEY = new Uint8Array(32).fill(255);
@@ -43,4 +46,18 @@ test.each<MetadataRecord>([
   const text = written.mock.calls.join();
   expect(text).toContain(`"record":"${record.type}"`);
   expect(text).not.toContain('////');
+});
+
+test.each([
+  ['torn', (frame: Uint8Array) => frame.fill(0, 512)],
+  ['corrupt', (frame: Uint8Array) => frame.fill(7, 600, 601)],
+])('a dump agrees with recovery that a complete last frame is %s', async (verdict, change) => {
+  const entry = { index: 1, epoch: 1, payload: new Uint8Array(1000) };
+  const disk = new MemoryDisk();
+  await disk.mkdir('raft');
+  disk.files.set('raft/0000000001.wal', change(encodeFrame([{ kind: 'entry', entry }], 1, 0, true)));
+  const out = new JsonLines();
+  const written = vi.spyOn(out, 'writeJson');
+  await new MetadataDump(await readRaftDirectory(disk, 'raft'), out, { from: 0, records: true }).dump();
+  expect(written.mock.calls.join()).toContain(`"verdict":"${verdict}"`);
 });

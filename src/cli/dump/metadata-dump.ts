@@ -73,7 +73,7 @@ export class MetadataDump {
       if (records) continue;
       // Distinguish a write interrupted by a crash from corruption. Each WAL frame is fsynced before the next
       // is written, so a crash can leave invalid bytes only at the end of the last file.
-      const isTorn = isLast && endPosition === sizeBytes;
+      const isTorn = isLast && range.isTorn;
       const row = { type: 'damage', file: path, position, endPosition };
       if (isTorn)
         await this.#out.write({
@@ -85,7 +85,10 @@ export class MetadataDump {
         await this.#corruption({
           ...row,
           verdict: 'corrupt',
-          reason: 'incomplete frame, followed by valid data',
+          reason:
+            isLast && endPosition === sizeBytes
+              ? 'the last frame is complete but invalid'
+              : 'incomplete frame, followed by valid data',
         });
     }
   }

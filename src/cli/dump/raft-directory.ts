@@ -10,7 +10,7 @@ import {
   snapshotName,
 } from '../../cluster/raft/snapshot-file.ts';
 import type { Entry } from '../../cluster/raft/types.ts';
-import { decodeFrame, type WalRecord } from '../../cluster/raft/wal-format.ts';
+import { decodeFrame, isTornFrame, type WalRecord } from '../../cluster/raft/wal-format.ts';
 import { walName, walSequences } from '../../cluster/raft/wal-recovery.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
@@ -103,7 +103,13 @@ function entriesOf(wal: readonly ReadWal[]): Map<number, Entry> {
 /** A frame written by one group commit, or a byte range that holds no valid frame. */
 type WalRange =
   | { readonly position: number; readonly endPosition: number; readonly records: readonly WalRecord[] }
-  | { readonly position: number; readonly endPosition: number; readonly records?: never };
+  | {
+      readonly position: number;
+      readonly endPosition: number;
+      readonly records?: never;
+      /** True if the range ends the file, and an interrupted write explains it. */
+      readonly isTorn: boolean;
+    };
 
 /** Scans one file of the Raft write-ahead log, continuing after corrupt ranges. */
 function* walkWal(bytes: Uint8Array, sequence: number): Generator<WalRange> {
@@ -117,7 +123,11 @@ function* walkWal(bytes: Uint8Array, sequence: number): Generator<WalRange> {
     }
     let next = position + 1;
     while (next < bytes.length && !decodeFrame(bytes, sequence, next)) next++;
-    yield { position, endPosition: next };
+    yield {
+      position,
+      endPosition: next,
+      isTorn: next === bytes.length && isTornFrame(bytes, sequence, position),
+    };
     position = next;
   }
 }
