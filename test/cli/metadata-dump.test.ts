@@ -54,7 +54,6 @@ test.each([
 ])('a dump agrees with recovery that a complete last frame is %s', async (verdict, change) => {
   const entry = { index: 1, epoch: 1, payload: new Uint8Array(1000) };
   const disk = new MemoryDisk();
-  await disk.mkdir('raft');
   disk.files.set('raft/0000000001.wal', change(encodeFrame([{ kind: 'entry', entry }], 1, 0, true)));
   const out = new JsonLines();
   const written = vi.spyOn(out, 'writeJson');

@@ -186,7 +186,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'corruption.pageCacheLost',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'last acknowledged batch of a segment' },
+    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
   },
   {
     name: 'valid zeros taken for an unwritten sector',
@@ -196,7 +196,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'return true;',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'last acknowledged batch of a segment' },
+    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
   },
   {
     name: 'bit rot in the last journal frame taken for a torn write',
@@ -206,7 +206,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'entry.isCorrupt',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'last acknowledged batch of a journal' },
+    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
   },
   {
     name: 'sectors of the quorum log left unmarked',
@@ -218,7 +218,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     seedsMax: 2000,
     test: {
       file: 'test/cluster/raft/torn-frames.test.ts',
-      title: 'is corrupt if a byte has changed: a sector of zeros',
+      title: 'is corrupt if a byte has changed',
     },
   },
   {

@@ -73,7 +73,9 @@ describe('recovery after an unclean shutdown', () => {
     const { node, bytes } = await killedNode(4);
     await reopen(node); // Recovery checkpoints the log end offset.
     node.crash('process');
-    node.node.disk.rot(SEGMENT, bytes.length - 1);
+    // Zero the last batch, as if it had never been written.
+    const lastAt = bytes.length - (splitBatches(bytes).at(-1)?.length ?? 0);
+    for (let at = lastAt; at < bytes.length; at++) node.node.disk.rot(SEGMENT, at, bytes[at]);
     for (let i = 0; i < 2; i++) {
       const { log } = await reopen(node);
       expect(log.failed).toBe('corrupt');
