@@ -56,6 +56,7 @@ import { ActiveController } from './membership/active-controller.ts';
 import { BrokerLifecycle } from './membership/broker-lifecycle.ts';
 import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './membership/identity.ts';
 import { IsolationWatch } from './membership/isolation-watch.ts';
+import { LogRuns } from './membership/log-runs.ts';
 import { MetadataStore } from './membership/metadata-store.ts';
 import { quorumLimits } from './membership/quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './membership/relocation.ts';
@@ -119,6 +120,7 @@ export class OdradekNode {
   readonly #platform: NodePlatform;
   readonly #logger: Logger;
   readonly #incarnationId: string;
+  readonly #runs: LogRuns;
   #identity: Identity;
   /** True when the data directory belonged to a cluster before this start. */
   readonly #wasMember: boolean;
@@ -168,7 +170,8 @@ export class OdradekNode {
       scheduler: () => node.scheduler,
     };
     const logs = await openLogs(config, platformFor(platform, 'storage'), owner, diskHealth.partitions);
-    const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs, diskHealth);
+    const runs = await LogRuns.begin(disk, random, `${config.dataDir}/log`);
+    const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs, runs, diskHealth);
     return node;
   }
 
@@ -178,8 +181,10 @@ export class OdradekNode {
     identity: Identity,
     store: MetadataStore,
     logs: LogDirectory,
+    runs: LogRuns,
     diskHealth: DiskHealth,
   ) {
+    this.#runs = runs;
     this.#diskHealth = diskHealth;
     this.config = config;
     this.logs = logs;
@@ -441,7 +446,7 @@ export class OdradekNode {
     await this.raft.stop();
     await this.#server.close();
     this.#peers.close();
-    await this.#clocks.idle();
+    await Promise.all([this.#clocks.idle(), this.#runs.idle()]);
     await this.jobs.stores.close();
     await this.logs.close();
     this.#logger.info({}, 'Stopped');
@@ -658,6 +663,8 @@ export class OdradekNode {
           ? this.raft.confirmLeadership()
           : undefined,
       corruptReplicas: () => this.replicas.corruptReplicas(),
+      runId: this.#runs.id,
+      logEnds: () => this.replicas.logEnds(),
       health: () => this.#healthReport(),
       machine: machine ?? null,
       onFenced: (fenced) => this.replicas.setFenced(fenced),
@@ -677,6 +684,7 @@ export class OdradekNode {
           // shutdown.
           cleanShutdown: this.logs.cleanShutdown || this.replicas.brokerEpoch >= 0,
           lostJournal: this.logs.lostJournal && this.replicas.brokerEpoch < 0,
+          runIds: this.#runs.reported,
           catalogueVersion,
         };
       },
@@ -734,6 +742,8 @@ export class OdradekNode {
           : null,
       degradationOf: (brokerId) => this.store.image.broker(brokerId)?.degradation,
       copyBytesPerSecMax: () => copyRateOf(this.store.image, nodeId),
+      knowsUncleanElections: () => this.store.featureLevel() >= FEATURE_LEVEL.outdatedReplicas,
+      onOutdatedLeader: () => this.#lifecycle.poke(),
       onCorruptionChanged: () => this.#lifecycle.poke(),
     });
   }
@@ -751,6 +761,7 @@ export class OdradekNode {
         removeStrayLogs(this.store.image, this.config.nodeId, this.logs, this.replicas, this.#logger);
       void this.logs.markLossReported();
     }
+    if (registered.runId === this.#runs.id && !this.#isClosed) this.#runs.onStored(this.#logger);
     if (this.#lifecycle.fenced) this.#lifecycle.poke();
   }
 

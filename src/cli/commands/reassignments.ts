@@ -140,7 +140,7 @@ export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonO
     )
     .command(
       'add <node>',
-      'Undo "cluster drain": allow new replicas on a drained node (not needed for new nodes)',
+      'Undo "cluster drain" or "cluster remove" for a node (not needed for new nodes)',
       (command: Argv<CommonOptions>) =>
         command
           .string('node')
@@ -306,9 +306,14 @@ async function countOnOlderCluster({ admin, client }: Connection, node: number):
 function undoDrain({ bootstrap, json, node }: CommonOptions & { readonly node: number }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const { brokers } = await admin.describeCluster();
-    if (!brokers.some(({ id }) => id === node)) throw new UsageError(`there is no node ${node}`);
-    await admin.alterConfigs({ broker: node }, { [CORDONED]: null });
+    const isRegistered = brokers.some(({ id }) => id === node);
+    if (isRegistered) await admin.alterConfigs({ broker: node }, { [CORDONED]: null });
+    else if (!(await admin.admitBroker(node))) throw new UsageError(`there is no node ${node}`);
     if (json) sayJson({ added: node });
+    else if (!isRegistered)
+      say(
+        `Node ${node} may join the cluster again. Once it runs, run "odradek cluster scale" to move replicas to it.`,
+      );
     else
       say(
         `Node ${node} accepts new replicas again. Run "odradek cluster rebalance" to move existing replicas to it.`,

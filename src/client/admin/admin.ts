@@ -321,12 +321,21 @@ export class Admin {
 
   /**
    * Removes a retired broker from the cluster, so that it is no longer reported as down or holds back upgrades.
+   * Its data directory cannot join again until an operator runs `odradek cluster add`.
    * @throws KafkaError `INVALID_REQUEST` if it is running, is a voter or has replicas, `BROKER_ID_NOT_REGISTERED`
    */
   unregisterBroker(brokerId: number, options?: CallOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       const { unregisterBroker } = await operations();
       return calls.request((limits) => unregisterBroker(this.#cluster, brokerId, limits));
+    });
+  }
+
+  /** @internal Lets an unregistered broker join again, for `odradek cluster add`. Resolves to false if it was not removed. */
+  admitBroker(brokerId: number, options?: CallOptions): Promise<boolean> {
+    return this.#calls.run(options, async (calls) => {
+      const { admitBroker } = await operations();
+      return calls.request((limits) => admitBroker(this.#cluster, brokerId, limits));
     });
   }
 

@@ -18,4 +18,4 @@ export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGrou
 export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';
 export { metadataOfMovedOffset } from './streams-semantics.ts';
 export { abortTransaction, describeTransaction, listTransactions } from './transactions.ts';
-export { addVoter, describeQuorum, removeVoter, unregisterBroker } from './voters.ts';
+export { addVoter, admitBroker, describeQuorum, removeVoter, unregisterBroker } from './voters.ts';

@@ -3,6 +3,7 @@
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { AddRaftVoter } from '../../protocol/messages/add-raft-voter.ts';
+import { AdmitBroker } from '../../protocol/messages/admit-broker.ts';
 import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
 import { RemoveRaftVoter } from '../../protocol/messages/remove-raft-voter.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
@@ -68,6 +69,24 @@ export function unregisterBroker(
   return change(cluster, 'BROKER_ID_NOT_REGISTERED', options, (attempt) =>
     cluster.sendAny(UnregisterBroker, { brokerId }, attempt),
   );
+}
+
+/** Admits a removed broker again. Returns false if the cluster does not remember it as removed. */
+export async function admitBroker(
+  cluster: Cluster,
+  brokerId: number,
+  options: VoterCallOptions,
+): Promise<boolean> {
+  try {
+    await change(cluster, 'BROKER_ID_NOT_REGISTERED', options, (attempt) =>
+      cluster.sendAny(AdmitBroker, { brokerId }, attempt),
+    );
+    return true;
+  } catch (error) {
+    const codes: readonly unknown[] = ['BROKER_ID_NOT_REGISTERED', 'UNSUPPORTED_VERSION'];
+    if (error instanceof KafkaError && codes.includes(error.code)) return false;
+    throw error;
+  }
 }
 
 /**

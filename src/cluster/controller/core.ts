@@ -11,6 +11,7 @@
 
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
+import { AdmitBroker } from '../../protocol/messages/admit-broker.ts';
 import { AllocateProducerIds } from '../../protocol/messages/allocate-producer-ids.ts';
 import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
 import { AlterConfigs } from '../../protocol/messages/alter-configs.ts';
@@ -60,7 +61,7 @@ import { Brokers } from './brokers/brokers.ts';
 import { DeadBrokers } from './brokers/dead-brokers.ts';
 import { DegradedBrokers } from './brokers/degraded-brokers.ts';
 import { BrokerSessions } from './brokers/sessions.ts';
-import { unregisterBroker } from './brokers/unregister-broker.ts';
+import { admitBroker, unregisterBroker } from './brokers/unregister-broker.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
@@ -172,7 +173,7 @@ export class ControllerCore {
       decider(AlterUserScramCredentials, (image, request) => alterScramUsers(image, request, config)),
       decider(RotatePassword, rotatePassword),
       decider(EndSessions, (image, { principal }, { wallMs }) => endSessions(image, principal, wallMs)),
-      decider(ElectLeaders, electLeaders),
+      decider(ElectLeaders, (image, request) => electLeaders(image, request, this.#brokers.logEnds)),
       decider(AlterPartition, alterPartition),
       decider(AlterRemoteLog, alterRemoteLog),
       decider(AlterConsoleSessions, alterConsoleSessions),
@@ -183,6 +184,7 @@ export class ControllerCore {
       decider(BrokerRegistration, (image, request, entropy) =>
         withOwnership(this.#brokers.register(image, request), entropy),
       ),
+      decider(AdmitBroker, (image, { brokerId }) => admitBroker(image, brokerId)),
       decider(UnregisterBroker, (image, { brokerId }) =>
         unregisterBroker(image, brokerId, voterIds(), this.featureLevels),
       ),

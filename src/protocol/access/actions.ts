@@ -189,6 +189,7 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   TakeStandbyCut: { action: 'copy', role: 'standby-source', isStep: true },
   TxnOffsetCommit: 'work',
   UnregisterBroker: 'manage',
+  AdmitBroker: 'manage',
   Unsubscribe: 'session',
   UpdateFeatures: { action: 'manage', isStep: true },
   UpdateJobs: 'add',

@@ -1,6 +1,7 @@
 import { NODES_ONLY } from '../access/access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
@@ -49,6 +50,26 @@ export const BrokerHeartbeat = api({
       .nullable()
       .sinceProtocol(17, { ignorable: true })
       .optional(),
+    /** Identifies this run of the node, which its log directory has recorded. The next registration must list it. */
+    runId: uuid().nullable().sinceProtocol(FEATURE_LEVEL.outdatedReplicas, { ignorable: true }).optional(),
+    /**
+     * Where the broker's logs end, for the partitions without a leader. A partition that has a leader in `leaderEpoch`
+     * is listed if that leader lacks records that this replica knows to be committed.
+     */
+    logEnds: array(
+      struct({
+        topicId: uuid(),
+        partition: int32(),
+        leaderEpoch: int32(),
+        /** The leader epoch of the last record, or -1 if there is none. */
+        lastEpoch: int32(),
+        endOffset: int64(),
+        highWatermark: int64(),
+      }),
+    )
+      .nullable()
+      .sinceProtocol(FEATURE_LEVEL.outdatedReplicas, { ignorable: true })
+      .optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -62,3 +83,4 @@ export const BrokerHeartbeat = api({
 export type BrokerHeartbeatRequest = RequestOf<typeof BrokerHeartbeat>;
 export type BrokerHeartbeatResponse = ResponseOf<typeof BrokerHeartbeat>;
 export type HealthReport = NonNullable<BrokerHeartbeatRequest['health']>;
+export type LogEnd = NonNullable<BrokerHeartbeatRequest['logEnds']>[number];

@@ -31,6 +31,11 @@ export const BrokerRegistration = api({
     catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
     /** True if entries of the broker's journal are gone, so that any of its replicas may lack synced records. */
     lostJournal: bool().optional().sinceProtocol(FEATURE_LEVEL.journal),
+    /** The latest runs that the log directory has recorded (see `BrokerHeartbeat`), or null if they are unknown. */
+    runIds: array(uuid())
+      .nullable()
+      .sinceProtocol(FEATURE_LEVEL.outdatedReplicas, { ignorable: true })
+      .optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),

@@ -1,11 +1,12 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Clock, Logger, Timer, Timers } from '../../platform/ports.ts';
-import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { type ErrorName, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   BrokerHeartbeat,
   type BrokerHeartbeatRequest,
   type BrokerHeartbeatResponse,
   type HealthReport,
+  type LogEnd,
 } from '../../protocol/messages/broker-heartbeat.ts';
 import {
   BrokerRegistration,
@@ -34,6 +35,8 @@ export interface BrokerLifecycleOptions {
   readonly confirmOwnController?: () => Promise<void> | undefined;
   /** Returns the local replicas that are corrupt. */
   corruptReplicas(): BrokerHeartbeatRequest['offlineReplicas'];
+  readonly runId: string | null;
+  logEnds(): LogEnd[];
   health(): HealthReport;
   /** The `machine` config: the name of the host that this broker shares with other nodes. */
   readonly machine: string | null;
@@ -203,6 +206,8 @@ export class BrokerLifecycle {
       wantShutDown: this.#wantShutDown,
       catalogueVersion: this.#options.catalogueVersion,
       offlineReplicas: this.#options.corruptReplicas(),
+      runId: this.#options.runId,
+      logEnds: this.#options.logEnds(),
       machine: this.#options.machine,
       health: this.#options.health(),
     });
@@ -237,19 +242,22 @@ export class BrokerLifecycle {
     }
     if (code === 'UNSUPPORTED_VERSION') this.#options.onTooOld();
     if (this.#silentMs() > CONTROLLER_LOST_MS) this.#completeShutdown();
-    if (code === 'DUPLICATE_BROKER_REGISTRATION') return this.#rejected(message);
+    if (code === 'DUPLICATE_BROKER_REGISTRATION' || code === 'INVALID_REGISTRATION')
+      return this.#rejected(code, message);
     this.#options.logger.debug({ code, message }, 'A request to the controller failed; retrying');
     return RETRY_MS;
   }
 
-  #rejected(reason: string): number {
-    if (reason !== this.#rejection) {
-      const { logger, brokerId } = this.#options;
+  #rejected(code: ErrorName, reason: string): number {
+    const { logger, brokerId } = this.#options;
+    const isDuplicate = code === 'DUPLICATE_BROKER_REGISTRATION';
+    if (reason !== this.#rejection)
       logger.warn(
         { brokerId, reason },
-        'The controller rejected the registration because the node id is in use; set a different nodeId',
+        isDuplicate
+          ? 'The controller rejected the registration because the node id is in use; waiting for the other process to exit'
+          : 'The controller rejected the registration',
       );
-    }
     this.#rejection = reason;
     return DUPLICATE_RETRY_MS;
   }

@@ -64,6 +64,7 @@ function changedPartitions(
       leader: partition.leader,
       leaderEpoch: partition.leaderEpoch,
       partitionEpoch: partition.partitionEpoch,
+      uncleanEpoch: partition.uncleanEpoch,
       topicName: topic.name,
       replicationFactor: replicationFactorOf(partition),
       isCopying: isCopying(partition, brokerId),

@@ -125,6 +125,7 @@ function* brokerRecords({ self, image }: Survivor): Generator<MetadataRecord> {
 }
 
 function* partitionRecords(survivor: Survivor): Generator<MetadataRecord> {
+  const recordsUnclean = survivor.image.featureLevel >= FEATURE_LEVEL.outdatedReplicas;
   for (const { partitions } of survivor.image.sortedTopics())
     for (const partition of partitions)
       yield {
@@ -135,6 +136,8 @@ function* partitionRecords(survivor: Survivor): Generator<MetadataRecord> {
         leader: NO_LEADER,
         leaderEpoch: partition.leaderEpoch + EPOCH_JUMP,
         partitionEpoch: partition.partitionEpoch + EPOCH_JUMP,
+        // The operator has accepted that the chosen replica may lack records, which the others must then discard.
+        uncleanEpoch: recordsUnclean ? partition.leaderEpoch + EPOCH_JUMP : -1,
       };
 }
 

@@ -94,6 +94,18 @@ export const REPLICATION_METRICS = {
     type: 'counter',
     help: 'Corrupt replicas that were discarded and fetched again from their leader',
   },
+  rejectedTruncations: {
+    name: 'odradek_replica_rejected_truncations_total',
+    type: 'counter',
+    help: 'Times that a follower kept committed records which its leader lacked',
+    worry: 'it rises: a node has returned with an older disk',
+  },
+  forked: {
+    name: 'odradek_forked_replicas',
+    type: 'gauge',
+    help: 'Followers that stay out of sync, because they and their leader have committed different records at the same offsets',
+    worry: 'it is above 0: only this node has those records',
+  },
   rewinds: {
     name: 'odradek_replica_rewinds_total',
     type: 'counter',

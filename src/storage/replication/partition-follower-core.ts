@@ -46,6 +46,11 @@ export type FollowerAction =
    * (`progressAfterAppend`).
    */
   | { readonly kind: 'append'; readonly records: readonly Uint8Array[] }
+  /**
+   * The leader lacks the committed records from `offset` on, so keep them. If the log `isForked`, the leader has
+   * committed other records at those offsets, and neither log can replace the other.
+   */
+  | { readonly kind: 'keep'; readonly offset: number; readonly isForked: boolean }
   /** Retry the fetch after a backoff. */
   | { readonly kind: 'backOff'; readonly errorCode: number };
 
@@ -72,7 +77,12 @@ export class PartitionFollowerCore {
     };
   }
 
-  onResponse(sentPosition: FetchPosition, response: FetchedPartition): FollowerAction {
+  /** `uncleanEpoch` is the leader epoch of the last unclean election. Committed records from before it may be void. */
+  onResponse(
+    sentPosition: FetchPosition,
+    response: FetchedPartition,
+    uncleanEpoch = Number.POSITIVE_INFINITY,
+  ): FollowerAction {
     if (!this.#isCurrentPosition(sentPosition)) return { kind: 'drop' };
     if (response.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) return this.#onOutOfRange(response);
     if (response.errorCode === ERROR_CODE.OFFSET_MOVED_TO_TIERED_STORAGE)
@@ -80,6 +90,10 @@ export class PartitionFollowerCore {
     if (response.errorCode !== ERROR_CODE.NONE) return { kind: 'backOff', errorCode: response.errorCode };
     if (response.divergingEpoch.epoch >= 0) {
       const offset = truncationOffset(this.#log, response.divergingEpoch);
+      const { localLogStartOffset, highWatermark, latestEpoch } = this.#log;
+      const lostOffset = Math.max(offset, localLogStartOffset, response.logStartOffset);
+      if (lostOffset < highWatermark && latestEpoch >= uncleanEpoch)
+        return { kind: 'keep', offset, isForked: response.highWatermark > offset };
       return offset < this.#log.localLogStartOffset ? startOver(response) : { kind: 'truncate', offset };
     }
     return { kind: 'append', records: response.records };

@@ -58,6 +58,10 @@ export interface FollowerHost {
   readonly limits: ReplicationLimits;
   /** The throttle shared by all partitions being reassigned to this broker. */
   readonly copies: CopyThrottle;
+  /** False while the metadata may not record unclean elections, so that any leader's log must be accepted. */
+  knowsUncleanElections(): boolean;
+  /** Called when a follower has found that its leader lacks committed records. */
+  onOutdatedLeader(): void;
 }
 
 export class PartitionFollower {
@@ -67,6 +71,9 @@ export class PartitionFollower {
   readonly readers: FollowerReaders;
   /** Fetching pauses while this returns true. */
   mustWait: (() => boolean) | undefined;
+  /** Set while this replica keeps committed records that the leader lacks, and therefore cannot follow it. */
+  conflict: 'outdatedLeader' | 'forked' | undefined;
+  readonly #uncleanEpoch: number;
   readonly #host: FollowerHost;
   readonly #log: ReplicaLog;
   readonly #exclusively: Exclusively;
@@ -95,6 +102,7 @@ export class PartitionFollower {
     this.readers = readers;
     this.#exclusively = exclusively;
     this.#isCopying = assignment.isCopying;
+    this.#uncleanEpoch = assignment.uncleanEpoch ?? -1;
     this.core = new PartitionFollowerCore(assignment.leader, assignment.leaderEpoch, log);
   }
 
@@ -139,12 +147,18 @@ export class PartitionFollower {
     // corrupt part, and the log would then look valid although it lacks records that this replica
     // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
-    const action = this.core.onResponse(sentPosition, response);
+    const uncleanEpoch = this.#host.knowsUncleanElections() ? this.#uncleanEpoch : undefined;
+    const action = this.core.onResponse(sentPosition, response, uncleanEpoch);
+    if (action.kind !== 'drop' && action.kind !== 'backOff' && action.kind !== 'keep')
+      this.conflict = undefined;
     switch (action.kind) {
       case 'drop':
         return NOTHING;
       case 'backOff':
         this.#backOff(action.errorCode);
+        return { progressed: true };
+      case 'keep':
+        this.#keep(action);
         return { progressed: true };
       case 'append':
         return this.#append(action.records, response);
@@ -266,6 +280,25 @@ export class PartitionFollower {
         );
       else await this.#log.truncateTo(action.offset);
     });
+  }
+
+  #keep({ offset, isForked }: FollowerAction & { kind: 'keep' }): void {
+    const { clock, limits, logger, events, copies } = this.#host;
+    this.#retryAtMs = clock.monotonicMs() + limits.fetchBackoffMsMax;
+    copies.end(this);
+    const conflict = isForked ? 'forked' : 'outdatedLeader';
+    if (conflict === this.conflict) return;
+    this.conflict = conflict;
+    const { topicId, partition } = this;
+    const { leaderId, leaderEpoch } = this.core;
+    logger.error(
+      { topicId, partition, leaderId, leaderEpoch, offset, highWatermark: this.#log.highWatermark },
+      isForked
+        ? 'The leader has committed other records at offsets that this replica has committed; keeping them and staying out of sync'
+        : 'The leader lacks committed records; keeping them and asking for another leader',
+    );
+    events.rejectedTruncations.add();
+    if (!isForked) this.#host.onOutdatedLeader();
   }
 
   #backOff(errorCode: number): void {

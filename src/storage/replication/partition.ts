@@ -8,6 +8,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
+import type { LogEnd } from '../../protocol/messages/broker-heartbeat.ts';
 import { dueRewind } from './divergence.ts';
 import { FollowerReader } from './follower-reader.ts';
 import type { PartitionHost } from './host.ts';
@@ -127,6 +128,19 @@ export class Partition implements PartitionOwner {
   /** The partition's follower role, or `undefined` if this replica is not a follower. */
   get followed(): PartitionFollower | undefined {
     return this.#followed;
+  }
+
+  /**
+   * Returns where the log ends, if the controller needs that to choose a leader: the partition has none, or has one
+   * that lacks committed records.
+   */
+  logEnd(): LogEnd | undefined {
+    const { leader, leaderEpoch, replicas } = this.#assignment;
+    const isNeeded = leader < 0 ? this.#state === 'idle' : this.#followed?.conflict === 'outdatedLeader';
+    if (!isNeeded || !this.#log || replicas.length === 1) return undefined;
+    const { logEndOffset: endOffset, highWatermark } = this.#log;
+    const lastEpoch = this.#log.epochAt(endOffset - 1);
+    return { ...this.#ids(), leaderEpoch, lastEpoch, endOffset, highWatermark };
   }
 
   /** Applies committed metadata. An assignment older than the current one is ignored. */

@@ -18,6 +18,7 @@ import { andThen, type MaybePromise } from '../../platform/maybe-promise.ts';
 import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
+import type { LogEnd } from '../../protocol/messages/broker-heartbeat.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import type {
@@ -82,6 +83,10 @@ export interface ReplicaManagerOptions extends ReplicationPeers {
   readonly isCorruptionKnown?: (partition: PartitionId) => boolean;
   /** Called when the set of corrupt replicas changes, so that it can be reported to the controller promptly. */
   readonly onCorruptionChanged?: () => void;
+  /** Returns true if the metadata records unclean elections. Only then do followers keep their committed records. */
+  readonly knowsUncleanElections?: () => boolean;
+  /** Called when `logEnds` has a new entry for a leader that lacks committed records. */
+  readonly onOutdatedLeader?: () => void;
   /** Returns a broker's rack for fetching from followers (KIP-392). By default brokers have no rack. */
   readonly rackOf?: (brokerId: number) => string | null;
   /** Returns the error for an append to a topic that a planned switch has frozen. By default none is. */
@@ -136,6 +141,8 @@ export class ReplicaManager {
       crash,
       limits: this.#limits,
       copies: new CopyThrottle(options.copyBytesPerSecMax ?? (() => Number.POSITIVE_INFINITY)),
+      knowsUncleanElections: options.knowsUncleanElections ?? (() => false),
+      onOutdatedLeader: options.onOutdatedLeader ?? (() => {}),
       isRegistered: () => this.#brokerEpoch >= 0 && !this.#closed,
       isFenced: () => this.#fenced,
       rackOf: options.rackOf ?? (() => null),
@@ -207,6 +214,16 @@ export class ReplicaManager {
   /** Returns the local replicas that are corrupt and not yet rebuilt. */
   corruptReplicas(): PartitionId[] {
     return Array.from(this.#corruptReplicas, ({ topicId, partition }) => ({ topicId, partition }));
+  }
+
+  /** Returns the ends of the logs that the controller needs to choose a leader. */
+  logEnds(): LogEnd[] {
+    const ends: LogEnd[] = [];
+    for (const partition of this.partitions()) {
+      const end = partition.logEnd();
+      if (end) ends.push(end);
+    }
+    return ends;
   }
 
   partition(topicId: string, partition: number): Partition | undefined {
@@ -502,9 +519,11 @@ function sampleReplicas(partitions: readonly Partition[], sample: Sample): void 
   let underReplicated = 0;
   let underMinIsr = 0;
   let produces = 0;
+  let forked = 0;
   for (const partition of partitions) {
     const { led, log, state, assignment } = partition;
     states[state]++;
+    if (partition.followed?.conflict === 'forked') forked++;
     const { topicName, replicationFactor } = assignment;
     const index = String(partition.partition);
     if (log) sample(M.sizeBytes, log.sizeBytes, topicName, index);
@@ -529,6 +548,7 @@ function sampleReplicas(partitions: readonly Partition[], sample: Sample): void 
   for (const [state, count] of Object.entries(shown)) sample(M.replicas, count, state);
   for (const [follower, lag] of lags) sample(M.followerLag, lag, String(follower));
   sample(M.underReplicated, underReplicated);
+  sample(M.forked, forked);
   sample(M.underMinIsr, underMinIsr);
   sample(M.purgatory, produces, 'produce');
 }

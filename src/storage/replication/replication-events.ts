@@ -11,6 +11,7 @@ export class ReplicationEvents {
   readonly fetchFailures: Counter;
   readonly rebuilds: Counter;
   readonly rewinds: Counter;
+  readonly rejectedTruncations: Counter;
 
   constructor(meter: Meter = silentMeter) {
     this.meter = meter;
@@ -19,6 +20,7 @@ export class ReplicationEvents {
     this.replicaFetchWait = meter.histogram(M.purgatorySeconds, 'replica_fetch');
     this.fetchFailures = meter.counter(M.fetchFailures);
     this.rebuilds = meter.counter(M.rebuilds);
+    this.rejectedTruncations = meter.counter(M.rejectedTruncations);
     this.rewinds = meter.counter(M.rewinds);
   }
 }

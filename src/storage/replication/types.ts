@@ -38,6 +38,8 @@ export interface PartitionAssignment {
   readonly isCopying: boolean;
   readonly minInSyncReplicas: number;
   readonly logConfig: LogConfig;
+  /** The leader epoch of the last unclean election, or -1. */
+  readonly uncleanEpoch?: number | undefined;
   /** The offset at which a new log starts, if that is not 0. */
   readonly firstOffset?: number | undefined;
   /** The offsets to which the partition was set back, in ascending order. */

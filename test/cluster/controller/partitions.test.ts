@@ -138,6 +138,7 @@ describe('restarts', () => {
     await h.register(1, { clean: false });
     await h.register(2, { clean: false });
     expect(h.partition()).toMatchObject({ isr: [1], elr: [2] });
+    lose(1);
     await h.start(1, { clean: false });
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], elr: [2] });
   });
@@ -146,6 +147,8 @@ describe('restarts', () => {
     const h = new Harness();
     await h.start(1);
     await h.createPartition([1], { flush: 'os' });
+    h.shell.brokerUnreachable(1);
+    h.commit();
     await h.start(1, { clean: false });
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], leaderEpoch: 2 });
   });
@@ -157,6 +160,14 @@ describe('restarts', () => {
     lose(1);
     await h.start(1, { directory: 9 });
     expect(h.partition()).toMatchObject({ leader: -1, isr: [2], elr: [] });
+  });
+
+  test('after a reboot, a broker waits for its old session, which may belong to a twin', async () => {
+    const { h } = await three();
+    await expect(h.register(1, { clean: false })).rejects.toThrow(
+      'in use by a live broker at localhost:7001',
+    );
+    expect(h.partition()).toMatchObject({ leader: 1, isr: [1, 2, 3] });
   });
 
   test('a leader that restarts before its session expires loses leadership', async () => {

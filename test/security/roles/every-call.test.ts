@@ -120,7 +120,7 @@ const APIS: Expected = [
   [ADMINS, 'MirrorRecords'],
   [
     ADMINS,
-    `AlterRole CreateAcls DeleteAcls AlterUserScramCredentials AddRaftVoter RemoveRaftVoter UnregisterBroker UpdateFeatures
+    `AlterRole CreateAcls DeleteAcls AlterUserScramCredentials AddRaftVoter RemoveRaftVoter UnregisterBroker AdmitBroker UpdateFeatures
      AlterPartitionReassignments ElectLeaders WriteTxnMarkers BeginRestore RestoreRecords RestoreState EndRestore AlterFreeze
      ConfirmFrozen DrainKeyedWrites PromoteMirror ReverseMirror RewindMirror SkipOffsets SealStandby RetireStandby RecoverTopic
      DescribeSessions EndSessions RotatePassword AlterReplicaLogDirs`,

@@ -13,17 +13,18 @@ import type {
 import { type BrokerImage, type MetadataImage, namesOf } from '../../metadata/image.ts';
 import { type Decision, Draft } from '../draft.ts';
 import type { FeatureLevels } from '../feature-levels.ts';
+import { deposeOutdatedLeaders, LogEnds } from '../partitions/log-ends.ts';
 import { fenceFetches } from '../partitions/partition-change.ts';
 import {
   countLed,
   electMissingLeaders,
   fence,
-  type Loss,
   leaveForShutdown,
   leaveRestarted,
   removeCorruptReplicas,
 } from '../partitions/partitions.ts';
 import type { DegradedBrokers } from './degraded-brokers.ts';
+import { checkRegistration, isOutdated, lossOf, type Presence } from './registration.ts';
 import type { BrokerSessions } from './sessions.ts';
 
 /**
@@ -47,6 +48,7 @@ type OfflineReplicas = BrokerImage['offlineReplicas'];
 const ELECTIONS_MAX = 1_000;
 
 export class Brokers {
+  readonly logEnds = new LogEnds();
   readonly #sessions: BrokerSessions;
   readonly #featureLevels: FeatureLevels;
   readonly #degraded: DegradedBrokers;
@@ -70,6 +72,8 @@ export class Brokers {
    * skips the search for such partitions.
    */
   #mayLackLeaders = true;
+  /** The session time until which elections wait for the log ends of live replicas. Each unfencing renews it. */
+  #comparesUntilMs: number;
   /**
    * The ids of the brokers that tried to register again before sending this controller any heartbeat. The
    * attempt shows that the broker has restarted, so no heartbeat will come from its old process.
@@ -88,6 +92,7 @@ export class Brokers {
     this.#degraded = options.degraded;
     this.#clusterId = options.clusterId;
     this.#activationIndex = options.image.index;
+    this.#comparesUntilMs = options.sessions.timeoutMs;
     this.#awaitingHeartbeat = new Set(options.image.brokers.keys());
     for (const broker of options.image.brokers.values()) this.#sessions.touch(broker.id, broker.epoch);
   }
@@ -100,16 +105,12 @@ export class Brokers {
         `broker ${brokerId} belongs to cluster ${clusterId}, this is ${this.#clusterId}`,
       );
     if (brokerId < 0) throw new KafkaError('INVALID_REGISTRATION', `${brokerId} is not a broker id`);
-    this.#featureLevels.recordVersion(image, brokerId, request.catalogueVersion);
     const before = image.brokers.get(brokerId);
     const draft = new Draft(image);
     // This incarnation is already registered. The broker is retrying because the response was lost.
     if (before?.incarnationId === incarnationId) return { draft, reply: () => registered(before.epoch) };
-    if (before && before.directoryId !== directoryId && this.#sessions.isLive(brokerId))
-      throw new KafkaError(
-        'DUPLICATE_BROKER_REGISTRATION',
-        `broker id ${brokerId} is in use by a live broker with another directory`,
-      );
+    checkRegistration(image, request, this.#presenceOf(brokerId));
+    this.#featureLevels.recordVersion(image, brokerId, request.catalogueVersion);
     if (this.#awaitingHeartbeat.has(brokerId)) this.#fenceCrashedTogether(draft, brokerId);
     const brokerEpoch = -1;
     draft.push({
@@ -122,11 +123,23 @@ export class Brokers {
       cleanShutdown,
       brokerEpoch,
     });
+    if (before?.directoryId === directoryId && isOutdated(before, request))
+      draft.note(
+        { brokerId },
+        'A broker has returned with a missing or outdated log directory; its replicas must catch up before they lead',
+        'warn',
+      );
+    this.logEnds.forget(brokerId);
     if (before) leaveRestarted(draft, brokerId, lossOf(before, request));
     draft.note({ brokerId, incarnationId, directoryId, cleanShutdown }, 'Registered a broker');
     this.#sessions.touch(brokerId, draft.base.index + 1);
     this.#featureLevels.raise(draft);
     return { draft, reply: (index) => registered(index) };
+  }
+
+  #presenceOf(brokerId: number): Presence {
+    if (!this.#sessions.isLive(brokerId)) return 'gone';
+    return this.#awaitingHeartbeat.has(brokerId) ? 'unheard' : 'live';
   }
 
   /**
@@ -164,10 +177,14 @@ export class Brokers {
     // corrupt replica could be elected, and the intact replicas that were in sync with it would no longer be
     // eligible to lead.
     recordCorruptReplicas(draft, broker, request.offlineReplicas);
+    this.logEnds.onReport(broker.id, request.logEnds);
     if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
+    else if (!broker.fenced && request.logEnds?.length)
+      deposeOutdatedLeaders(draft, broker.id, request.logEnds);
     this.#machines.set(broker.id, request.machine ?? null);
     this.#featureLevels.raise(draft);
     this.#recordMachines(draft);
+    recordRun(draft, broker, request.runId);
     const isFenced = draft.image.brokers.get(broker.id)?.fenced ?? true;
     const response = { throttleTimeMs: 0, errorCode: 0, isCaughtUp, isFenced, shouldShutDown };
     // If the heartbeat changed no metadata, respond without waiting for a Raft commit. The broker sends its
@@ -247,6 +264,7 @@ export class Brokers {
     const { id: brokerId, epoch: brokerEpoch } = broker;
     draft.push({ type: 'BrokerChange', brokerId, brokerEpoch, fenced: false, inControlledShutdown: false });
     draft.note({ brokerId, brokerEpoch }, 'Unfenced a broker');
+    this.#comparesUntilMs = this.#sessions.nowMs + this.#sessions.timeoutMs;
     this.#electMissing(draft);
   }
 
@@ -255,9 +273,26 @@ export class Brokers {
    * would block this node and its Raft followers long enough to miss quorum heartbeats.
    */
   #electMissing(draft: Draft): void {
+    const { image } = draft;
+    const mayWait = this.#sessions.nowMs < this.#comparesUntilMs;
+    const comingIds = image
+      .sortedBrokers()
+      .filter(({ id, fenced, inControlledShutdown }) => {
+        // Until a broker contacts this controller, it may be restarting after a shutdown under an earlier one.
+        const hasLeft = fenced && inControlledShutdown && !this.#awaitingHeartbeat.has(id);
+        return mayWait && !hasLeft && this.#sessions.isLive(id);
+      })
+      .map(({ id }) => id);
+    let isWaiting = false;
+    const elected = electMissingLeaders(draft, ELECTIONS_MAX, (goal, partition) => {
+      if (image.featureLevel < FEATURE_LEVEL.outdatedReplicas) return goal;
+      if (!this.logEnds.isAwaited(image, partition, comingIds)) return this.logEnds.refine(goal, partition);
+      isWaiting = true;
+      return undefined;
+    });
     // Keep the flag set if any leader was elected: more partitions may be waiting, or appending these
     // elections to the metadata log may fail. The next tick then searches again.
-    this.#mayLackLeaders = electMissingLeaders(draft, ELECTIONS_MAX) > 0;
+    this.#mayLackLeaders = elected > 0 || isWaiting;
   }
 
   /**
@@ -312,21 +347,19 @@ export class Brokers {
 }
 
 /**
- * Determines how much data a restarted broker has lost. A new directory id means that it lost all data. An
- * unclean shutdown may have lost unsynced writes.
- */
-function lossOf(before: BrokerImage, request: BrokerRegistrationRequest): Loss {
-  if (before.directoryId !== request.directoryId) return 'all';
-  if (request.lostJournal) return 'journaled';
-  return request.cleanShutdown ? 'none' : 'unsynced';
-}
-
-/**
  * True if a heartbeat may unfence the broker. A broker in controlled shutdown must register again first, so
  * that a late heartbeat cannot unfence it (KIP-841).
  */
 function mayUnfence(broker: BrokerImage, { wantFence, wantShutDown }: BrokerHeartbeatRequest): boolean {
   return broker.fenced && !broker.inControlledShutdown && !wantFence && !wantShutDown;
+}
+
+/** Stores a broker's run in the entry that unfences it, or once the feature level allows that. */
+function recordRun(draft: Draft, broker: BrokerImage, runId: string | null | undefined): void {
+  const { image } = draft;
+  if (!runId || runId === broker.runId || image.featureLevel < FEATURE_LEVEL.outdatedReplicas) return;
+  if (image.isActive(broker.id))
+    draft.push({ type: 'BrokerRun', brokerId: broker.id, brokerEpoch: broker.epoch, runId });
 }
 
 /** Stores changes to a broker's corrupt replicas. Every heartbeat carries the full list, usually unchanged. */

@@ -57,6 +57,10 @@ export class BrokerSessions {
     return this.#runningMs;
   }
 
+  get timeoutMs(): number {
+    return this.#sessionTimeoutMs;
+  }
+
   /** Starts or renews a broker's session. */
   touch(brokerId: number, brokerEpoch: number, metadataIndex = -1): void {
     const session = this.#sessions.get(brokerId);

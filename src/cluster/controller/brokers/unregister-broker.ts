@@ -1,8 +1,9 @@
-/** Removes a retired broker from the cluster's metadata. */
+/** Removes a retired broker from the cluster's metadata, and admits it again. */
 
 import type { ResponseOf } from '../../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
+import type { AdmitBroker } from '../../../protocol/messages/admit-broker.ts';
 import type { UnregisterBroker } from '../../../protocol/messages/unregister-broker.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { type Decision, Draft } from '../draft.ts';
@@ -37,6 +38,20 @@ export function unregisterBroker(
   requireLevel(draft.image, FEATURE_LEVEL.unregisterBroker, 'unregistering a broker requires');
   if (image.brokerConfigs.has(brokerId)) replaceBroker(draft, String(brokerId), [], {});
   draft.push({ type: 'UnregisterBroker', brokerId, brokerEpoch: broker.epoch });
+  if (draft.image.featureLevel >= FEATURE_LEVEL.removedBrokers)
+    draft.push({ type: 'RemovedBroker', brokerId, directoryId: broker.directoryId });
   draft.note({ brokerId }, 'Unregistered a broker');
+  return { draft, reply: () => ({ throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null }) };
+}
+
+export function admitBroker(
+  image: MetadataImage,
+  brokerId: number,
+): Decision<ResponseOf<typeof AdmitBroker>> {
+  if (!image.removedBrokers.has(brokerId))
+    throw new KafkaError('BROKER_ID_NOT_REGISTERED', `broker ${brokerId} was not removed`);
+  const draft = new Draft(image);
+  draft.push({ type: 'RemovedBroker', brokerId, directoryId: null });
+  draft.note({ brokerId }, 'Admitted a removed broker again');
   return { draft, reply: () => ({ throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null }) };
 }

@@ -7,6 +7,7 @@ import { isFollower } from '../../metadata/priority-leaders.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import { type Decision, Draft } from '../draft.ts';
 import { attempt, unknownPartition } from '../responses.ts';
+import type { LogEnds } from './log-ends.ts';
 import { changePartition, moveLeader } from './partition-change.ts';
 import { changeAll, goalOf } from './partitions.ts';
 
@@ -19,6 +20,7 @@ const UNCLEAN = 1;
 export function electLeaders(
   image: MetadataImage,
   request: ElectLeadersRequest,
+  logEnds: LogEnds,
 ): Decision<ElectLeadersResponse> {
   const { electionType, topicPartitions } = request;
   if (electionType !== PREFERRED && electionType !== UNCLEAN)
@@ -26,10 +28,10 @@ export function electLeaders(
       'INVALID_REQUEST',
       `election type ${electionType} is neither preferred (0) nor unclean (1)`,
     );
-  const electOne = electionType === PREFERRED ? electPreferred : electUnclean;
+  const electOne: typeof electUnclean = electionType === PREFERRED ? electPreferred : electUnclean;
   const elected: RecordOf<'Partition'>[] = [];
   const elect = (topic: string, partitionId: number): PartitionResponse => {
-    const outcome = attempt(() => elected.push(electOne(image, topic, partitionId)));
+    const outcome = attempt(() => elected.push(electOne(image, topic, partitionId, logEnds)));
     return { partitionId, ...outcome };
   };
   const replicaElectionResults = topicPartitions
@@ -73,10 +75,18 @@ function electPreferred(image: MetadataImage, topicName: string, index: number):
   return moveLeader(partition, preferred);
 }
 
-function electUnclean(image: MetadataImage, topicName: string, index: number): RecordOf<'Partition'> {
+function electUnclean(
+  image: MetadataImage,
+  topicName: string,
+  index: number,
+  logEnds: LogEnds,
+): RecordOf<'Partition'> {
   const { topic, partition } = find(image, topicName, index);
   if (partition.leader !== NO_LEADER) throw new KafkaError('ELECTION_NOT_NEEDED');
-  const record = changePartition(partition, { ...goalOf(image, topic, partition), unclean: true });
+  const record = changePartition(
+    partition,
+    logEnds.refine({ ...goalOf(image, topic, partition), unclean: true }, partition),
+  );
   if (!record || record.leader === NO_LEADER)
     throw new KafkaError('ELIGIBLE_LEADERS_NOT_AVAILABLE', 'no replica of the partition is alive');
   return record;

@@ -90,5 +90,6 @@ export function newPartitionRecord(
     leaderEpoch: 0,
     partitionEpoch: 0,
     reassignment: null,
+    uncleanEpoch: -1,
   };
 }

@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../../platform/assert.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import {
   type MetadataImage,
   NO_LEADER,
@@ -37,6 +38,10 @@ export interface PartitionGoal {
    * leader.
    */
   readonly unclean: boolean;
+  /** The replicas that may become the leader, in the order of preference. Defaults to all, in their own order. */
+  readonly candidates?: readonly number[];
+  /** Replaces the ISR and ELR, after the logs have shown that some of their members lack committed records. */
+  readonly trusted?: readonly number[];
 }
 
 interface Election {
@@ -54,7 +59,10 @@ export function changePartition(
   goal: PartitionGoal,
   assignment: Assignment = before,
 ): PartitionRecord | undefined {
-  const after = completeReassignment(advance(withReplicas(before, assignment), goal), goal);
+  const after = completeReassignment(
+    advance(withTrusted(withReplicas(before, assignment), goal), goal),
+    goal,
+  );
   const isSame =
     after.leader === before.leader &&
     after.reassignment === before.reassignment &&
@@ -78,6 +86,10 @@ function withReplicas(partition: PartitionImage, { replicas, reassignment }: Ass
   };
 }
 
+function withTrusted(partition: PartitionImage, { trusted }: PartitionGoal): PartitionImage {
+  return trusted ? { ...partition, leader: NO_LEADER, isr: trusted, elr: [] } : partition;
+}
+
 /**
  * Computes the leader, ISR and ELR that come as close to the desired state as the partition's replicas allow.
  */
@@ -94,7 +106,8 @@ function advance(before: PartitionImage, wanted: PartitionGoal): PartitionImage 
     unclean || isr.length >= goal.minIsr
       ? []
       : trustedReplicas(before, goal).filter((id) => !isr.includes(id));
-  return { ...before, leader, isr, elr };
+  const isRecorded = unclean && goal.image.featureLevel >= FEATURE_LEVEL.outdatedReplicas;
+  return { ...before, leader, isr, elr, ...(isRecorded && { uncleanEpoch: before.leaderEpoch + 1 }) };
 }
 
 /**
@@ -107,7 +120,7 @@ function completeReassignment(partition: PartitionImage, goal: PartitionGoal): P
   const { target } = reassignment;
   if (!target.every((id) => isr.includes(id))) return partition;
   const moved = withReplicas(partition, { replicas: target, reassignment: null });
-  const completed = advance(moved, { ...goal, isr: target });
+  const completed = advance(moved, { ...goal, isr: target, candidates: target });
   return completed.leader === NO_LEADER ? partition : completed;
 }
 
@@ -134,7 +147,7 @@ function partitionRecord(before: PartitionImage, after: PartitionImage): Partiti
   // back later, the leader must not consider it in sync because of Fetch requests from before the removal.
   const isRemoval = !before.replicas.every((id) => after.replicas.includes(id));
   const isNewEpoch = after.leader !== before.leader || isRemoval;
-  const { topicId, partition, replicas, isr, elr, leader, reassignment } = after;
+  const { topicId, partition, replicas, isr, elr, leader, reassignment, uncleanEpoch = -1 } = after;
   // Listing the fields is faster than a spread, which matters when a failover changes thousands of
   // partitions.
   const record: PartitionRecord = {
@@ -148,6 +161,7 @@ function partitionRecord(before: PartitionImage, after: PartitionImage): Partiti
     leaderEpoch: before.leaderEpoch + (isNewEpoch ? 1 : 0),
     partitionEpoch: before.partitionEpoch + 1,
     reassignment,
+    uncleanEpoch,
   };
   assertValid(record);
   return record;
@@ -167,16 +181,16 @@ function trustedReplicas(before: PartitionImage, goal: PartitionGoal): number[] 
  * all live replicas if unclean election is allowed.
  */
 function elect(before: PartitionImage, goal: PartitionGoal): Election {
-  const { image, isr } = goal;
+  const { image, isr, candidates = before.replicas } = goal;
   const canLead = (id: number) => image.isActive(id) && image.serves(id, before);
   const mayStay = before.leader !== goal.leaving && image.serves(before.leader, before);
   if (mayStay && isr.includes(before.leader)) return { leader: before.leader, isr };
-  const fromIsr = before.replicas.find((id) => isr.includes(id) && canLead(id));
+  const fromIsr = candidates.find((id) => isr.includes(id) && canLead(id));
   if (fromIsr !== undefined) return { leader: fromIsr, isr };
   const trusted = trustedReplicas(before, goal);
-  const fromElr = before.replicas.find((id) => trusted.includes(id) && canLead(id));
+  const fromElr = candidates.find((id) => trusted.includes(id) && canLead(id));
   if (fromElr !== undefined) return { leader: fromElr, isr: [fromElr] };
-  const uncleanLeader = goal.unclean ? before.replicas.find(canLead) : undefined;
+  const uncleanLeader = goal.unclean ? candidates.find(canLead) : undefined;
   if (uncleanLeader !== undefined) return { leader: uncleanLeader, isr: [uncleanLeader], unclean: true };
   return { leader: NO_LEADER, isr: leaderlessIsr(before, goal, isr, trusted) };
 }
@@ -189,7 +203,7 @@ function elect(before: PartitionImage, goal: PartitionGoal): Election {
 function avoidDegraded(
   election: Election,
   partition: PartitionImage,
-  { image, minIsr, leaving }: PartitionGoal,
+  { image, minIsr, leaving, candidates = partition.replicas }: PartitionGoal,
 ): Election {
   const { isr } = election;
   if (election.leader === NO_LEADER || !isr.some((id) => image.isDegraded(id))) return election;
@@ -201,7 +215,7 @@ function avoidDegraded(
   // Among full disks a new leader could commit nothing, and so could not even serve its latest records (KIP-207).
   const isFull = (id: number) => image.broker(id)?.degradation?.cause === 'full-disk';
   const isFutile = isFull(election.leader) && isr.filter((id) => !isFull(id)).length < minIsr;
-  const leader = (isFutile ? [] : partition.replicas)
+  const leader = (isFutile ? [] : candidates)
     .filter((id) => isr.includes(id) && partition.isr.includes(id) && canLead(id))
     .reduce((best, id) => (costOf(id) < costOf(best) ? id : best), election.leader);
   const removed = isr

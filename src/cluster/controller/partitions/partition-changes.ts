@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata/image.ts';
 import { NO_LEADER } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
@@ -39,7 +40,7 @@ export function partitionChanges(base: MetadataImage, records: readonly Metadata
     newest.set(record.topicId, ofTopic);
     const isrShrank = before?.isr.some((id) => !record.isr.includes(id)) ?? false;
     const isrGrew = before !== undefined && record.isr.some((id) => !before.isr.includes(id));
-    const election = electionOf(before, record);
+    const election = electionOf(before, record, base.featureLevel);
     const reassignment = before && reassignmentOf(before, record);
     changes.push({ election, isrShrank, isrGrew, reassignment, before, after: record });
   }
@@ -52,13 +53,21 @@ function reassignmentOf(before: PartitionImage, after: PartitionImage): Partitio
   return after.replicas === before.reassignment?.original ? 'cancelled' : 'completed';
 }
 
-function electionOf(before: PartitionImage | undefined, after: PartitionImage): ElectionKind | undefined {
+function electionOf(
+  before: PartitionImage | undefined,
+  after: PartitionImage,
+  featureLevel: number,
+): ElectionKind | undefined {
   if (!before) return 'first';
   if (after.leaderEpoch === before.leaderEpoch) return undefined;
   if (after.leader === NO_LEADER) return 'none';
   if (after.leader === before.leader) return 'same';
   if (before.leader !== NO_LEADER && !after.replicas.includes(before.leader)) return 'moved';
-  if (!before.isr.includes(after.leader) && !before.elr.includes(after.leader)) return 'unclean';
+  // A replica outside the ISR and ELR also leads if it has shown that their members lack committed records.
+  const isRecorded =
+    featureLevel < FEATURE_LEVEL.outdatedReplicas || after.uncleanEpoch === after.leaderEpoch;
+  if (isRecorded && !before.isr.includes(after.leader) && !before.elr.includes(after.leader))
+    return 'unclean';
   // If the previous leader is still in sync, leadership moved by choice and not because of a failure.
   const isPreferred = after.leader === after.replicas[0] && after.isr.includes(before.leader);
   return isPreferred ? 'preferred' : 'failover';

@@ -25,6 +25,16 @@ export function goalOf(image: MetadataImage, topic: TopicImage, partition: Parti
   };
 }
 
+/** Like `goalOf`, but leaves a partition without a leader to `electMissingLeaders`, which compares the logs first. */
+function goalWithoutElection(
+  image: MetadataImage,
+  topic: TopicImage,
+  partition: PartitionImage,
+): PartitionGoal {
+  const goal = goalOf(image, topic, partition);
+  return partition.leader === NO_LEADER ? { ...goal, candidates: [] } : goal;
+}
+
 /** The data that a restarted broker has lost: none, its unsynced writes, also some journaled ones, or all of it (empty disk). */
 export type Loss = 'none' | 'unsynced' | 'journaled' | 'all';
 
@@ -32,7 +42,7 @@ export type Loss = 'none' | 'unsynced' | 'journaled' | 'all';
 function leaveFenced(draft: Draft, brokerIds: readonly number[]): void {
   changeAll(draft, (topic, partition) =>
     brokerIds.some((id) => partition.isr.includes(id))
-      ? changePartition(partition, goalOf(draft.image, topic, partition))
+      ? changePartition(partition, goalWithoutElection(draft.image, topic, partition))
       : undefined,
   );
 }
@@ -53,7 +63,7 @@ export function leaveDegraded(draft: Draft): void {
 export function leaveRestarted(draft: Draft, brokerId: number, loss: Loss): void {
   changeAll(draft, (topic, partition) => {
     if (!partition.isr.includes(brokerId) && !partition.elr.includes(brokerId)) return undefined;
-    const goal = goalOf(draft.image, topic, partition);
+    const goal = goalWithoutElection(draft.image, topic, partition);
     const lost = isLost(topic, partition, loss);
     return changePartition(partition, lost ? { ...goal, lost: brokerId } : goal);
   });
@@ -99,14 +109,22 @@ export function removeCorruptReplicas(draft: Draft, brokerId: number): void {
   });
 }
 
-/** Elects leaders for leaderless partitions where possible. Returns the number of partitions changed. */
-export function electMissingLeaders(draft: Draft, countMax: number): number {
+/**
+ * Elects leaders for leaderless partitions where possible. `decide` adjusts a partition's goal, or returns undefined
+ * to postpone its election. Returns the number of partitions changed.
+ */
+export function electMissingLeaders(
+  draft: Draft,
+  countMax: number,
+  decide: (goal: PartitionGoal, partition: PartitionImage) => PartitionGoal | undefined,
+): number {
   return changeAll(
     draft,
-    (topic, partition) =>
-      partition.leader === NO_LEADER
-        ? changePartition(partition, goalOf(draft.image, topic, partition))
-        : undefined,
+    (topic, partition) => {
+      if (partition.leader !== NO_LEADER) return undefined;
+      const goal = decide(goalOf(draft.image, topic, partition), partition);
+      return goal && changePartition(partition, goal);
+    },
     countMax,
   );
 }

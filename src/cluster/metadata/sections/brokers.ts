@@ -66,6 +66,12 @@ const records = {
     since: FEATURE_LEVEL.degradedBrokers,
     fields: struct({ brokerId: int32(), brokerEpoch: int64(), cause: string().nullable(), reason: string() }),
   },
+  /** The last run in which the broker served. A log directory that has not recorded it is outdated. */
+  BrokerRun: {
+    id: 209,
+    since: FEATURE_LEVEL.outdatedReplicas,
+    fields: struct({ brokerId: int32(), brokerEpoch: int64(), runId: uuid() }),
+  },
   UnregisterBroker: {
     id: 51,
     since: FEATURE_LEVEL.unregisterBroker,
@@ -95,6 +101,7 @@ export interface BrokerImage
   /** The replicas that this broker reports as corrupt (compare KIP-858). Usually empty. */
   readonly offlineReplicas: FieldsOf<typeof records, 'OfflineReplicas'>['replicas'];
   readonly machine: string | null;
+  readonly runId?: string;
   readonly degradation?: Degradation;
 }
 
@@ -109,7 +116,9 @@ export const brokers = section({
       const epoch = brokerEpoch === -1 ? index : brokerEpoch;
       const initialState = { fenced: true, inControlledShutdown: false, offlineReplicas: [] };
       const machine = brokers.get(id)?.machine ?? null;
-      return { brokers: brokers.set(id, { id, epoch, ...registered, ...initialState, machine }) };
+      const runId = brokers.get(id)?.runId;
+      const broker = { id, epoch, ...registered, ...initialState, machine, ...(runId && { runId }) };
+      return { brokers: brokers.set(id, broker) };
     },
     BrokerChange({ brokers }, record) {
       const { type, brokerId, brokerEpoch, ...changed } = record;
@@ -128,6 +137,10 @@ export const brokers = section({
     UnregisterBroker: ({ brokers }, record) => ({
       brokers: brokers.delete(registeredIn(brokers, record).id),
     }),
+    BrokerRun({ brokers }, record) {
+      const broker = { ...registeredIn(brokers, record), runId: record.runId };
+      return { brokers: brokers.set(broker.id, broker) };
+    },
     BrokerMachine({ brokers }, record) {
       const broker = { ...registeredIn(brokers, record), machine: record.machine };
       return { brokers: brokers.set(broker.id, broker) };
@@ -135,12 +148,13 @@ export const brokers = section({
   },
 
   *recordsOf({ brokers }) {
-    for (const [brokerId, { epoch: brokerEpoch, degradation, ...broker }] of inOrder(brokers)) {
+    for (const [brokerId, { epoch: brokerEpoch, degradation, runId, ...broker }] of inOrder(brokers)) {
       yield { type: 'RegisterBroker', brokerId, brokerEpoch, ...broker };
       yield { type: 'BrokerChange', brokerId, brokerEpoch, ...broker };
       const { offlineReplicas: replicas, machine } = broker;
       if (replicas.length > 0) yield { type: 'OfflineReplicas', brokerId, brokerEpoch, replicas };
       if (machine !== null) yield { type: 'BrokerMachine', brokerId, brokerEpoch, machine };
+      if (runId) yield { type: 'BrokerRun', brokerId, brokerEpoch, runId };
       if (degradation) yield { type: 'BrokerDegradation', brokerId, brokerEpoch, ...degradation };
     }
   },

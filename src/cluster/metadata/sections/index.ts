@@ -15,6 +15,7 @@ import { offsetTombstones } from './offset-tombstones.ts';
 import { producerIds } from './producer-ids.ts';
 import { queueLimiters } from './queue-limiters.ts';
 import { remoteLogs } from './remote-logs.ts';
+import { removedBrokers } from './removed-brokers.ts';
 import { retiredJobTopics } from './retired-job-topics.ts';
 import { rewinds } from './rewinds.ts';
 import { roles } from './roles.ts';
@@ -31,6 +32,7 @@ import { transactions } from './transactions.ts';
 export const SECTIONS = [
   featureLevel,
   brokers,
+  removedBrokers,
   brokerConfigs,
   clientQuotas,
   offsetTombstones,

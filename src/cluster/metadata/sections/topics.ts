@@ -99,6 +99,8 @@ const records = {
       reassignment: struct({ original: array(int32()), target: array(int32()) })
         .nullable()
         .sinceProtocol(FEATURE_LEVEL.reassignment),
+      /** The leader epoch of the last unclean election, which may have discarded committed records of earlier epochs. */
+      uncleanEpoch: int32().default(-1).sinceProtocol(FEATURE_LEVEL.outdatedReplicas).optional(),
     }),
   },
   /** Sets one topic config. A null value resets the config to its default. */

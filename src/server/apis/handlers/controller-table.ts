@@ -4,6 +4,7 @@
  */
 
 import { AddRaftVoter } from '../../../protocol/messages/add-raft-voter.ts';
+import { AdmitBroker } from '../../../protocol/messages/admit-broker.ts';
 import { AllocateProducerIds } from '../../../protocol/messages/allocate-producer-ids.ts';
 import { AlterClientQuotas } from '../../../protocol/messages/alter-client-quotas.ts';
 import { AlterConfigs } from '../../../protocol/messages/alter-configs.ts';
@@ -28,6 +29,7 @@ export const alterPartitionReassignments = forwardedToController(AlterPartitionR
 export const listPartitionReassignments = forwardedToController(ListPartitionReassignments);
 
 export const unregisterBroker = forwardedToController(UnregisterBroker);
+export const admitBroker = forwardedToController(AdmitBroker);
 export const addRaftVoter = forwardedToController(AddRaftVoter);
 export const removeRaftVoter = forwardedToController(RemoveRaftVoter);
 

@@ -14,12 +14,12 @@ const VERSION = 1;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-function encodeLines(kind: string, lines: readonly string[], version = VERSION): Uint8Array {
+export function encodeLines(kind: string, lines: readonly string[], version = VERSION): Uint8Array {
   const body = `${[`${kind} ${version}`, ...lines].join('\n')}\n`;
   return encoder.encode(`${body}crc32c ${crc32c(encoder.encode(body)).toString(16)}\n`);
 }
 
-function decodeLines(kind: string, bytes: Uint8Array, version = VERSION): string[] | undefined {
+export function decodeLines(kind: string, bytes: Uint8Array, version = VERSION): string[] | undefined {
   const text = decoder.decode(bytes);
   const end = text.lastIndexOf('crc32c ');
   const body = text.slice(0, Math.max(0, end));
