@@ -5,11 +5,18 @@
  */
 
 import type { Clock } from '../ports.ts';
+import { isTimeGuessed, unconfirmedMsOf } from './agreed-time.ts';
 
-/** Returns the job time in milliseconds since the Unix epoch. */
+/**
+ * Returns the job time in milliseconds since the Unix epoch. While a node doubts its time, this is the earliest time
+ * that may be true, because a delivered job cannot be taken back.
+ */
 export function jobTimeMs(clock: Clock): number {
-  return clock.wallMs() + (clock.timeAdvance?.totalMs ?? 0);
+  return clock.wallMs() - unconfirmedMsOf(clock) + (clock.timeAdvance?.totalMs ?? 0);
 }
+
+/** Returns false while a delay could count from either of two times. It would end early, or a whole jump late. */
+export const mayStartDelay = (clock: Clock): boolean => !isTimeGuessed(clock) && unconfirmedMsOf(clock) === 0;
 
 /**
  * Calls `listener` whenever a test advances the job time, so that it can reschedule its timers. Returns a

@@ -5,7 +5,6 @@ import type { OwnerWriter } from '../../cluster/metadata/share-grants.ts';
 import type { Erasure } from '../../platform/erasure.ts';
 import type { Isolation } from '../../platform/isolation.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
-import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { PageCache } from '../../storage/trees/page-cache.ts';
 import type { FollowerHost } from '../scheduler/log-follower.ts';
@@ -35,7 +34,6 @@ export interface Shortage {
 }
 
 export interface JobHost extends JobPorts {
-  readonly jobClock: SteadyJobClock;
   readonly memory: JobMemory;
   readonly cache: PageCache;
   /** The sums over all open stores, which each of them updates. */

@@ -3,7 +3,9 @@
  * leader epoch, or until its store is closed.
  */
 
+import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
+import { mayStartDelay } from '../../platform/time/job-time.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import {
   JOB_COMMAND,
@@ -134,9 +136,10 @@ export class QueueOwner {
     if (inbox.hasOpen || !catchUp.isCurrent) await catchUp.untilCommitted(commands.filter(isFromClient));
     writer.checkWritable();
     this.onImage();
-    // It is not known yet from which of the two times a delay must be counted.
-    if (this.#host.jobClock.unconfirmedMs !== 0 && commands.some(hasDelay))
-      throw new KafkaError('NOT_ENOUGH_REPLICAS', "the leader's clock has just jumped; retry later");
+    const { clock } = this.#host;
+    // Every command dates a job, and its status expires from that date.
+    if (isTimeGuessed(clock) || (!mayStartDelay(clock) && commands.some(hasDelay)))
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', TIME_NOT_AGREED);
     const offset = this.replica.log.logEndOffset;
     const starting = commands.flatMap(
       ({ type, token }) => (type === JOB_COMMAND.start && tracked.store.byToken(token)) || [],
@@ -227,13 +230,15 @@ export class QueueOwner {
   #runSlice(): void {
     const { writer } = this;
     const { tracked, claimable, inbox, rules, topic } = this.#jobs;
-    if (!writer.isWritable || this.#jobs.hasCascade) return;
-    const { erasure } = this.#host;
-    const erasedBeforeMs = erasure && rules.nowMs() - erasure.holdMs;
-    const hasSweepsLeft = claimable.sweep(erasedBeforeMs);
+    const { erasure, clock } = this.#host;
+    if (!writer.isWritable || this.#jobs.hasCascade || isTimeGuessed(clock)) return;
+    // Nothing is older than the time 0.
+    const expiryMs = isTimeAgreed(clock) ? rules.nowMs() : 0;
+    const erasedBeforeMs = erasure && expiryMs - erasure.holdMs;
+    const hasSweepsLeft = claimable.sweep(erasedBeforeMs, expiryMs);
     writer.add(claimable.store.takeRecords());
     const expired = tracked.expire(
-      rules.nowMs() - (topic.config.jobs?.retentionMs ?? 0),
+      expiryMs - (topic.config.jobs?.retentionMs ?? 0),
       EXPIRED_MAX,
       erasedBeforeMs,
     );

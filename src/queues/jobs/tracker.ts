@@ -14,7 +14,6 @@ import { type Isolation, isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter } from '../../platform/ports.ts';
-import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import { statusTopicOf } from '../../protocol/queues/job-tracking.ts';
@@ -48,7 +47,6 @@ export class JobTracker {
       ...options,
       meter,
       logger: boundedLogger(logger, clock),
-      jobClock: new SteadyJobClock(clock),
       memory,
       cache: new PageCache(memory.cleanBytes),
       usage: { stores: 0, objectBytes: 0, residentBytes: 0 },

@@ -7,7 +7,6 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { discardAfter, type Isolation } from '../../platform/isolation.ts';
 import type { Logger, Meter, Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
-import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { RecordCursor } from '../../protocol/records/record-cursor.ts';
@@ -25,7 +24,6 @@ import type { WriterHost } from './transactional-writer.ts';
 const READ_AHEAD_RECORDS = 8;
 
 export interface DelayHost extends WriterHost {
-  readonly jobClock: SteadyJobClock;
   readonly random: Random;
   readonly logger: Logger;
   readonly meter: Meter;

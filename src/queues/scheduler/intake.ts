@@ -2,6 +2,8 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { outsideIsolation } from '../../platform/isolation.ts';
+import { TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
+import { jobTimeMs, mayStartDelay } from '../../platform/time/job-time.ts';
 import { type CompressionId, hasCompressor, loadCompressor } from '../../protocol/codecs/compression.ts';
 import type { Decompressor } from '../../protocol/codecs/decompression.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors/errors.ts';
@@ -120,20 +122,16 @@ export class Intake {
     const cursor = new RecordCursor(bytes, header, decompressor);
     const records = recordsOf(cursor, Math.max(BATCH_BYTES_MAX, this.#log.topic.config.maxMessageBytes));
     if (!hasCompressor(compressionOf(bytes))) await loadCompressor(compressionOf(bytes));
-    const { jobClock } = this.#host;
-    // A delay that counted from the wrong one of two possible times would end early, or a whole step late.
-    if (
-      jobClock.unconfirmedMs !== 0 &&
-      records.some(({ delayMs = 0, isSchedule }) => delayMs > 0 || isSchedule)
-    )
-      throw new KafkaError('NOT_ENOUGH_REPLICAS', "the leader's clock has just jumped; retry later");
+    const { clock } = this.#host;
+    if (!mayStartDelay(clock) && records.some(({ delayMs = 0, isSchedule }) => delayMs > 0 || isSchedule))
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', TIME_NOT_AGREED);
     const ticks = new Map<string, number | string>();
     const candidates: Candidate[] = [];
     for (const record of records) {
       const { rule, everyMs } = record;
       const tick = rule
         ? await this.#firstTick(rule, ticks)
-        : everyMs && Math.floor(jobClock.nowMs()) + everyMs;
+        : everyMs && Math.floor(jobTimeMs(clock)) + everyMs;
       candidates.push({ record, id: this.#log.index.digest(record.key), tick });
     }
     const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
@@ -150,7 +148,7 @@ export class Intake {
     // An expression that never matches takes milliseconds to evaluate.
     await this.#yield();
     try {
-      tick = nextTick(rule, this.#host.jobClock.nowMs());
+      tick = nextTick(rule, jobTimeMs(this.#host.clock));
       tick ??= `the cron expression ${JSON.stringify(rule.expression)} matches no future time`;
     } catch (error) {
       tick = asError(error).message;
@@ -162,7 +160,7 @@ export class Intake {
   #append(batch: DelayedBatch, parsed: ParsedBatch): Appended {
     const { index, topic, endOffset } = this.#log;
     const { candidates, transaction, body } = parsed;
-    const nowMs = Math.floor(this.#host.jobClock.nowMs());
+    const nowMs = Math.floor(jobTimeMs(this.#host.clock));
     const { checkAdd } = this.#host;
     const context = {
       index,

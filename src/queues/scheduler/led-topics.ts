@@ -4,7 +4,6 @@ import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts'
 import type { Isolation } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
 import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
-import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 
@@ -14,7 +13,6 @@ interface Host {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter: Meter;
-  readonly jobClock: Pick<SteadyJobClock, 'reset'>;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   image(): MetadataImage;
 }
@@ -65,8 +63,6 @@ export class LedTopics<State> {
       this.#assigned.delete(topicId);
       return undefined;
     }
-    // Nothing has read the clock while this node led no such topic.
-    if (this.#assigned.size === 0) host.jobClock.reset();
     state ??= partition && kind.open(topic, partition);
     this.#assigned.set(topicId, state);
     this.#scheduleTick();

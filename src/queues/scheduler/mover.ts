@@ -13,6 +13,8 @@ import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import { discardAfter, isIsolated, outsideIsolation } from '../../platform/isolation.ts';
 import type { Timer } from '../../platform/ports.ts';
+import { isTimeAgreed, isTimeGuessed, unconfirmedMsOf } from '../../platform/time/agreed-time.ts';
+import { jobTimeMs } from '../../platform/time/job-time.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
 import { targetOf, whyForbidden } from './admission.ts';
@@ -129,7 +131,7 @@ export class Mover {
   }
 
   get #nowMs(): number {
-    return this.#host.jobClock.nowMs();
+    return jobTimeMs(this.#host.clock);
   }
 
   get #hasWork(): boolean {
@@ -175,10 +177,10 @@ export class Mover {
     if (this.#isMoving || index.hasOpenMove || !isLeading || !isLoaded || !leader.core.hasEnoughReplicas)
       return;
     const image = this.#host.image();
-    if (isFrozen(image, this.#log.topic.id)) return;
+    if (isFrozen(image, this.#log.topic.id) || isTimeGuessed(clock)) return;
     this.#unblockIfChanged(image);
     const nowMs = this.#nowMs;
-    if (index.scheduleWrittenMs > nowMs + CATCH_UP_MS) {
+    if (index.scheduleWrittenMs > nowMs + CATCH_UP_MS && isTimeAgreed(clock)) {
       index.scheduleWrittenMs = 0;
       this.#rewindAfter = { dueMs: nowMs + CATCH_UP_MS, offset: -1 };
     }
@@ -384,8 +386,8 @@ export class Mover {
   ): Promise<void> {
     if (records.length === 0) return;
     const { leader, topic } = this.#log;
-    const { clock, jobClock } = this.#host;
-    const appendTimeMs = Math.floor(clock.wallMs() - jobClock.unconfirmedMs);
+    const { clock } = this.#host;
+    const appendTimeMs = Math.floor(clock.wallMs() - unconfirmedMsOf(clock));
     const batches = transactionalBatches(records, topic, { ...producer, baseSequence }, appendTimeMs);
     const verification = { entry: undefined, hasOwnEpoch: true };
     const produced = await outsideIsolation(this.#host.crash, () =>

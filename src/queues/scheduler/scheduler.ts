@@ -11,7 +11,7 @@ import { isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter, Sample } from '../../platform/ports.ts';
-import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
+import { jobTimeMs } from '../../platform/time/job-time.ts';
 import { readUtf8 } from '../../protocol/bytes/utf8.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { textBytes, trackingOf } from '../../protocol/queues/job-tracking.ts';
@@ -43,7 +43,7 @@ const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
 /** The longest time that a request waits for a job that is being moved. */
 const MOVE_WAIT_MS = 1_000;
 
-export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'jobClock' | 'isolationOf'> {
+export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'isolationOf'> {
   readonly nodeId: number;
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
@@ -93,7 +93,6 @@ export class Scheduler {
   };
   /** The latest job time that a tick has seen since the last full one. */
   #latestMs = 0;
-  #hasClockJumped = false;
 
   constructor(options: SchedulerOptions) {
     const { clock, logger, meter = silentMeter } = options;
@@ -101,7 +100,6 @@ export class Scheduler {
       ...options,
       meter,
       logger: boundedLogger(logger, clock),
-      jobClock: new SteadyJobClock(clock),
       isolationOf: (topicId) => this.#topics.isolationOf(topicId, 'scheduler'),
     };
     this.#listAhead = new ListAhead(options.timers);
@@ -155,7 +153,7 @@ export class Scheduler {
     if (!log?.isLeading || !log.isLoaded) return undefined;
     const { job, schedule } = log.index.tables;
     const dueMs =
-      log.index.nextDueMs === IMMEDIATE ? Math.floor(this.#host.jobClock.nowMs()) : log.index.nextDueMs;
+      log.index.nextDueMs === IMMEDIATE ? Math.floor(jobTimeMs(this.#host.clock)) : log.index.nextDueMs;
     return {
       delayed: job.size,
       schedules: schedule.size,
@@ -208,7 +206,7 @@ export class Scheduler {
     const promoted = await log.atEnd(() => {
       for (const { id } of pending())
         isolate(this.#host.isolationOf(topicId), () =>
-          index.promote(id, Math.floor(this.#host.jobClock.nowMs())),
+          index.promote(id, Math.floor(jobTimeMs(this.#host.clock))),
         );
       return pending().length > 0;
     });
@@ -246,15 +244,7 @@ export class Scheduler {
   }
 
   #tick(): void {
-    const { jobClock, logger } = this.#host;
-    const stepMs = Math.round(jobClock.unconfirmedMs);
-    if (stepMs !== 0 && !this.#hasClockJumped && this.#topics.assigned.size > 0)
-      logger.warn(
-        { stepMs },
-        'The wall clock has jumped; delayed records follow it if the change lasts 10 s',
-      );
-    this.#hasClockJumped = stepMs !== 0;
-    const nowMs = jobClock.nowMs();
+    const nowMs = jobTimeMs(this.#host.clock);
     const isFull = this.#startsFullTick(nowMs);
     if (isFull || nowMs >= this.#idleUntilMs) {
       this.#idleUntilMs = Number.POSITIVE_INFINITY;

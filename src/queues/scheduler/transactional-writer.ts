@@ -6,6 +6,7 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import type { Clock, Timers } from '../../platform/ports.ts';
+import { isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { NODE_TRANSACTION_PREFIX } from '../../protocol/access/access.ts';
 import type { Api } from '../../protocol/api.ts';
 import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
@@ -211,6 +212,7 @@ export class TransactionalWriter {
       if (write) write.records.push(record);
       else writes.set(key, { topic, partition, records: [record] });
     }
+    if (isTimeGuessed(this.#host.clock)) throw new KafkaError('NOT_ENOUGH_REPLICAS', TIME_NOT_AGREED);
     const written = Array.from(writes, async ([key, write]) => {
       const baseSequence = sequences.get(key) ?? 0;
       sequences.set(key, baseSequence + write.records.length);

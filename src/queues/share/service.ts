@@ -21,10 +21,9 @@ import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Meter, Sample, Timer } from '../../platform/ports.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
-import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
+import { jobTimeMs, onJobTimeAdvanced } from '../../platform/time/job-time.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { SharedTimers } from '../../platform/time/shared-timers.ts';
-import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { NO_LEADER } from '../../protocol/messages/leader-hints.ts';
 import {
@@ -132,7 +131,6 @@ export class ShareService {
     this.#host = {
       ...options,
       meter,
-      jobClock: new SteadyJobClock(options.clock),
       writer: new StateWriter({ ...options, meter }),
       cacheBudget: { bytesMax: options.limits.shareCacheBytesMax, bytes: 0, caches: new Set() },
       fairness: { groups: new Map(), indexBytes: 0, reads: { running: 0, waiting: [] } },
@@ -166,7 +164,6 @@ export class ShareService {
 
   /** Call it after each change of the metadata, once the replicas have their assignments. */
   onApplied(): void {
-    if (!this.#timer) this.#host.jobClock.reset();
     const before = this.#applied;
     this.#applied = this.#host.image();
     const groupIds = this.#partitions.isEmpty ? [] : changedQueues(before, this.#applied);
@@ -267,7 +264,7 @@ export class ShareService {
     const rates = this.#partitions.open(groupId, replica)?.rates.perMinute();
     const countUnread = async (from: number, to: number) =>
       (await countRecords(backlog.log, from, to, backlog.gaps)).count;
-    const counts = await statisticsOf(backlog, this.#host.jobClock.nowMs(), countUnread);
+    const counts = await statisticsOf(backlog, jobTimeMs(this.#host.clock), countUnread);
     return { ...counts, completedPerMinute: 0, failedPerMinute: 0, ...rates };
   }
 
@@ -276,9 +273,9 @@ export class ShareService {
    * @throws KafkaError if this node does not lead the partition
    */
   async list(topicId: string, request: ListShareRecordsRequest): Promise<ListedShareRange[]> {
-    const { clock, jobClock } = this.#host;
+    const { clock } = this.#host;
     const backlog = this.#backlog(request.groupId, await this.#led(topicId, request.partition));
-    return listRanges(backlog, request, { monotonicMs: clock.monotonicMs(), jobTimeMs: jobClock.nowMs() });
+    return listRanges(backlog, request, { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) });
   }
 
   /**
@@ -507,8 +504,6 @@ export class ShareService {
     if (this.#host.image().sharePartitionCount + this.sessions.size === 0 && this.#partitions.isEmpty) return;
     this.#timer = this.#host.timers.set(TICK_MS, () => {
       this.#timer = undefined;
-      // A step of the clock counts from its first reading, and idle partitions do not read it.
-      this.#host.jobClock.nowMs();
       this.#partitions.tick();
       this.sessions.expire(this.#host.clock.monotonicMs());
       this.#ticksWithoutLease = this.#options.hasLease() ? 0 : this.#ticksWithoutLease + 1;
@@ -554,7 +549,7 @@ export class ShareService {
     sample(SHARE_METRICS.sessions, this.sessions.size);
     return sampleBacklogs(
       backlogs,
-      { wallMs: clock.wallMs(), jobTimeMs: this.#host.jobClock.nowMs() },
+      { wallMs: clock.wallMs(), jobTimeMs: jobTimeMs(this.#host.clock) },
       sample,
     );
   }

@@ -9,6 +9,7 @@ import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { type SharePartitionImage, truncated } from '../../cluster/metadata/sections/share-state.ts';
 import { discardAfter, type Isolation, isolateQuietly } from '../../platform/isolation.ts';
 import type { Timer } from '../../platform/ports.ts';
+import { jobTimeMs } from '../../platform/time/job-time.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
@@ -285,8 +286,8 @@ export class SharePartition implements MoveSource, PartitionContext {
 
   /** Returns the time on both clocks that the window uses. */
   now(): Now {
-    const { clock, jobClock } = this.#host;
-    return { monotonicMs: clock.monotonicMs(), jobTimeMs: jobClock.nowMs() };
+    const { clock } = this.#host;
+    return { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) };
   }
 
   /** Drops the locks and fails the waiting requests. */

@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { isolateQuietly } from '../../platform/isolation.ts';
 import type { Timers } from '../../platform/ports.ts';
+import { jobTimeMs } from '../../platform/time/job-time.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import {
@@ -219,7 +220,7 @@ export class WaitingFetch {
     if (!this.#firstImage) return false;
     const images = [...new Set([this.#firstImage, this.#host.image()])];
     return images.some((image) =>
-      hasPrecedingRetry(image, this.#fetch.session, nodeId, this.#host.jobClock.nowMs()),
+      hasPrecedingRetry(image, this.#fetch.session, nodeId, jobTimeMs(this.#host.clock)),
     );
   }
 

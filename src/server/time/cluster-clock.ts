@@ -78,6 +78,10 @@ export class ClusterClock implements Clock, TimeAgreement {
     return this.state === 'agreed';
   }
 
+  get isGuessed(): boolean {
+    return this.state === 'unknown';
+  }
+
   get skewMs(): number {
     this.#observe();
     return this.#skewMs;

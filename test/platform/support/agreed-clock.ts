@@ -6,7 +6,7 @@ export const START_MS = Date.UTC(2027, 0);
 
 /** The clock of a node, whose error and agreement a test controls. */
 export class AgreedClock implements Clock {
-  readonly agreement = { isAgreed: true, unconfirmedMs: 0, skewMs: 0 };
+  readonly agreement = { isAgreed: true, isGuessed: false, unconfirmedMs: 0, skewMs: 0 };
   errorMs = 0;
   readonly monotonicMs: () => number;
 
@@ -20,10 +20,12 @@ export class AgreedClock implements Clock {
   guess(errorMs: number): void {
     this.errorMs = errorMs;
     this.agreement.isAgreed = false;
+    this.agreement.isGuessed = true;
   }
 
   agree(errorMs = 0): void {
     this.errorMs = errorMs;
     this.agreement.isAgreed = true;
+    this.agreement.isGuessed = false;
   }
 }

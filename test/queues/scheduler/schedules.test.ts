@@ -134,6 +134,7 @@ describe('a wrong clock', () => {
       else {
         for (const node of world.nodes) node.wallOffsetMs -= DAY;
         await restart();
+        await sleep(DAY / 1000);
       }
       await sleep(2_500);
       const hours = (await all(queue.schedules())).map(

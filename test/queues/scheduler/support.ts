@@ -75,7 +75,9 @@ async function start({ nodes = 1, seed = 1, config = {}, configs = {} }: Options
     /** Moves the wall clocks of all machines, and waits until the schedulers have accepted the change. */
     async jump(ms: number) {
       for (const each of world.nodes) each.wallOffsetMs += ms;
-      await sleep(Math.abs(ms) < 5_000 ? 500 : 10_700);
+      await sleep(
+        Math.abs(ms) < 5_000 ? 500 : Math.min(Math.max(Math.abs(ms) / 1000, 10_000), 600_000) + 700,
+      );
     },
     async restart() {
       const member = leader();
@@ -91,7 +93,7 @@ async function start({ nodes = 1, seed = 1, config = {}, configs = {} }: Options
 export const simulated =
   (body: (scene: Awaited<ReturnType<typeof start>>) => Promise<void>, options?: Options) => async () => {
     const scene = await start(options);
-    await scene.world.settle(body(scene), 300_000);
+    await scene.world.settle(body(scene), 1_800_000);
   };
 
 export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {

@@ -128,9 +128,8 @@ export class ClaimTable {
    * Deletes expired sessions, messages and deduplication ids, and what removed jobs have left. Returns true if more may be due.
    * @param erasedBeforeMs also deletes earlier events, which have the ids and results of removed jobs
    */
-  sweep(erasedBeforeMs?: number): boolean {
+  sweep(erasedBeforeMs?: number, nowMs = this.store.rules.nowMs()): boolean {
     const { store } = this;
-    const nowMs = store.rules.nowMs();
     const expire = (map: Pick<StoredMap<unknown>, 'keys' | 'delete'>, untilMs: number) => {
       for (const key of map.keys([], [untilMs, END])) {
         if (store.isSpent) return;

@@ -2,6 +2,7 @@
 
 import { configuredShareOf, shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
+import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
 import { ERROR_CODE, type KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
@@ -49,7 +50,7 @@ export class JobStore {
   constructor(host: JobHost, topic: TopicImage, trees: Trees) {
     const { clock, image } = host;
     const queue = topic.name.slice(0, -statusTopicOf('').length);
-    const nowMs = () => Math.floor(host.jobClock.nowMs());
+    const nowMs = () => Math.floor(jobTimeMs(host.clock));
     const monotonicMs = () => clock.monotonicMs();
     this.#host = host;
     this.#topic = topic;

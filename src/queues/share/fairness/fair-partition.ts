@@ -10,7 +10,7 @@ import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state
 import { overlapping } from '../../../cluster/metadata/share-ranges.ts';
 import { type Isolation, isolateQuietly } from '../../../platform/isolation.ts';
 import type { Clock, Meter, Timers } from '../../../platform/ports.ts';
-import type { SteadyJobClock } from '../../../platform/time/steady-job-clock.ts';
+import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type BatchCache, ResponseBatches, readableEndOf } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
@@ -49,7 +49,6 @@ export interface FairNode {
 
 interface FairHost {
   readonly clock: Clock;
-  readonly jobClock: SteadyJobClock;
   readonly timers: Timers;
   readonly meter: Meter;
   readonly writer: StateWriter;
@@ -118,7 +117,7 @@ export class FairPartition {
 
   /** The time until a key's postponement or rate limit ends, if a fetch has met it. */
   get waitMs(): number {
-    const waitMs = this.turns.rotation.wakeAtMs - this.#host.jobClock.nowMs();
+    const waitMs = this.turns.rotation.wakeAtMs - jobTimeMs(this.#host.clock);
     return waitMs > 0 ? waitMs : Number.POSITIVE_INFINITY;
   }
 
@@ -169,8 +168,8 @@ export class FairPartition {
     const { key = NO_KEY, lockedAtMs = 0 } = records;
     if (key !== UNSCANNED) this.turns.rotation.refund(key, sizeOf(records));
     if (!this.#config.rateLimit || key < 0) return;
-    const { clock, jobClock } = this.#host;
-    this.group.ledger.refund(key, sizeOf(records), jobClock.nowMs() - (clock.monotonicMs() - lockedAtMs));
+    const { clock } = this.#host;
+    this.group.ledger.refund(key, sizeOf(records), jobTimeMs(clock) - (clock.monotonicMs() - lockedAtMs));
     this.#store(key);
     for (const { turns } of this.group.partitions) turns.rotation.wake(key);
   }

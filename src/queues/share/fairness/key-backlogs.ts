@@ -1,6 +1,7 @@
 /** Finds the keys with the most unfinished records in a fair partition, for the admin API. */
 
 import { isolate } from '../../../platform/isolation.ts';
+import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
@@ -37,14 +38,14 @@ export async function listKeys(
   partition: SharePartition,
   request: ListShareKeysRequest,
 ): Promise<ListShareKeysResponse> {
-  const { clock, timers, jobClock } = host;
+  const { clock, timers } = host;
   const deadlineMs = clock.monotonicMs() + INDEX_WAIT_MS;
   partition.update();
   while (partition.fair?.indexer.isBusy && clock.monotonicMs() < deadlineMs)
     await sleep(timers, INDEX_POLL_MS);
   const { fair, window, isClosed, isolation } = partition;
   if (isClosed || !fair) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-  const nowMs = jobClock.nowMs();
+  const nowMs = jobTimeMs(clock);
   const { isBehind } = fair.indexer;
   const { largest, hasMore, isExact } = isolate(isolation, () =>
     largestBacklogs(fair.turns, window.ranges, request, nowMs),

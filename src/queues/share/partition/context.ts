@@ -3,7 +3,6 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { Isolation } from '../../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../../platform/ports.ts';
-import type { SteadyJobClock } from '../../../platform/time/steady-job-clock.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import type { BatchCache, CacheBudget } from '../batch-cache.ts';
 import type { FairNode, FairPartition } from '../fairness/fair-partition.ts';
@@ -15,7 +14,6 @@ import type { Now, RecordEvent, ShareWindow } from '../window.ts';
 /** The services that all share partitions of a node use. */
 export interface ShareHost {
   readonly clock: Clock;
-  readonly jobClock: SteadyJobClock;
   readonly timers: Timers;
   readonly random: Random;
   readonly logger: Logger;

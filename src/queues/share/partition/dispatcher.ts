@@ -2,6 +2,7 @@
 
 import { freezeOf } from '../../../cluster/metadata/sections/freezes.ts';
 import { recordLocksOf } from '../../../cluster/metadata/sections/share-state.ts';
+import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { ResponseBatches } from '../batch-cache.ts';
 import { TurnWait } from '../last-attempts.ts';
 import { SHARE_METRICS } from '../metrics.ts';
@@ -70,7 +71,7 @@ export class Dispatcher {
   offer(room: Room): Offer | undefined {
     const { window, cache, fair } = this.#partition;
     if (this.#isDrained || !this.#partition.isReady || window.config.isPaused) return undefined;
-    const { limits, meter, jobClock, timers, clock } = this.#host;
+    const { limits, meter, timers, clock } = this.#host;
     const image = this.#host.image();
     // A planned switch lets the running jobs finish, and starts no others.
     if (freezeOf(image, this.#partition.topicId)) return undefined;
@@ -88,7 +89,7 @@ export class Dispatcher {
       acceptsSuspect: room.acceptsSuspect,
       deliveryCountLimit: room.mayFailTogether ? window.config.deliveryCountLimit : Number.POSITIVE_INFINITY,
       isEmpty: room.isEmpty,
-      jobTimeMs: jobClock.nowMs(),
+      jobTimeMs: jobTimeMs(clock),
       awaitsTurn: () => this.#awaitsTurn(room),
     };
     const selection =

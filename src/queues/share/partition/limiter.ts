@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { type QueueLimiterImage, stoppedMsOf } from '../../../cluster/metadata/sections/queue-limiters.ts';
 import { sharePartitionOf, slotsOf } from '../../../cluster/metadata/sections/share-state.ts';
+import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { Slots } from '../slots.ts';
 import type { PartitionContext, ShareHost } from './context.ts';
 
@@ -48,7 +49,7 @@ export class PartitionLimiter {
 
   /** The time for which the queue's limiter stops all deliveries, or 0. */
   get stoppedMs(): number {
-    return this.#queueLimiter ? stoppedMsOf(this.#queueLimiter, this.#host.jobClock.nowMs()) : 0;
+    return this.#queueLimiter ? stoppedMsOf(this.#queueLimiter, jobTimeMs(this.#host.clock)) : 0;
   }
 
   /** Asks the coordinator for slots, and wakes the fetches when it has responded. */
