@@ -10,7 +10,7 @@ import { assert, InvariantError } from '../../platform/assert.ts';
 import { warnOfDefault } from '../../platform/editions.ts';
 import { type Isolation, isIsolated, isolate } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
-import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { StoredDates } from '../../platform/time/stored-dates.ts';
 import type { Api } from '../../protocol/api.ts';
 import { uuidFrom } from '../../protocol/bytes/uuid.ts';
@@ -45,7 +45,7 @@ import { raiseMinIsr, topicsWithoutMinIsr } from './topics/unset-min-isr.ts';
 
 const MIN_ISR_REVIEW_MS = 5_000;
 const SESSIONS_REVIEW_MS = 5_000;
-/** These requests store dates from which something is revoked or deleted, so they wait for an agreed time. */
+/** These requests store dates from which something is revoked or deleted, so they wait for the first agreement. */
 const DATED_API_KEYS = new Set(
   [EndSessions, RestoreState, MirrorTopics, StoreStandbyCut].map(({ key }) => key),
 );
@@ -197,11 +197,8 @@ export class Controller {
   ): Promise<Response> {
     return this.#attempt((term) => {
       checkSender(request, context);
-      if (DATED_API_KEYS.has(api.key) && !isTimeAgreed(this.#options.clock))
-        throw new KafkaError(
-          'THROTTLING_QUOTA_EXCEEDED',
-          'the nodes have not agreed on the time yet; try again later, and check their clocks',
-        );
+      if (DATED_API_KEYS.has(api.key) && isTimeGuessed(this.#options.clock))
+        throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', TIME_NOT_AGREED);
       const entropy = this.#entropyFor(api, request, term.speculative);
       const decision = isolate(this.#isolationOf(term), () =>
         term.core.decide(api, term.speculative, request, entropy),

@@ -123,7 +123,7 @@ export class ShareRetention {
     let offset = holdsJobs ? finishedOffset(image, log, groups) : log.lastStableOffset;
     if (this.#keptSinceMs(image, log) !== undefined) offset = Math.min(offset, keptOffset ?? -1);
     // On a full disk, freeing space matters more than backups and standbys.
-    if (!log.hasRoom) return offset;
+    if (log.overridesHolds) return offset;
     if (isHeldForBackup(image, log.topicId)) return -1;
     return Math.min(offset, neededByStandbys(image, log, expiryTimeMs(this.#options.clock)));
   }
@@ -172,7 +172,7 @@ export class ShareRetention {
       config.finishedRetentionMs ?? image.topicByName(config.queueGroup)?.config.finishedRetentionMs;
     if (retentionMs !== undefined) return retentionMs > 0 ? nowMs - retentionMs : undefined;
     // Without a configured period, finished jobs stay for the next backup, within the erasure deadline.
-    if (!log.hasRoom || log.sizeBytes >= KEPT_FOR_BACKUP_BYTES_MAX) return undefined;
+    if (log.overridesHolds || log.sizeBytes >= KEPT_FOR_BACKUP_BYTES_MAX) return undefined;
     const backupMs = nextBackupStartMs(image, nowMs);
     const keptMsMax = this.#options.erasure?.upperLayerMs ?? Number.POSITIVE_INFINITY;
     return backupMs === undefined ? undefined : Math.max(backupMs - BACKUP_MARGIN_MS, nowMs - keptMsMax);

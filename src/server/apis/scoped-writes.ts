@@ -1,6 +1,7 @@
 /** Applies the rules of `auth/key-access.ts` and the limits of end users to the batches of one produce request. */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { DecompressionLimitError } from '../../protocol/codecs/corrupt.ts';
 import { type Decompressor, decompressWithin } from '../../protocol/codecs/decompression.ts';
 import { codeOf, KafkaError } from '../../protocol/errors/errors.ts';
@@ -54,6 +55,7 @@ export class ScopedWrites {
         'INVALID_RECORD',
         'a request must contain exactly one record batch per partition',
       );
+    if (isTimeGuessed(clock)) return new KafkaError('NOT_ENOUGH_REPLICAS', TIME_NOT_AGREED);
     const user = access.endUserOf(from);
     const timestamp = Math.floor(clock.wallMs());
     const { encoding, catalogueVersion = 0 } = from.caller;

@@ -14,7 +14,7 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
-import { expiryTimeMs, isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { expiryTimeMs, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { errorFor } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
@@ -157,7 +157,7 @@ class KeyLog {
     if (known) return known;
     const { image, clock } = this.#host.context;
     // The dates of claims decide which request holds the key, and for how long a retry is recognized.
-    if (!isTimeAgreed(clock)) throw unavailable('the nodes have not agreed on the time yet');
+    if (isTimeGuessed(clock)) throw unavailable(TIME_NOT_AGREED);
     const retentionMs = image().topics.get(this.topicId)?.config.retentionMs ?? RETENTION_MS;
     const expiresAtMs = retentionMs < 0 ? Number.MAX_SAFE_INTEGER : clock.wallMs() + retentionMs;
     const claim = { id, fingerprint, layout, expiresAtMs };

@@ -135,7 +135,7 @@ const SCRUB_PAUSE_SHARE = 0.01;
  */
 const CONFIG_UNKNOWN: LogConfig = { ...DEFAULT_LOG_CONFIG, retentionMs: -1, retentionBytes: -1 };
 
-const TIME_NOT_AGREED = 'the nodes do not agree on the time; correct their clocks';
+const WAITS_FOR_TIME = 'the nodes do not agree on the time; correct their clocks';
 
 /** The limits of compaction that can change while the node runs. */
 export type CleanerTuning = Partial<Pick<LogLimits, 'compactionIntervalMs' | 'compactionBytesPerSecondMax'>>;
@@ -526,7 +526,7 @@ export class LogDirectory {
         uncompactedSinceMs: policy.uncompactedSinceMs?.(log.topicId, nowWallMs),
         uncompactedFromOffset: policy.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
       }));
-      if (reason !== undefined) yield { log, reason: isTimeAgreed(clock) ? reason : TIME_NOT_AGREED };
+      if (reason !== undefined) yield { log, reason: isTimeAgreed(clock) ? reason : WAITS_FOR_TIME };
     }
   }
 

@@ -5,7 +5,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
-import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { CorruptRecords } from '../../protocol/errors/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
@@ -240,6 +240,14 @@ export class PartitionLog {
     return !this.isDiskFull && !this.#context.freeSpace.isLow;
   }
 
+  /**
+   * True if freeing space matters more than a backup or a standby. While another replica is in sync, this one resigns
+   * instead, so one full disk deletes nothing that they need.
+   */
+  get overridesHolds(): boolean {
+    return !this.hasRoom && !this.#state.isOnAnotherReplica;
+  }
+
   /** True if more than half of `unwrittenBytesMax` is waiting to be written, across all logs. */
   get isBehind(): boolean {
     const { budget, limits } = this.#context;
@@ -269,6 +277,9 @@ export class PartitionLog {
         'REQUEST_TIMED_OUT',
         `the disk cannot keep up: more than ${limits.unwrittenBytesMax} bytes are waiting to be written; retry later`,
       );
+    // Records that a guess has dated in the past would be deleted early.
+    if (this.config.timestampType === 'LogAppendTime' && isTimeGuessed(this.#context.clock))
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', TIME_NOT_AGREED);
     let result: LeaderAppend;
     try {
       result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
@@ -276,10 +287,7 @@ export class PartitionLog {
       const isUntimely = error instanceof InvalidRecords && error.code === 'INVALID_TIMESTAMP';
       if (!isUntimely || isTimeAgreed(this.#context.clock)) throw error;
       // The wrong clock may be this node's, so the producer must not give up.
-      throw new KafkaError(
-        'NOT_ENOUGH_REPLICAS',
-        'the timestamp of a record cannot be checked until the nodes agree on the time; retry later',
-      );
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', TIME_NOT_AGREED);
     }
     if (!result.duplicate) this.flusher.defer();
     // Request a flush even if the batch is a duplicate. The original may have been appended with its disk
@@ -760,7 +768,9 @@ export class PartitionLog {
 
   #localRetention(): ReturnType<LogTiers['localRetention']> {
     if (!this.decidesRetention()) return this.tiers.localRetention(this.localLogStartOffset);
-    return this.tiers.localRetention(this.hasRoom && this.#context.isHeld(this.topicId) ? 0 : undefined);
+    return this.tiers.localRetention(
+      !this.overridesHolds && this.#context.isHeld(this.topicId) ? 0 : undefined,
+    );
   }
 
   async #deleteDropped(): Promise<void> {

@@ -126,6 +126,8 @@ export interface ReplicaLog extends LogView {
   readonly isDiskFull: boolean;
   /** False while the disk is full or below the free space threshold. */
   readonly hasRoom: boolean;
+  /** True if the disk is full and no other replica is in sync. */
+  readonly overridesHolds: boolean;
   /**
    * True when the backlog of unwritten bytes is so large that the leader applies backpressure even to
    * producers with `acks=0`.

@@ -9,7 +9,7 @@
 import { ALL_BROKERS, brokerConfigIn, STORE_CONFIRMED } from '../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import type { Disk } from '../../platform/ports.ts';
-import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
+import { isTimeAgreed, isTimeGuessed } from '../../platform/time/agreed-time.ts';
 import { StoredDates } from '../../platform/time/stored-dates.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { readIfExists, writeAtomically } from '../log/files/file-helpers.ts';
@@ -78,7 +78,7 @@ export class Ownership {
     const { host, signal } = this.#context;
     while (!signal.aborted) {
       // Claims and the start of the delay are dated.
-      if (!isTimeAgreed(host.clock)) {
+      if (isTimeGuessed(host.clock)) {
         await this.#context.wait(AGREEMENT_POLL_MS);
         continue;
       }
@@ -98,7 +98,7 @@ export class Ownership {
   /** Renews this node's claim if necessary, and returns why objects must not be deleted now. */
   check(): Promise<Suspension | undefined> {
     if (!this.#isEnabled) return Promise.resolve(undefined);
-    return this.#serially(async () => (isTimeAgreed(this.#context.host.clock) ? this.#check() : 'delay'));
+    return this.#serially(async () => (isTimeGuessed(this.#context.host.clock) ? 'delay' : this.#check()));
   }
 
   get #isEnabled(): boolean {
@@ -114,12 +114,12 @@ export class Ownership {
   async #check(): Promise<Suspension | undefined> {
     const { host, remote, signal } = this.#context;
     const stored = await this.#load();
-    const nowMs = host.clock.wallMs();
+    const [nowMs, isAgreed] = [host.clock.wallMs(), isTimeAgreed(host.clock)];
     const inheritedMs =
       stored.inheritedMs > nowMs ? this.#dates.at(nowMs)(this, stored.inheritedMs) : stored.inheritedMs;
     const configuredMs = Number(brokerConfigIn(host.image(), ALL_BROKERS, STORE_CONFIRMED) ?? 0);
     // A time in the future would also cover copies that have yet to start.
-    const confirmedMs = configuredMs <= nowMs ? configuredMs : 0;
+    const confirmedMs = isAgreed && configuredMs <= nowMs ? configuredMs : 0;
     let claims = await this.#list();
     const current = claims.find(({ name }) => name === this.#claimed?.name);
     // A new claim after uploads shows an older copy that it is one, even if this node has stopped by then.
@@ -135,7 +135,8 @@ export class Ownership {
     for (const { name } of claims.filter(isVoid)) await remote.store.delete(name, { signal });
     const valid = claims.filter((claim) => !isVoid(claim));
     const hasCopy = valid.some((a) => valid.some((b) => a.directoryId === b.directoryId && a.run !== b.run));
-    const isDelayed = inheritedMs > confirmedMs && nowMs < inheritedMs + this.#directory.delayMs;
+    const isDelayed =
+      inheritedMs > confirmedMs && (!isAgreed || nowMs < inheritedMs + this.#directory.delayMs);
     const suspension = hasCopy ? 'copy' : isDelayed ? 'delay' : undefined;
     if (suspension !== this.suspension) this.#report(suspension, inheritedMs + this.#directory.delayMs);
     this.suspension = suspension;

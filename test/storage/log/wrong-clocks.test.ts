@@ -1,6 +1,6 @@
 /** A log deletes by age only while the time is agreed, and outlives the dates that a wrong clock has left. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import type { LogConfig } from '../../../src/storage/log/log-config.ts';
 import { LogDirectory } from '../../../src/storage/log/log-directory.ts';
@@ -121,6 +121,25 @@ test('a timestamp is rejected permanently only by an agreed time', async () => {
   await expect(write()).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
   t.clock.agree();
   await expect(write()).rejects.toMatchObject({ code: 'INVALID_TIMESTAMP' });
+});
+
+test('a guess dates no record', async () => {
+  const t = await start({ timestampType: 'LogAppendTime' });
+  t.clock.guess(-8 * DAY_MS);
+  await expect(t.write()).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
+});
+
+test('only the last in-sync replica overrides the hold of a backup when its disk is full', async () => {
+  const t = await start({ retentionMs: PERIOD_MS });
+  t.node.policy.isHeld = () => true;
+  await t.write();
+  t.log.setOnAllReplicas(true, true);
+  vi.spyOn(t.log, 'hasRoom', 'get').mockReturnValue(false);
+  await t.check(2 * PERIOD_MS);
+  expect(t.log.logStartOffset).toBe(0);
+  t.log.setOnAllReplicas(false, false);
+  await t.check();
+  expect(t.log.logStartOffset).toBe(1);
 });
 
 test('a record from the future holds back a search by age for one period, and later records stay', async () => {

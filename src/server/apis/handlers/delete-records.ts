@@ -37,7 +37,7 @@ async function deleteFrom(
   // Clients retry this error. A disk that is almost full takes precedence over the backup.
   if (
     isHeldForBackup(context.image(), topic.id) &&
-    context.replicas.partition(topic.id, partitionIndex)?.log?.hasRoom !== false
+    !context.replicas.partition(topic.id, partitionIndex)?.log?.overridesHolds
   )
     return rejected('THROTTLING_QUOTA_EXCEEDED');
   return await context.replicas.deleteRecords(topic.id, partitionIndex, offset, timeoutMs);

@@ -209,7 +209,7 @@ export class Cleaner implements CleanerHost {
       .then(() =>
         log.cleaner.survey(
           nowWallMs,
-          log.hasRoom ? keptSinceMs : undefined,
+          log.overridesHolds ? undefined : keptSinceMs,
           this.#options.uncompactedFromOffset(log, nowWallMs),
         ),
       )
