@@ -63,6 +63,12 @@ export function verifyTransaction(
   // that knows the producer id could write into another producer's open transaction.
   const isOwner = context.image().transactions.get(transactionalId)?.producerId === producerId;
   if (unverified === undefined && isOwner) return undefined;
+  if (unverified === undefined) {
+    // A former leader whose metadata lags would ask whether the partition is in the transaction already, and the
+    // coordinator's "no" would abort it. The producer must retry at the leader instead.
+    const led = context.replicas.partition(topic.id, index)?.ledFor(-1, -1) ?? 'NOT_LEADER_OR_FOLLOWER';
+    if (typeof led === 'string') return Promise.resolve({ error: led, verification: undefined });
+  }
   const verifyOnly = !isAtLeast(from, IMPLICIT_ADD_SINCE) || unverified === undefined;
   const verification = unverified && { ...unverified, hasOwnEpoch: !verifyOnly };
   const checks = checksOf.get(context) ?? new TransactionChecks(context);
