@@ -57,7 +57,7 @@ test('one node grows to three and four, and shrinks to two', async () => {
     stderr: expect.stringContaining('Repeat the command'),
   });
   expect(await odradek('cluster scale --throttle 50')).toMatch(
-    /^Resuming.*nothing is lost and nothing stops.*keeps its earlier/s,
+    /^Resuming(?!.*If node . fails).*node 1 would create a second cluster.*keeps its earlier/s,
   );
   for (const broker of [1, 2, 3])
     await admin.alterConfigs({ broker }, { 'follower.replication.throttled.rate': null });

@@ -11,6 +11,7 @@ import { AdminCalls } from '../calls.ts';
 import { TOPIC_RESOURCE } from '../configs.ts';
 import { check } from '../retry.ts';
 import { votersLost } from './cluster-health.ts';
+import { staleVotersConfigs } from './voters-config.ts';
 
 const TOPICS_PER_REQUEST = 500;
 
@@ -37,24 +38,27 @@ async function readReport(
   cluster: Cluster,
   quorum: Parameters<typeof votersLost>[0],
 ): Promise<FailureReport> {
-  const [{ brokers }, described, ongoing] = await Promise.all([
+  const [description, described, ongoing] = await Promise.all([
     admin.describeCluster(),
     admin.describeTopics(),
     admin.listPartitionReassignments(),
   ]);
+  const { brokers } = description;
+  const voters = quorum.currentVoters.map(({ replicaId }) => replicaId);
   const moving = new Map(ongoing.map((each) => [partitionName(each), each]));
   const topics = described.filter(({ isInternal }) => !isInternal);
   const names = topics.map(({ name }) => name);
-  const [minIsrs, groups] = await Promise.all([
+  const [minIsrs, groups, staleConfigs] = await Promise.all([
     fetchMinIsrs(cluster, names),
     names.some((name) => INTERNAL_SUFFIX.test(name)) ? admin.listGroups() : [],
+    staleVotersConfigs(admin, description, voters),
   ]);
   const groupIds = new Set(groups.map(({ groupId }) => groupId));
   const lostVoters = votersLost(quorum);
   const impacts = failureImpacts({
     lostVoters,
     nodes: brokers.flatMap(({ id, isFenced }) => (isFenced ? [] : id)),
-    voters: quorum.currentVoters.map(({ replicaId }) => replicaId),
+    voters,
     topics: topics
       .filter(({ name }) => minIsrs.has(name))
       .map(({ name, queue, partitions }) => ({
@@ -70,6 +74,7 @@ async function readReport(
   });
   const offline = topics.flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === undefined));
   const advice = offline.length > 0 ? [`Partitions that are already offline: ${offline.length}.`] : [];
+  advice.push(...staleConfigs);
   if (impacts.length === 0) return { impacts, advice };
   // More replicas help a topic with fewer than three, but "cluster scale" adds none beyond that.
   const strict = topics.find(({ name, partitions }) =>
