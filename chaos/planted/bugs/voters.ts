@@ -1,6 +1,7 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
 const planted = { scenario: 'voters', seedsMax: 50 } as const;
+const scripted = { scenario: 'scripted', seedsMax: 1 } as const;
 
 /** Bugs in voter changes. `test/cluster/raft/voters-fuzz.test.ts` covers cases that a whole cluster rarely reaches. */
 export const VOTER_BUGS: readonly PlantedBug[] = [
@@ -88,5 +89,98 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     scenario: 'openEpochs',
     seedsMax: 50,
     test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'voter-change-own-epoch.txt' },
+  },
+  {
+    name: 'election does not wait for a longer log',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/election.ts',
+    replace: 'if (nowMs >= untilMs) campaign(s, nowMs, false);',
+    by: 'if (untilMs >= 0) campaign(s, nowMs, false);',
+    ...scripted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-election.txt' },
+  },
+  {
+    name: 'election waits forever for a longer log',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/election.ts',
+    replace: 'deferral.lastMs = nowMs;',
+    by: 's.deferral = undefined;',
+    ...scripted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-partition.txt' },
+  },
+  {
+    name: 'stopped voter counts for uncommitted entries',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/leader.ts',
+    replace: 'progress.matchIndex = Math.min(progress.matchIndex, s.commitIndex);',
+    by: '',
+    ...scripted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk.txt' },
+  },
+  {
+    name: 'two leaders of one epoch taken for one',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/epoch-history.ts',
+    replace: 'epoch === own.epoch && nonce !== own.nonce',
+    by: 'epoch === own.epoch && nonce < 0',
+    ...scripted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-same-epoch.txt' },
+  },
+  {
+    name: 'vote for a log that lacks committed entries',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/election.ts',
+    replace: '!lacksCommitted(s, request.epochs ?? [])',
+    by: '!lacksCommitted(s, [])',
+    ...scripted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-outvoted.txt' },
+  },
+  {
+    name: 'commit index forgotten at a restart',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/raft-node.ts',
+    replace: 'committed: this.#marks.committed,',
+    by: '',
+    ...scripted,
+    test: {
+      file: 'test/server/wrong-node/wrong-voter.test.ts',
+      title: 'makes the voter with the only copy stop when it returns',
+    },
+  },
+  {
+    name: 'voter votes without its lost log',
+    row: 'voter with an older disk',
+    file: 'src/cluster/raft/election.ts',
+    replace: "return s.trust !== 'lost' && ",
+    by: 'return ',
+    ...scripted,
+    test: {
+      file: 'test/server/wrong-node/wrong-voter.test.ts',
+      title: 'does not vote until it has caught up, even after a restart',
+    },
+  },
+  {
+    name: 'vote repeated for a twin',
+    row: 'twin voter',
+    file: 'src/cluster/raft/election.ts',
+    replace: 'if (s.votedFor !== undefined) return false;',
+    by: 'if (s.votedFor !== undefined) return true;',
+    ...scripted,
+    test: {
+      file: 'test/cluster/raft/replication.test.ts',
+      title: 'does not repeat a vote, because a twin of the candidate could be asking',
+    },
+  },
+  {
+    name: 'twin of a voter admitted',
+    row: 'twin voter',
+    file: 'src/cluster/raft/twins.ts',
+    replace: 'resolve(found !== incarnationId);',
+    by: 'resolve(false);',
+    ...scripted,
+    test: {
+      file: 'test/server/wrong-node/wrong-voter.test.ts',
+      title: 'stays out of the election when the leader fails',
+    },
   },
 ];

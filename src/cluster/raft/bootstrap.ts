@@ -89,6 +89,8 @@ export interface BootstrapOptions {
   readonly voters: readonly ConfiguredVoter[];
   /** If true, this node creates a cluster with itself as the only voter, without contacting any peer. */
   readonly alone: boolean;
+  /** True if this node has lost the log of a cluster that it belongs to. It then never creates a cluster. */
+  readonly isRejoining: boolean;
   /** The highest protocol version that this node supports. */
   readonly catalogueVersion: number;
   readonly timers: Timers;
@@ -129,23 +131,24 @@ export class Bootstrap {
 
   /** Resolves with the node's cluster. Throws RaftError (FOREIGN_CLUSTER, CATALOGUE_TOO_OLD, STOPPED). */
   async run(): Promise<Membership> {
-    const { self, voters: configured, alone, logger, random, timers } = this.#options;
+    const { self, voters: configured, alone, isRejoining, logger, random, timers } = this.#options;
     const voterIds = configured.map(({ id }) => id);
-    if (alone) return this.#create([self]);
+    if (alone && !isRejoining) return this.#create([self]);
     const { catalogueVersion } = this.#options;
     for (let probes = 1; ; probes++) {
       await Promise.all(voterIds.filter((id) => id !== self.id).map((id) => this.#probe(id)));
       if (this.#stopped) throw new RaftError('STOPPED', 'stopped before the node joined a cluster');
       if (this.#isTooOld) throw tooOld(catalogueVersion);
       const decision = decideBootstrap(self, voterIds, this.#responses);
-      if (decision.kind === 'create') return this.#create(decision.voters);
+      if (decision.kind === 'create' && !isRejoining) return this.#create(decision.voters);
       if (decision.kind === 'join') {
         const { clusterId, voters } = decision.membership;
         const isVoter = voters.some((voter) => isSame(voter, self));
         logger.info({ clusterId, isVoter }, 'Joining an existing cluster');
         return decision.membership;
       }
-      this.#wait(decision.reason);
+      const isCreating = decision.kind === 'wait' && !isRejoining;
+      this.#wait(isCreating ? decision.reason : 'a voter from which to copy its missing metadata log');
       const delayMs = backoffMs(probes, PROBE_DELAY_MS_MIN, PROBE_DELAY_MS_MAX);
       this.#wake = new AbortController();
       await sleep(timers, delayMs * (0.5 + random.float() / 2), this.#wake.signal);

@@ -26,5 +26,6 @@ export function maybeCommit(s: RaftState): boolean {
   s.setCommitIndex(index);
   s.needsFlush = true;
   if (index >= s.epochStartIndex) s.noOpCommitted = true;
+  s.trust = 'confirmed';
   return true;
 }

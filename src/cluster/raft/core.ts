@@ -6,11 +6,12 @@
  * - Pure core: `types.ts` (inputs and effects), `state.ts` (state shared by all roles), `log-view.ts` (the
  *   in-memory log), `voter-set.ts` and `voter-changes.ts` (membership), `roles.ts` (role transitions),
  *   `election.ts`, `leader.ts`, `sending.ts`, `commit.ts`, `progress.ts`, `read-index.ts` (linearizable reads),
- *   `follower.ts`, `snapshots.ts`.
+ *   `follower.ts`, `snapshots.ts`, `epoch-history.ts` (detects a leader that lacks committed entries).
  * - Shell: `raft-node.ts` (`RaftNode`, the public class), `driver.ts` (executes effects), `wire.ts` (converts
  *   core messages to protocol messages), `bootstrap.ts` (first startup), `voter-admin.ts` (operators' voter
- *   changes), `describe.ts`, `metrics.ts`, `errors.ts`.
- * - Storage: `storage.ts` (group commit), `wal-format.ts`, `wal-recovery.ts`, `snapshot-file.ts`.
+ *   changes), `twins.ts` (one process per voter), `describe.ts`, `metrics.ts`, `errors.ts`.
+ * - Storage: `storage.ts` (group commit), `wal-format.ts`, `wal-recovery.ts`, `snapshot-file.ts`,
+ *   `log-marks.ts` (the commit index, and markers for a lost or diverged log).
  */
 
 import { assert } from '../../platform/assert.ts';
@@ -22,6 +23,7 @@ import {
   onUnreachable,
   onVoteRequest,
   onVoteResponse,
+  onVoterDown,
   startPreVote,
 } from './election.ts';
 import { onAppendRequest } from './follower.ts';
@@ -52,7 +54,13 @@ import type {
   VoterRejection,
 } from './types.ts';
 import { keyOf } from './types.ts';
-import { changeVoters, isRemovalCommitted, maybeReplaceWiped, nextVoterSet } from './voter-changes.ts';
+import {
+  changeVoters,
+  isRemovalCommitted,
+  maybeReplaceWiped,
+  maybeStartEpochHistory,
+  nextVoterSet,
+} from './voter-changes.ts';
 
 export type { RaftStart } from './state.ts';
 
@@ -92,7 +100,8 @@ export class RaftCore {
         this.#onResponse(input.from, input.request, input.response, nowMs);
         break;
       case 'failed':
-        this.#onFailed(input.to, input.request);
+        if (input.request.type !== 'vote') this.#onFailed(input.to, input.request);
+        else if (!input.isRunning) onVoterDown(s, input.to, input.request, nowMs);
         break;
       case 'persisted':
         s.syncedEpoch = Math.max(s.syncedEpoch, input.epoch);
@@ -127,6 +136,7 @@ export class RaftCore {
     }
     if (isRemovalCommitted(s)) startResigning(s, nowMs);
     maybeReplaceWiped(s, nowMs);
+    maybeStartEpochHistory(s, nowMs);
     return s.takeEffects();
   }
 
@@ -290,7 +300,7 @@ export class RaftCore {
     if (s.role !== 'leader') return;
     const progress = s.replicas.get(keyOf(to));
     if (!progress) return;
-    onRequestFailed(progress, request);
+    onRequestFailed(s, progress, request);
     if (request.type === 'snapshot') onChunkFailed(s, progress);
   }
 }

@@ -1,6 +1,8 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Counter, Meter, Platform, Timer } from '../../platform/ports.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { RaftCore } from './core.ts';
+import { CommitConflictError } from './errors.ts';
 import type { LogBase } from './log-view.ts';
 import { RAFT_METRICS } from './metrics.ts';
 import type { RaftStorage } from './storage.ts';
@@ -47,6 +49,10 @@ export interface RaftDriverOptions {
   readonly snapshotBytes: number;
   /** Called when the role, leader, epoch, voter set or `canPropose` changes. */
   onChange(): void;
+  /** Called after the core has processed one or more inputs. */
+  onStep(): void;
+  /** Called instead of `crash`, once the driver has stopped, so that the conflict can be recorded first. */
+  onConflict(error: CommitConflictError): void;
   /** Sends a request to another replica. Resolves to undefined for an error response. */
   request(to: ReplicaKey, request: Request): Promise<Response | undefined>;
 }
@@ -97,6 +103,7 @@ export class RaftDriver {
   readonly #elections: Counter;
   readonly #electionsWon: Counter;
   readonly #snapshots: Counter;
+  readonly #lostEntries: Counter;
   #candidateEpoch = 0;
   #wonEpoch = 0;
   #isStopped = false;
@@ -107,6 +114,7 @@ export class RaftDriver {
     this.#elections = options.meter.counter(RAFT_METRICS.elections);
     this.#electionsWon = options.meter.counter(RAFT_METRICS.electionsWon);
     this.#snapshots = options.meter.counter(RAFT_METRICS.snapshots);
+    this.#lostEntries = options.meter.counter(RAFT_METRICS.lostEntries);
     this.#afterStep();
   }
 
@@ -122,7 +130,9 @@ export class RaftDriver {
       this.#effects.push(...this.#options.core.step(input, this.#options.platform.clock.monotonicMs()));
       this.#drain();
     } catch (error) {
-      this.#crash(error);
+      if (!(error instanceof CommitConflictError)) this.#crash(error);
+      this.#isStopped = true;
+      this.#options.onConflict(error);
     }
     this.#afterStep();
   }
@@ -270,6 +280,15 @@ export class RaftDriver {
       case 'compacted':
         storage.compact(effect.index);
         break;
+      case 'lostEntries': {
+        const { replicaId, hadConfirmed, lastIndex } = effect;
+        this.#lostEntries.add();
+        platform.logger.warn(
+          { replicaId, hadConfirmed, lastIndex },
+          'A replica lost metadata log entries that it had acknowledged; check its disk',
+        );
+        break;
+      }
       case 'note':
         platform.logger.info(effect.fields, effect.message);
         break;
@@ -300,13 +319,15 @@ export class RaftDriver {
 
   async #send(to: ReplicaKey, request: Request): Promise<void> {
     let response: Response | undefined;
+    let isRunning = true;
     try {
       response = await this.#options.request(to, await this.#withChunk(request));
     } catch (error) {
+      isRunning = error instanceof KafkaError;
       this.#options.platform.logger.debug({ to: to.id, type: request.type, error }, 'A Raft request failed');
     }
     if (response) this.input({ kind: 'response', from: to, request, response });
-    else this.input({ kind: 'failed', to, request });
+    else this.input({ kind: 'failed', to, request, isRunning });
   }
 
   async #withChunk(request: Request): Promise<Request> {
@@ -336,6 +357,7 @@ export class RaftDriver {
     }
     this.#maybeSnapshot();
     this.#armTimer();
+    this.#options.onStep();
     if (this.#announced && isViewCurrent(this.#announced, core)) return;
     this.#announced = viewOf(core);
     this.#countElections(state.role, state.epoch);
@@ -395,6 +417,8 @@ export class RaftDriver {
     if (!isOverdue && core.isSendingSnapshot(platform.clock.monotonicMs())) return;
     const { index, epoch } = this.#applied;
     if (index > core.state.log.syncedIndex) return;
+    // After a crash, the snapshot must not claim a commit that the leader of the stored epoch does not know.
+    if (!core.state.isEpochSynced) return;
     this.#isSavingSnapshot = true;
     this.#isSnapshotLost = false;
     this.#sinceSnapshot = { entries: 0, bytes: 0 };

@@ -1,9 +1,17 @@
+import { lacksCommitted } from './epoch-history.ts';
 import { adoptEpoch, armElectionTimer, armRetryTimer, becomeLeader } from './roles.ts';
-import type { RaftState } from './state.ts';
+import type { Ballot, RaftState } from './state.ts';
 import type { EndEpochRequest, ReplicaKey, VoteRequest, VoteResponse } from './types.ts';
-import { isSame, keyOf } from './types.ts';
+import { keyOf } from './types.ts';
 
 const HINTED_ATTEMPTS_MAX = 10;
+
+/** How many election timeouts a node defers its election to a voter that has not responded to its pre-vote. */
+const SILENT_VOTER_TIMEOUTS = 1;
+/** The same for a voter that has rejected it. That voter's own election timer takes up to two timeouts. */
+const REJECTING_VOTER_TIMEOUTS = 3;
+/** A deferral starts again after this many election timeouts without a majority. Pre-votes are at most two apart. */
+const DEFERRAL_EXPIRY_TIMEOUTS = 4;
 
 /**
  * Schedules the first pre-vote after startup. Only a short delay is needed, because a pre-vote cannot disrupt
@@ -29,7 +37,7 @@ export function startPreVote(s: RaftState, nowMs: number): void {
   s.leaderId = undefined;
   s.leaderContactMs = Number.NEGATIVE_INFINITY;
   armRetryTimer(s, nowMs);
-  s.votes = new Map([[keyOf(s.self), true]]);
+  s.votes = new Map([[keyOf(s.self), s.trust === 'confirmed' ? 'granted' : 'unconfirmed']]);
   requestVotes(s, { preVote: true, transfer: false });
   countVotes(s, nowMs);
 }
@@ -57,6 +65,7 @@ function requestVotes(s: RaftState, how: { preVote: boolean; transfer: boolean }
       epoch: s.epoch,
       lastIndex: s.log.lastIndex,
       lastEpoch: s.log.lastEpoch,
+      epochs: s.log.voterSet.epochs,
     };
     s.send(voter, request, { afterSync: !how.preVote });
   }
@@ -65,15 +74,54 @@ function requestVotes(s: RaftState, how: { preVote: boolean; transfer: boolean }
 /** Called when the hard state is durable. Only then may a candidate count its own vote. */
 export function onHardStateSynced(s: RaftState, nowMs: number): void {
   if (s.role !== 'candidate' || s.syncedEpoch < s.epoch) return;
-  s.votes.set(keyOf(s.self), true);
+  s.votes.set(keyOf(s.self), 'granted');
   countVotes(s, nowMs);
 }
 
 function countVotes(s: RaftState, nowMs: number): void {
-  const granted = s.voters.filter((voter) => s.votes.get(keyOf(voter))).length;
+  const ballots = s.voters.map((voter) => s.votes.get(keyOf(voter)));
+  const granted = ballots.filter((ballot) => ballot === 'granted' || ballot === 'unconfirmed').length;
   if (granted < s.quorumSize) return;
-  if (s.role === 'prospective') campaign(s, nowMs, false);
-  else if (s.role === 'candidate') becomeLeader(s, nowMs);
+  if (s.role === 'candidate') {
+    becomeLeader(s, nowMs);
+    return;
+  }
+  const untilMs = deferredUntilMs(s, ballots, nowMs);
+  if (nowMs >= untilMs) campaign(s, nowMs, false);
+  else s.electionDeadlineMs = Math.min(s.electionDeadlineMs, untilMs);
+}
+
+/**
+ * Returns the time until which a node that has won its pre-vote postpones the election.
+ *
+ * A majority has every committed entry only if none of its disks has lost one. If the majority depends on an
+ * unconfirmed log, another voter may have the only copy of such an entry. That voter rejects the pre-vote and
+ * wins its own, so this node waits while a voter rejects or is silent. The wait is bounded, because a partial
+ * partition can keep the other voter from ever winning.
+ */
+function deferredUntilMs(s: RaftState, ballots: readonly (Ballot | undefined)[], nowMs: number): number {
+  if (ballots.filter((ballot) => ballot === 'granted').length >= s.quorumSize) return nowMs;
+  const isRejected = ballots.includes('rejected');
+  if (!isRejected && !ballots.includes(undefined)) return nowMs;
+  const { electionTimeoutMs } = s.limits;
+  if (!s.deferral || nowMs > s.deferral.lastMs + DEFERRAL_EXPIRY_TIMEOUTS * electionTimeoutMs)
+    s.deferral = { sinceMs: nowMs, lastMs: nowMs, wasRejected: false };
+  const { deferral } = s;
+  if (isRejected && !deferral.wasRejected)
+    s.note('Deferring the election to a voter that has a longer log or knows a leader');
+  deferral.lastMs = nowMs;
+  deferral.wasRejected ||= isRejected;
+  return (
+    deferral.sinceMs +
+    (deferral.wasRejected ? REJECTING_VOTER_TIMEOUTS : SILENT_VOTER_TIMEOUTS) * electionTimeoutMs
+  );
+}
+
+/** Handles a vote request that did not reach the voter's process. A pre-vote does not wait for that voter. */
+export function onVoterDown(s: RaftState, voter: ReplicaKey, request: VoteRequest, nowMs: number): void {
+  if (s.role !== 'prospective' || !request.preVote || s.votes.has(keyOf(voter))) return;
+  s.votes.set(keyOf(voter), 'down');
+  countVotes(s, nowMs);
 }
 
 export function onVoteResponse(
@@ -89,7 +137,8 @@ export function onVoteResponse(
   }
   const expected = request.preVote ? 'prospective' : 'candidate';
   if (s.role !== expected || request.epoch !== s.epoch || !s.isVoterKey(from)) return;
-  s.votes.set(keyOf(from), response.granted);
+  const grant = response.isUnconfirmed ? 'unconfirmed' : 'granted';
+  s.votes.set(keyOf(from), response.granted ? grant : 'rejected');
   countVotes(s, nowMs);
 }
 
@@ -114,8 +163,8 @@ export function onVoteRequest(
   const involvesNonVoter = !s.isVoter || !s.isVoterKey(from);
   const eligible = !involvesNonVoter || request.transfer || !hasLiveLeader(s, from, nowMs);
   if (eligible) adoptEpoch(s, request.epoch, nowMs);
-  const granted = eligible && mayVoteFor(s, from, request);
-  if (granted && s.votedFor === undefined) {
+  const granted = eligible && mayVoteFor(s, request);
+  if (granted) {
     s.setHardState(s.epoch, from);
     s.role = s.isVoter ? 'unattached' : 'observer';
     s.note('Voted', { candidateId: from.id });
@@ -125,14 +174,21 @@ export function onVoteRequest(
   s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: true });
 }
 
-function mayVoteFor(s: RaftState, candidate: ReplicaKey, request: VoteRequest): boolean {
+function mayVoteFor(s: RaftState, request: VoteRequest): boolean {
   if (request.epoch !== s.epoch || s.leaderId !== undefined) return false;
-  if (s.votedFor !== undefined && !isSame(s.votedFor, candidate)) return false;
-  return s.log.isUpToDate(request.lastIndex, request.lastEpoch);
+  // Unlike in Raft, the vote is not repeated for the same candidate. A candidate asks once per epoch, so a second
+  // request comes from a copy of its disk, which would become a second leader.
+  if (s.votedFor !== undefined) return false;
+  return maySupport(s, request) && s.log.isUpToDate(request.lastIndex, request.lastEpoch);
+}
+
+/** False if this node has lost its log, or if the candidate's log has branched off before a committed entry. */
+function maySupport(s: RaftState, request: VoteRequest): boolean {
+  return s.trust !== 'lost' && !lacksCommitted(s, request.epochs ?? []);
 }
 
 /**
- * Handles a pre-vote request without changing any state. The pre-vote is granted if there is no live leader
+ * Handles a pre-vote request without changing the epoch or the vote. The pre-vote is granted if there is no live leader
  * and the sender's log is up to date.
  */
 function onPreVoteRequest(
@@ -144,9 +200,14 @@ function onPreVoteRequest(
 ): void {
   const granted =
     request.epoch >= s.epoch &&
+    maySupport(s, request) &&
     !hasLiveLeader(s, from, nowMs) &&
     s.log.isUpToDate(request.lastIndex, request.lastEpoch);
-  s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: false });
+  // The sender may now defer to this node, which should not keep it waiting for the end of a long backoff.
+  if (!granted && s.role === 'prospective' && !s.log.isUpToDate(request.lastIndex, request.lastEpoch))
+    s.electionDeadlineMs = Math.min(s.electionDeadlineMs, nowMs + s.limits.electionRetryMs);
+  const isUnconfirmed = s.trust !== 'confirmed';
+  s.reply(token, { type: 'vote', epoch: s.epoch, granted, isUnconfirmed }, { afterSync: false });
 }
 
 /** True if this node knows a live leader that is not resigning and is not the sender of the request. */
@@ -168,7 +229,9 @@ export function onEndEpoch(
   nowMs: number,
 ): void {
   const epoch = s.epoch;
-  if (s.isVoter && request.epoch === s.epoch && s.role === 'follower' && s.leaderId === from.id) {
+  // The leader chose this node by its match index, which may date from before a restart with an older disk.
+  const isEligible = s.isVoter && s.trust === 'confirmed';
+  if (isEligible && request.epoch === s.epoch && s.role === 'follower' && s.leaderId === from.id) {
     campaign(s, nowMs, true);
   }
   s.reply(token, { type: 'endEpoch', epoch }, { afterSync: false });

@@ -4,7 +4,7 @@ export type RaftErrorCode =
   | 'RAFT_LOG_CORRUPT'
   /** A peer's message contradicts this node's state, for example because a disk has lost synced writes. */
   | 'RAFT_DIVERGED'
-  /** This node has a cluster id, but its metadata log is missing. */
+  /** This node has a cluster id, but its metadata log is missing, and the other voters cannot replace it. */
   | 'RAFT_STATE_MISSING'
   /** The peers, or the files, belong to another cluster. */
   | 'FOREIGN_CLUSTER'
@@ -21,6 +21,19 @@ export class RaftError extends Error {
   constructor(code: RaftErrorCode, message: string, options?: ErrorOptions) {
     super(message, options);
     this.code = code;
+  }
+}
+
+/** The leader's log lacks entries that this node knows to be committed. */
+export class CommitConflictError extends RaftError {
+  constructor(finding: string) {
+    super(
+      'RAFT_DIVERGED',
+      `${finding}. The quorum has elected a leader without this node, with the vote of a node whose disk had lost ` +
+        'entries. This node has kept its files, and may have the only copy of topics and other metadata. To continue ' +
+        'from this node\'s metadata, stop all nodes and run "odradek quorum recover" on this one. To continue from ' +
+        "the cluster's metadata, move this node's data directory away and start the node with an empty one",
+    );
   }
 }
 

@@ -1,7 +1,7 @@
-import { RaftError } from './errors.ts';
+import { checkLeaderHasCommitted, findReusedEpoch } from './epoch-history.ts';
 import { adoptEpoch, followLeader } from './roles.ts';
 import type { RaftState } from './state.ts';
-import type { AppendRequest, AppendResponse, Entry, ReplicaKey } from './types.ts';
+import type { AppendRequest, AppendResponse, Entry, EpochStart, ReplicaKey } from './types.ts';
 
 /** Handles entries or a heartbeat from the leader (Raft 5.3). */
 export function onAppendRequest(
@@ -15,8 +15,11 @@ export function onAppendRequest(
     reject(s, token, 0, 0);
     return;
   }
+  const previous = { index: request.prevIndex, epoch: request.prevEpoch };
+  checkLeaderHasCommitted(s, from.id, [previous, ...request.entries], request.epochs);
   adoptEpoch(s, request.epoch, nowMs);
   followLeader(s, from.id, nowMs);
+  if (request.epochs) truncateReusedEpoch(s, request.epochs);
 
   // Compare only entries above the commit index with the local log. Raft guarantees that a leader has every
   // committed entry, so the earlier ones match, even those that this node has compacted into a snapshot.
@@ -26,7 +29,6 @@ export function onAppendRequest(
     reject(s, token, hint.index, hint.epoch);
     return;
   }
-  checkCommitted(s, request.entries);
   appendMissing(s, uncommitted);
   if (uncommitted.length > 0) s.incoming = undefined;
 
@@ -34,20 +36,23 @@ export function onAppendRequest(
   if (Math.min(request.commitIndex, agreed) > s.commitIndex) {
     s.setCommitIndex(Math.min(request.commitIndex, agreed));
   }
+  if (s.commitIndex >= request.commitIndex && s.log.epochAt(s.commitIndex) === s.epoch) s.trust = 'confirmed';
   acknowledge(s, token, agreed, request.entries.length > 0);
 }
 
-/** Checks leader completeness (Raft 5.4): no leader ever replaces an entry that is known to be committed. */
-function checkCommitted(s: RaftState, entries: readonly Entry[]): void {
-  for (const { index, epoch } of entries) {
-    const own = index <= s.commitIndex ? s.log.epochAt(index) : undefined;
-    if (own !== undefined && own !== epoch) {
-      throw new RaftError(
-        'RAFT_DIVERGED',
-        `the leader of epoch ${s.epoch} would replace committed entry ${index} of epoch ${own} by one of ${epoch}`,
-      );
-    }
-  }
+/**
+ * Truncates the entries that another leader wrote in an epoch that this leader's log has too. Their indexes and
+ * epochs could pass the consistency check although their contents differ.
+ */
+function truncateReusedEpoch(s: RaftState, epochs: readonly EpochStart[]): void {
+  const reused = findReusedEpoch(s, epochs);
+  if (!reused) return;
+  s.note('Truncating uncommitted entries of another leader of the same epoch', {
+    fromIndex: reused.index,
+    lastIndex: s.log.lastIndex,
+  });
+  s.log.truncateAfter(reused.index - 1);
+  s.settleRole();
 }
 
 /** Appends the entries that the log lacks, first truncating any conflicting entries. */

@@ -46,9 +46,13 @@ export function onAppendResponse(
  * counts toward a majority only for entries that it acknowledges again.
  */
 function onLostEntries(s: RaftState, progress: Progress, response: AppendResponse): void {
-  const { id } = progress.key;
-  const fields = { replicaId: id, hadConfirmed: progress.matchIndex, lastIndex: response.conflictIndex };
-  s.note('A replica lost metadata log entries that it had acknowledged; check its disk', fields);
+  const { key, matchIndex } = progress;
+  s.emit({
+    kind: 'lostEntries',
+    replicaId: key.id,
+    hadConfirmed: matchIndex,
+    lastIndex: response.conflictIndex,
+  });
   progress.matchIndex = 0;
   becomeProbe(progress, s.log.lastAtOrBefore(response.conflictIndex, response.conflictEpoch).index + 1);
 }
@@ -123,11 +127,16 @@ function quorumDeadlineMs(s: RaftState): number {
 /**
  * Handles a failed request to a replica. If it was a pipelined append, the leader rewinds to the first entry
  * that the replica has not acknowledged, and resends from there at the next heartbeat.
+ *
+ * The replica may have stopped, and may return with an older disk. Its acknowledgements of uncommitted entries
+ * therefore count only once it repeats them.
  */
-export function onRequestFailed(progress: Progress, request: Request): void {
+export function onRequestFailed(s: RaftState, progress: Progress, request: Request): void {
   if (progress.inFlight.delete(request)) adapt(progress, request, false);
-  if (request.type === 'append' && progress.mode === 'replicate')
-    becomeProbe(progress, progress.matchIndex + 1);
+  if (request.type !== 'append') return;
+  if (progress.mode !== 'replicate' && progress.matchIndex <= s.commitIndex) return;
+  progress.matchIndex = Math.min(progress.matchIndex, s.commitIndex);
+  becomeProbe(progress, progress.matchIndex + 1);
 }
 
 /**

@@ -66,6 +66,20 @@ export const RAFT_METRICS = {
     type: 'counter',
     help: 'Elections that this node won',
   },
+  lostEntries: {
+    name: 'odradek_raft_lost_entries_detected_total',
+    type: 'counter',
+    help: 'Times that a node lacked metadata log entries that it had acknowledged to this leader',
+    worry:
+      'it is above 0: the disk of the node named in the log was restored from an older copy, or ignores fsync',
+  },
+  rejectedPeers: {
+    name: 'odradek_raft_rejected_requests_total',
+    type: 'counter',
+    labels: ['reason'],
+    help: 'Quorum requests rejected because the peer is in another cluster, is too old, or is a second process of a node',
+    worry: 'it keeps growing: the log names the peer',
+  },
   snapshots: {
     name: 'odradek_raft_snapshots_total',
     type: 'counter',

@@ -4,13 +4,15 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts';
+import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { QuorumHello } from '../../protocol/messages/quorum-hello.ts';
+import { Vote } from '../../protocol/messages/vote.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import type { Complete } from '../../protocol/schema.ts';
-import type { ConfiguredVoter } from './bootstrap.ts';
+import type { ConfiguredVoter, Membership } from './bootstrap.ts';
 import { Bootstrap } from './bootstrap.ts';
-import { RaftCore } from './core.ts';
+import { RaftCore, type RaftStart } from './core.ts';
 import type { QuorumDescription } from './describe.ts';
 import { describeQuorum } from './describe.ts';
 import type { StateMachine } from './driver.ts';
@@ -18,11 +20,13 @@ import { RaftDriver } from './driver.ts';
 import { RaftError, tooOld } from './errors.ts';
 import { checkNotSuperseded, GenerationFence } from './generation-fence.ts';
 import { HistoryEraser } from './history-eraser.ts';
+import { LogMarks } from './log-marks.ts';
 import { sampleQuorum } from './metrics.ts';
 import { parseQuorumId } from './quorum-id.ts';
 import { RejectedPeers } from './rejected-peers.ts';
 import type { RaftStorageLimits, Recovered } from './storage.ts';
 import { DEFAULT_STORAGE_LIMITS, RaftStorage } from './storage.ts';
+import { TwinDetector, TwinWait } from './twins.ts';
 import type {
   Endpoint,
   RaftLimits,
@@ -33,7 +37,7 @@ import type {
   Voter,
   VoterChange,
 } from './types.ts';
-import { DEFAULT_RAFT_LIMITS } from './types.ts';
+import { DEFAULT_RAFT_LIMITS, isSame } from './types.ts';
 import { VoterAdmin } from './voter-admin.ts';
 import {
   reportedVoters,
@@ -89,8 +93,8 @@ export interface RaftNodeOptions {
    */
   readonly bootstrapAlone?: boolean;
   /**
-   * The expected cluster id, if known. Startup then fails if the directory is empty or belongs to another
-   * cluster.
+   * The expected cluster id, if known. Startup then fails if the directory belongs to another cluster. If the
+   * directory is empty, the node copies the log from the other voters, and does not vote until it has caught up.
    */
   readonly clusterId?: string | undefined;
   /** Returns this node's advertised address, once it is known. */
@@ -102,6 +106,8 @@ export interface RaftNodeOptions {
    * include a leader unknown to this node.
    */
   readonly onVotersReported?: (voters: readonly Voter[]) => void;
+  /** Called when a request for node `id` has reached a waiting twin, so that its next address is tried. */
+  readonly onWrongAddress?: (id: number) => void;
   /** Called with the log that was found on disk. The node applies and sends nothing before the promise resolves. */
   readonly onRecovered?: (log: {
     readonly voters: readonly Voter[];
@@ -121,11 +127,19 @@ export interface RaftNodeOptions {
  */
 const JOIN_MS_MAX = 200;
 
+/** The error with which a second process of a voter rejects requests while it waits. */
+const WAITING_TWIN = 'FENCED_INSTANCE_ID';
+
 /** One replica of the metadata log. This class is the public interface of `raft/`. */
 export class RaftNode {
   readonly #options: RaftNodeOptions;
   readonly #limits: RaftNodeLimits;
   readonly #self: ReplicaKey;
+  /** Tells this process from others that run on this data directory or on a copy of it. */
+  readonly #incarnationId: string;
+  readonly #marks: LogMarks;
+  readonly #twins: TwinDetector;
+  readonly #twinWait: TwinWait;
   #storage: RaftStorage | undefined;
   #bootstrap: Bootstrap | undefined;
   #clusterId: string | undefined;
@@ -148,9 +162,26 @@ export class RaftNode {
   constructor(options: RaftNodeOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_RAFT_NODE_LIMITS, ...options.limits };
-    this.#rejectedPeers = new RejectedPeers(options.platform.logger);
+    this.#rejectedPeers = new RejectedPeers(options.platform);
     this.#joining = new Pause(options.platform);
     this.#self = { id: options.nodeId, directoryId: options.directoryId };
+    const { platform, dir } = options;
+    this.#incarnationId = uuidFrom(platform.random.bytes(16));
+    this.#marks = new LogMarks(dir, platform);
+    const { electionTimeoutMs } = this.#limits;
+    this.#twins = new TwinDetector({
+      timers: platform.timers,
+      holdMsMax: electionTimeoutMs,
+      probe: (id) => this.#sayHello(id, ''),
+    });
+    this.#twinWait = new TwinWait({
+      self: this.#self,
+      platform,
+      intervalMs: electionTimeoutMs / 2,
+      voterIds: () => (this.isVoter ? this.voters.map(({ id }) => id) : []),
+      hasLeader: () => this.leaderId !== undefined,
+      greet: (id) => this.#sayHello(id, this.#incarnationId),
+    });
     options.platform.meter?.onScrape((sample) => sampleQuorum(this, this.#self.id, sample));
   }
 
@@ -216,9 +247,12 @@ export class RaftNode {
     return !this.#isStopping && !this.#fence?.isSuperseded && (this.#core?.canPropose ?? false);
   }
 
-  /** The reason why this node still waits to become part of a cluster; undefined when it does not wait. */
+  /**
+   * The reason why this node is not part of its cluster yet, or undefined. It may be bootstrapping, be a second
+   * process of a voter, or have created a cluster of its own by mistake.
+   */
   bootstrapBlocked(): string | undefined {
-    return this.#bootstrap?.blockedOn;
+    return this.#bootstrap?.blockedOn ?? this.#twinWait.reason ?? this.#rejectedPeers.secondCluster;
   }
 
   /** Describes the quorum as this node sees it. Only the leader knows each replica's progress. */
@@ -237,23 +271,59 @@ export class RaftNode {
     const crash = (error: Error): never => platform.crash(error);
     const { storage, recovered } = await RaftStorage.open({ disk, dir, logger, limits: this.#limits, crash });
     this.#storage = storage;
-    this.#hasCluster = recovered !== undefined;
-    if (clusterId !== undefined && !recovered) {
-      throw new RaftError(
-        'RAFT_STATE_MISSING',
-        `this node belongs to cluster ${clusterId}, but ${dir} is empty`,
-      );
+    this.#hasCluster = recovered !== undefined || clusterId !== undefined;
+    if (!recovered) {
+      if (clusterId !== undefined) await this.#prepareRejoin(clusterId);
+      this.#begin(storage, await this.#join(storage));
+      return;
     }
-    if (recovered) await checkNotSuperseded(disk, dir);
-    const joined = recovered ?? (await this.#join(storage));
-    if (clusterId !== undefined && parseQuorumId(joined.header.clusterId).clusterId !== clusterId) {
+    await checkNotSuperseded(disk, dir);
+    if (clusterId !== undefined && parseQuorumId(recovered.header.clusterId).clusterId !== clusterId) {
       throw new RaftError(
         'FOREIGN_CLUSTER',
-        `${dir} holds cluster ${joined.header.clusterId}, not ${clusterId}`,
+        `${dir} holds cluster ${recovered.header.clusterId}, not ${clusterId}`,
       );
     }
-    if (recovered) await this.#reportRecovered(recovered);
-    this.#begin(storage, joined);
+    await this.#marks.read();
+    await this.#reportRecovered(recovered);
+    this.#begin(storage, recovered);
+  }
+
+  /** @throws RaftError RAFT_STATE_MISSING if the lost log cannot be copied from another node */
+  async #prepareRejoin(clusterId: string): Promise<void> {
+    const { platform, dir, voters } = this.#options;
+    if (await platform.disk.exists(`${dir}.new`))
+      throw this.#missingLog('"odradek quorum recover" was interrupted; run it again');
+    if (voters.every(({ id }) => id === this.#self.id))
+      throw this.#missingLog('"voters" in its config lists no other node');
+    platform.logger.error(
+      { clusterId, dir },
+      'The metadata log is missing: copying it from the other voters, and not voting until it has caught up',
+    );
+  }
+
+  /** @throws RaftError unless this node, which has lost its log, can catch up with the cluster that it found */
+  #checkRejoin(found: Membership): void {
+    const { clusterId, generation } = parseQuorumId(found.clusterId);
+    if (clusterId !== this.#options.clusterId) {
+      throw new RaftError(
+        'FOREIGN_CLUSTER',
+        `the configured voters belong to cluster ${clusterId}, not ${this.#options.clusterId}`,
+      );
+    }
+    const isVoter = found.voters.some((voter) => isSame(voter, this.#self));
+    if (isVoter && found.voters.length <= 2) throw this.#missingLog('the other voters are not a majority');
+    // The node's partition logs may date from before the recovery, which only `quorum recover --join` reconciles.
+    if (!isVoter && generation > 0)
+      throw this.#missingLog('the quorum was recovered; start with an empty data directory');
+  }
+
+  #missingLog(obstacle: string): RaftError {
+    const { clusterId, dir } = this.#options;
+    return new RaftError(
+      'RAFT_STATE_MISSING',
+      `this node belongs to cluster ${clusterId}, but ${dir} is empty, and ${obstacle}`,
+    );
   }
 
   async #reportRecovered({ header, entries }: Recovered): Promise<void> {
@@ -267,10 +337,12 @@ export class RaftNode {
   async #join(storage: RaftStorage): Promise<Recovered> {
     const { platform, voters, bootstrapAlone = false } = this.#options;
     const { timers, random, logger } = platform;
+    const isRejoining = this.#options.clusterId !== undefined;
     this.#bootstrap = new Bootstrap({
       self: this.#self,
       voters,
       alone: bootstrapAlone,
+      isRejoining,
       catalogueVersion: this.#protocolVersion,
       timers,
       random,
@@ -278,7 +350,12 @@ export class RaftNode {
       send: (toId, api, body) => this.#options.send(toId, api, body),
     });
     if (this.#isStopping) this.#bootstrap.stop();
-    const { clusterId, voters: members, isCreator = false } = await this.#bootstrap.run();
+    const membership = await this.#bootstrap.run();
+    const { clusterId, voters: members, isCreator = false } = membership;
+    if (isRejoining) {
+      this.#checkRejoin(membership);
+      await this.#marks.markLost();
+    }
     this.#isCreator = isCreator;
     // Set the flag before the disk write. If this node responded to a bootstrap probe with "no cluster"
     // during the write, the probing peer might create a second cluster.
@@ -293,7 +370,8 @@ export class RaftNode {
     const { platform, stateMachine } = this.#options;
     if (header.index > 0) stateMachine.restore(header.index, data);
     stateMachine.check(entries);
-    const start = {
+    const trust = this.#marks.isLost ? 'lost' : 'unconfirmed';
+    const start: RaftStart = {
       self: this.#self,
       // The directory id can be empty, because leader discovery (`QuorumHello`) addresses peers by node id
       // only.
@@ -305,6 +383,8 @@ export class RaftNode {
       featureLevel: stateMachine.featureLevel(),
       randomSeed: Math.floor(platform.random.float() * 2 ** 32),
       isCreator: this.#isCreator,
+      trust,
+      committed: this.#marks.committed,
     };
     const core = new RaftCore(start, platform.clock.monotonicMs());
     const { isVoter, log } = core.state;
@@ -333,32 +413,44 @@ export class RaftNode {
       snapshotEntries: this.#limits.snapshotEntries,
       snapshotBytes: this.#limits.snapshotBytes,
       onChange: () => this.#onChange(),
+      onStep: () => this.#marks.update(core.state),
+      onConflict: (error) => this.#marks.exitAsDiverged(error),
       request: (to, request) => this.#request(to, request),
     });
     const { erasure } = this.#options;
     if (erasure && !this.#isStopping)
       this.#eraser = new HistoryEraser({ erasure, platform, core, driver: this.#driver, storage });
     this.#joining.end();
+    // The voters of a new cluster have just been probed, and no copy of them can exist yet.
+    if (!this.#isCreator) void this.#twinWait.check();
   }
 
   #createFence(quorumId: string): GenerationFence {
-    const { nodeId, directoryId, dir, platform } = this.#options;
-    const hello = {
-      clusterId: quorumId,
-      nodeId,
-      directoryId,
-      observe: false,
-      lastIndex: 0,
-      catalogueVersion: this.#protocolVersion,
-    };
+    const { nodeId, dir, platform } = this.#options;
     return new GenerationFence({
       quorumId,
       dir,
       platform,
       absentVoters: () => this.vacantSlots.map(({ id }) => id).filter((id) => id !== nodeId),
-      exchangeIds: async (id) =>
-        ((await this.#options.send(id, QuorumHello, hello)) as ResponseOf<typeof QuorumHello>).clusterId,
+      exchangeIds: async (id) => (await this.#sayHello(id, '')).clusterId,
     });
+  }
+
+  /** Exchanges identities with a peer. With an incarnation id, the peer also checks that this process is no twin. */
+  async #sayHello(id: number, incarnationId: string): Promise<ResponseOf<typeof QuorumHello>> {
+    const hello: RequestOf<typeof QuorumHello> = {
+      clusterId: this.quorumId ?? null,
+      nodeId: this.#self.id,
+      directoryId: this.#self.directoryId,
+      observe: false,
+      lastIndex: 0,
+      catalogueVersion: this.#protocolVersion,
+      incarnationId,
+    };
+    const response = (await this.#options.send(id, QuorumHello, hello)) as ResponseOf<typeof QuorumHello>;
+    if (response.errorCode === ERROR_CODE[WAITING_TWIN]) this.#options.onWrongAddress?.(id);
+    this.#twins.onReached(id, response);
+    return response;
   }
 
   /** Stops the node after transferring leadership, if it is the leader, and completing in-flight writes. */
@@ -374,7 +466,9 @@ export class RaftNode {
     this.#isStopping = true;
     this.#fence?.stop();
     this.#eraser?.stop();
+    this.#twinWait.stop();
     await (this.#driver?.stop() ?? this.#storage?.close());
+    await this.#marks.close(this.#core?.state);
   }
 
   /**
@@ -451,9 +545,20 @@ export class RaftNode {
     }
     const rejection = this.#reject(body as TargetedBody);
     if (rejection) throw new KafkaError(rejection);
+    if (api.key === Vote.key) {
+      const { candidateId, candidateDirectoryId, incarnationId } = body as RequestOf<typeof Vote>;
+      if (await this.#isTwin({ id: candidateId, directoryId: candidateDirectoryId }, incarnationId))
+        throw new KafkaError('DUPLICATE_BROKER_REGISTRATION');
+    }
     const response = await this.#dispatch(api, body);
     if (!response) throw new KafkaError('BROKER_NOT_AVAILABLE');
     return responseToWire(response);
+  }
+
+  async #isTwin(sender: ReplicaKey, incarnationId: string | undefined): Promise<boolean> {
+    if (!incarnationId || !this.#driver || !(await this.#twins.isTwin(sender, incarnationId))) return false;
+    this.#rejectedPeers.twin(sender.id, incarnationId);
+    return true;
   }
 
   async #dispatch(api: AnyApi, body: unknown): Promise<Response | undefined> {
@@ -471,8 +576,13 @@ export class RaftNode {
     if (target.clusterId !== this.quorumId) {
       this.#rejectedPeers.foreign(this.quorumId, target.clusterId);
       this.#fence?.observe(target.clusterId);
+      const isAlone = this.isVoter && this.voters.length === 1;
+      const foreignId = parseQuorumId(target.clusterId).clusterId;
+      if (isAlone && target.voterId === this.#self.id && foreignId !== this.clusterId)
+        this.#rejectedPeers.claimedBy(foreignId, this.clusterId);
       return 'INCONSISTENT_CLUSTER_ID';
     }
+    if (this.#twinWait.reason !== undefined) return WAITING_TWIN;
     const isAddressedToSelf =
       target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;
     return isAddressedToSelf ? undefined : 'INVALID_VOTER_KEY';
@@ -491,6 +601,10 @@ export class RaftNode {
     } else if (this.#featureLevel > catalogueVersion) {
       this.#rejectedPeers.tooOld(nodeId, catalogueVersion, this.#featureLevel);
       error = 'UNSUPPORTED_VERSION';
+    } else if (this.#twinWait.reason !== undefined) error = WAITING_TWIN;
+    else if (await this.#isTwin({ id: nodeId, directoryId }, body.incarnationId)) {
+      // An observer's twin learns the leader, which rejects its registration as a broker.
+      if (this.#core?.state.isVoterKey({ id: nodeId, directoryId })) error = 'DUPLICATE_BROKER_REGISTRATION';
     } else if (observe && clusterId !== null) {
       if (port > 0) this.#options.onAnnounced?.(nodeId, { host, port });
       await this.#driver?.handleRequest({ id: nodeId, directoryId }, { type: 'hello', lastIndex });
@@ -503,13 +617,16 @@ export class RaftNode {
       voters: this.voters.map(voterToWire),
       leaderId: this.leaderId ?? -1,
       epoch: this.epoch,
+      incarnationId: this.#incarnationId,
     };
   }
 
   async #request(to: ReplicaKey, request: Request): Promise<Response | undefined> {
+    if (this.#twinWait.reason !== undefined) return undefined;
     const { api, body } = toWire(request, to, {
       clusterId: this.quorumId ?? '',
       self: { ...this.#self, endpoint: this.#options.endpoint?.() },
+      incarnationId: this.#incarnationId,
       catalogueVersion: this.#protocolVersion,
       featureLevel: this.#featureLevel,
     });
@@ -521,6 +638,8 @@ export class RaftNode {
       this.#rejectedPeers.foreign(this.quorumId, `that of node ${to.id}`);
       void this.#fence?.probe(to.id);
     }
+    if (errorCode === ERROR_CODE.DUPLICATE_BROKER_REGISTRATION) void this.#twinWait.check();
+    if (errorCode === ERROR_CODE[WAITING_TWIN]) this.#options.onWrongAddress?.(to.id);
     if (errorCode !== ERROR_CODE.NONE) return undefined;
     if (request.type === 'hello') this.#options.onVotersReported?.(reportedVoters(wire));
     return responseFromWire(request, wire);

@@ -1,5 +1,6 @@
 /** The transitions of a node between its roles (Raft figure 4), and the timers that belong to them. */
 
+import { keepsEpochHistory, withOwnEpoch } from './epoch-history.ts';
 import { RaftError } from './errors.ts';
 import { newProgress } from './progress.ts';
 import { broadcast } from './sending.ts';
@@ -75,6 +76,7 @@ export function followLeader(s: RaftState, leaderId: number, nowMs: number): voi
   s.lastLeader = { id: leaderId, contactMs: nowMs };
   s.electionAttempts = 0;
   s.hintedAttempts = 0;
+  s.deferral = undefined;
   armElectionTimer(s, nowMs);
 }
 
@@ -106,6 +108,7 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
   s.role = 'leader';
   s.leaderId = s.self.id;
   s.electionAttempts = 0;
+  s.deferral = undefined;
   s.electionDeadlineMs = Number.POSITIVE_INFINITY;
   s.resignDeadlineMs = Number.POSITIVE_INFINITY;
   s.noOpCommitted = false;
@@ -119,7 +122,8 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
   // Include the voter set in the no-op entry that starts the epoch. A newly joined node starts with a voter
   // set that a peer reported, which may be outdated, and replicating this entry gives it the authoritative
   // one.
-  const voterSet = s.supportsVoterSets ? s.log.voterSet : undefined;
+  const repeated = s.supportsVoterSets ? s.log.voterSet : undefined;
+  const voterSet = keepsEpochHistory(s) ? withOwnEpoch(s) : repeated;
   s.log.append([{ index: s.epochStartIndex, epoch: s.epoch, payload: NO_OP, voterSet }]);
   s.note('Elected leader of the metadata quorum', { epochStartIndex: s.epochStartIndex });
   broadcast(s, nowMs);

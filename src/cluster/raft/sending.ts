@@ -29,6 +29,11 @@ function hasUpdates(s: RaftState, progress: Progress): boolean {
   return progress.mode === 'replicate' && progress.sentCommitIndex < known;
 }
 
+/** A replica compares the epoch history before it accepts an append, so pipelined appends need not repeat it. */
+function epochsFor(s: RaftState, progress: Progress): AppendRequest['epochs'] {
+  return progress.mode === 'replicate' ? undefined : s.log.voterSet.epochs;
+}
+
 function sendAppend(s: RaftState, progress: Progress, nowMs: number): void {
   const prevIndex = progress.nextIndex - 1;
   const entries = s.log.batch(progress.nextIndex, requestBytesMax(progress, s.limits.appendBytesMax));
@@ -39,6 +44,7 @@ function sendAppend(s: RaftState, progress: Progress, nowMs: number): void {
     prevEpoch: s.log.epochAt(prevIndex) ?? 0,
     entries,
     commitIndex: s.commitIndex,
+    epochs: epochsFor(s, progress),
   };
   if (progress.mode === 'replicate') progress.nextIndex += entries.length;
   progress.sentCommitIndex = Math.min(s.commitIndex, prevIndex + entries.length);
@@ -58,6 +64,7 @@ export function sendHeartbeat(s: RaftState, progress: Progress, nowMs: number): 
     prevEpoch: prevEpoch ?? 0,
     entries: [],
     commitIndex: s.commitIndex,
+    epochs: epochsFor(s, progress),
   };
   sendTracked(s, progress, request, nowMs);
 }

@@ -1,5 +1,6 @@
 import { assert } from '../../platform/assert.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
+import { checkLeaderHasCommitted, findReusedEpoch } from './epoch-history.ts';
 import type { Progress } from './progress.ts';
 import { becomeProbe } from './progress.ts';
 import { adoptEpoch, followLeader } from './roles.ts';
@@ -74,15 +75,19 @@ export function onSnapshotRequest(
     respond(s, token, 0, false);
     return;
   }
+  const { snapshot } = request;
+  const { epochs } = snapshot.voterSet;
+  // An older snapshot's history ends before the committed entries, so it says nothing about them.
+  checkLeaderHasCommitted(s, from.id, [snapshot], snapshot.index >= s.knownCommitIndex ? epochs : undefined);
   adoptEpoch(s, request.epoch, nowMs);
   followLeader(s, from.id, nowMs);
-  const { snapshot } = request;
   if (snapshot.sizeBytes > s.limits.snapshotBytesMax) {
     s.note('Rejected a snapshot: it is larger than snapshotBytesMax', { sizeBytes: snapshot.sizeBytes });
     respond(s, token, 0, false);
     return;
   }
-  if (snapshot.index <= s.commitIndex || s.log.epochAt(snapshot.index) === snapshot.epoch) {
+  const isInLog = s.log.epochAt(snapshot.index) === snapshot.epoch && !findReusedEpoch(s, epochs ?? []);
+  if (snapshot.index <= s.commitIndex || isInLog) {
     // This node already has every entry that the snapshot covers, so it reports success without installing
     // it. Snapshots contain only committed entries, so the commit index can advance to the snapshot's index.
     if (snapshot.index > s.commitIndex) s.setCommitIndex(snapshot.index);

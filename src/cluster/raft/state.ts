@@ -2,12 +2,13 @@ import { assert } from '../../platform/assert.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { RaftError } from './errors.ts';
-import { LogView } from './log-view.ts';
+import { type LogPosition, LogView } from './log-view.ts';
 import type { Progress } from './progress.ts';
 import type {
   Effect,
   Entry,
   HardState,
+  LogTrust,
   RaftLimits,
   ReplicaKey,
   Request,
@@ -34,6 +35,24 @@ export interface RaftStart {
   readonly randomSeed: number;
   /** True for the node that has just created the cluster. */
   readonly isCreator?: boolean;
+  /** Defaults to `confirmed`, which suits only a log that has never had an entry. */
+  readonly trust?: LogTrust;
+  /** An entry that an earlier process on this disk knew to be committed. */
+  readonly committed?: LogPosition | undefined;
+}
+
+/**
+ * A voter's part in a pre-vote or an election. `unconfirmed` is a grant from a voter whose log is unconfirmed,
+ * and `down` means that the request did not reach the voter.
+ */
+export type Ballot = 'granted' | 'unconfirmed' | 'rejected' | 'down';
+
+/** The wait of a node that has won a pre-vote, but has not heard every voter agree. See `deferredUntilMs`. */
+interface Deferral {
+  readonly sinceMs: number;
+  /** The last time that the node had a majority. */
+  lastMs: number;
+  wasRejected: boolean;
 }
 
 /** A snapshot that is being received. */
@@ -52,7 +71,10 @@ export class RaftState {
   readonly seeds: readonly ReplicaKey[];
   readonly limits: RaftLimits;
   readonly log: LogView;
+  /** Identifies this process in the epochs that it leads. */
+  readonly nonce: number;
 
+  trust: LogTrust;
   role: Role;
   epoch: number;
   votedFor: ReplicaKey | undefined;
@@ -78,7 +100,8 @@ export class RaftState {
    */
   hintedAttempts = 0;
   /** The votes received in the current pre-vote or election, by replica key. */
-  votes = new Map<string, boolean>();
+  votes = new Map<string, Ballot>();
+  deferral: Deferral | undefined;
 
   /**
    * The replication progress of the other replicas, keyed by node id and directory id. Only a leader uses the
@@ -104,6 +127,8 @@ export class RaftState {
 
   /** The epoch for which the state machine was last notified of leadership. */
   #reportedLeading: number | undefined;
+  /** The commit index of an earlier process. Entries up to it are applied only once a leader confirms them. */
+  readonly #formerCommitIndex: number;
   #hardStateChanged = false;
   #outbox: Effect[] = [];
   #random: number;
@@ -121,6 +146,11 @@ export class RaftState {
     this.commitIndex = start.snapshot.index;
     this.appliedIndex = start.snapshot.index;
     this.#random = start.randomSeed >>> 0;
+    this.nonce = this.#random;
+    this.trust = start.trust ?? 'confirmed';
+    const { committed } = start;
+    this.#formerCommitIndex =
+      committed && this.log.epochAt(committed.index) === committed.epoch ? committed.index : 0;
     if (this.log.lastEpoch > this.epoch) {
       throw new RaftError(
         'RAFT_LOG_CORRUPT',
@@ -165,6 +195,7 @@ export class RaftState {
    * does not count its own vote.
    */
   get mayCampaign(): boolean {
+    if (this.trust === 'lost') return false;
     return this.isVoter || this.log.voterSetsSince(this.commitIndex).some((set) => isIn(set, this.self));
   }
 
@@ -182,6 +213,11 @@ export class RaftState {
   /** True if the feature level allows voter sets in log entries. Older releases would drop them. */
   get supportsVoterSets(): boolean {
     return this.featureLevel >= FEATURE_LEVEL.voterSets;
+  }
+
+  /** The last entry that this node knows to be committed, including what it knew before a restart. */
+  get knownCommitIndex(): number {
+    return Math.max(this.commitIndex, this.#formerCommitIndex);
   }
 
   get quorumSize(): number {

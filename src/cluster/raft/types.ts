@@ -32,6 +32,19 @@ export interface VoterSet {
    * directory ids.
    */
   readonly vacant: readonly Voter[];
+  /**
+   * The latest epochs of the log up to this set, oldest first (see `epoch-history.ts`). They are stored here
+   * because each epoch's first entry and each snapshot carry the voter set. Absent below feature level 25.
+   */
+  readonly epochs?: readonly EpochStart[] | undefined;
+}
+
+/** The first entry of an epoch. */
+export interface EpochStart {
+  readonly epoch: number;
+  readonly index: number;
+  /** A random number from the leader's process. It differs if two leaders have used the same epoch. */
+  readonly nonce: number;
 }
 
 /** A change of the voter set, which always concerns one voter. */
@@ -99,11 +112,15 @@ export interface VoteRequest {
   readonly lastEpoch: number;
   /** True if the election is a leadership transfer (Raft thesis 3.10). */
   readonly transfer: boolean;
+  /** The candidate's epoch history. */
+  readonly epochs?: readonly EpochStart[] | undefined;
 }
 export interface VoteResponse {
   readonly type: 'vote';
   readonly epoch: number;
   readonly granted: boolean;
+  /** True if no leader has confirmed the voter's log since its start. See `LogTrust`. */
+  readonly isUnconfirmed?: boolean | undefined;
 }
 
 /** Carries entries from the leader (Raft 5.3). Without entries it is a heartbeat. */
@@ -114,6 +131,8 @@ export interface AppendRequest {
   readonly prevEpoch: number;
   readonly entries: readonly Entry[];
   readonly commitIndex: number;
+  /** The leader's epoch history. It is sent until the leader has found where the logs match. */
+  readonly epochs?: readonly EpochStart[] | undefined;
 }
 export interface AppendResponse {
   readonly type: 'append';
@@ -199,8 +218,16 @@ export type Input =
       readonly request: Request;
       readonly response: Response;
     }
-  /** A request failed: the connection was refused, it timed out, or the response was an error. */
-  | { readonly kind: 'failed'; readonly to: ReplicaKey; readonly request: Request }
+  /**
+   * A request failed: the connection was refused, it timed out, or the response was an error. `isRunning` is
+   * set in the last case, for example if the replica is still opening its log.
+   */
+  | {
+      readonly kind: 'failed';
+      readonly to: ReplicaKey;
+      readonly request: Request;
+      readonly isRunning?: boolean;
+    }
   /** A persist effect is durable. `epoch`, `index` and `generation` are copied from that effect. */
   | {
       readonly kind: 'persisted';
@@ -271,6 +298,13 @@ export type Effect =
   | { readonly kind: 'confirmed'; readonly token: number; readonly isLeader: boolean }
   /** The log was compacted up to `index`, so WAL files without later entries may be deleted. */
   | { readonly kind: 'compacted'; readonly index: number }
+  /** A replica lacks entries that it had acknowledged to this leader. */
+  | {
+      readonly kind: 'lostEntries';
+      readonly replicaId: number;
+      readonly hadConfirmed: number;
+      readonly lastIndex: number;
+    }
   /** A message for the process's logger. */
   | { readonly kind: 'note'; readonly fields: object; readonly message: string };
 
@@ -282,6 +316,16 @@ export type Role =
   | 'observer'
   | 'resigned'
   | 'unattached';
+
+/**
+ * How far a node's log can be relied on in an election. Raft assumes that a disk keeps what it has synced, but a
+ * node cannot tell whether its disk was restored from an older copy while it was stopped.
+ *
+ * - `lost`: the node started without its log. It neither votes nor campaigns.
+ * - `unconfirmed`: the node has started. A pre-vote that depends on it first hears the other voters.
+ * - `confirmed`: since its start, the node has caught up with a leader's commit index, or has been the leader.
+ */
+export type LogTrust = 'lost' | 'unconfirmed' | 'confirmed';
 
 export interface RaftLimits {
   /** The minimum election timeout. The actual timeout is random, up to `electionTimeoutMsMax`. */

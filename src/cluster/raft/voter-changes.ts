@@ -1,4 +1,5 @@
 import { assert } from '../../platform/assert.ts';
+import { keepsEpochHistory, withOwnEpoch } from './epoch-history.ts';
 import type { Progress } from './progress.ts';
 import { newProgress } from './progress.ts';
 import { NO_OP } from './roles.ts';
@@ -83,7 +84,15 @@ export function changeVoters(s: RaftState, change: VoterChange, nowMs: number): 
  * lose them.
  */
 function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
-  s.log.append([{ index: s.log.lastIndex + 1, epoch: s.epoch, payload: NO_OP, voterSet }]);
+  const { epochs } = s.log.voterSet;
+  s.log.append([
+    {
+      index: s.log.lastIndex + 1,
+      epoch: s.epoch,
+      payload: NO_OP,
+      voterSet: { ...voterSet, ...(epochs && { epochs }) },
+    },
+  ]);
   for (const voter of voterSet.voters) {
     if (!s.isSelf(voter) && !s.replicas.has(keyOf(voter)))
       s.replicas.set(keyOf(voter), newProgress(voter, true, s.log.lastIndex, nowMs));
@@ -95,6 +104,16 @@ function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
       s.replicas.delete(key);
     progress.isVoter = s.isVoterKey(progress.key);
   }
+  broadcast(s, nowMs);
+}
+
+/**
+ * Starts the epoch history in the middle of an epoch. A leader learns the feature level only when it applies its
+ * log, which is after it has written the epoch's first entry.
+ */
+export function maybeStartEpochHistory(s: RaftState, nowMs: number): void {
+  if (!s.noOpCommitted || s.log.voterSet.epochs || !keepsEpochHistory(s)) return;
+  s.log.append([{ index: s.log.lastIndex + 1, epoch: s.epoch, payload: NO_OP, voterSet: withOwnEpoch(s) }]);
   broadcast(s, nowMs);
 }
 

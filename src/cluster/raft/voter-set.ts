@@ -72,8 +72,8 @@ const decoder = new TextDecoder();
  * Encodes a voter set for the wire and the WAL. It uses JSON for readability, since voter sets are small and
  * rare.
  */
-export const encodeVoterSet = ({ voters, vacant }: VoterSet): Uint8Array =>
-  encoder.encode(JSON.stringify({ voters: voters.map(plain), vacant: vacant.map(plain) }));
+export const encodeVoterSet = ({ voters, vacant, epochs }: VoterSet): Uint8Array =>
+  encoder.encode(JSON.stringify({ voters: voters.map(plain), vacant: vacant.map(plain), epochs }));
 
 export const decodeVoterSet = (bytes: Uint8Array): VoterSet => JSON.parse(decoder.decode(bytes));
 

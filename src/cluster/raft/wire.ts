@@ -30,6 +30,7 @@ export interface WireRequest {
 export interface Sender {
   readonly clusterId: string;
   readonly self: Voter;
+  readonly incarnationId: string;
   /** The highest protocol version that this node supports. `featureLevel` is the cluster's feature level. */
   readonly catalogueVersion: number;
   readonly featureLevel: number;
@@ -37,7 +38,7 @@ export interface Sender {
 
 /** Converts a core request to a protocol message. A snapshot request must already contain its chunk. */
 export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRequest {
-  const { clusterId, self, catalogueVersion, featureLevel } = sender;
+  const { clusterId, self, incarnationId, catalogueVersion, featureLevel } = sender;
   const target = { clusterId, voterId: to.id, voterDirectoryId: to.directoryId };
   switch (request.type) {
     case 'vote': {
@@ -50,6 +51,8 @@ export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRe
         lastIndex: request.lastIndex,
         preVote: request.preVote,
         transfer: request.transfer,
+        epochs: [...(request.epochs ?? [])],
+        incarnationId,
       };
       return { api: Vote, body };
     }
@@ -63,6 +66,7 @@ export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRe
         prevIndex: request.prevIndex,
         prevEpoch: request.prevEpoch,
         commitIndex: request.commitIndex,
+        epochs: [...(request.epochs ?? [])],
         entries: request.entries.map(({ epoch, payload, voterSet }) => ({
           epoch,
           payload,
@@ -103,6 +107,7 @@ export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRe
         observe: true,
         lastIndex: request.lastIndex,
         ...self.endpoint,
+        incarnationId,
         catalogueVersion,
       };
       return { api: QuorumHello, body };
@@ -155,6 +160,7 @@ function voteFromWire(body: RequestOf<typeof Vote>): {
       lastIndex: body.lastIndex,
       lastEpoch: body.lastEpoch,
       transfer: body.transfer,
+      epochs: body.epochs,
     },
   };
 }
@@ -174,6 +180,7 @@ function appendFromWire(body: RequestOf<typeof AppendEntries>): Request {
       return voterSet.length > 0 ? { ...entry, voterSet: decodeVoterSet(voterSet) } : entry;
     }),
     commitIndex: body.commitIndex,
+    epochs: body.epochs,
   };
 }
 
@@ -201,8 +208,14 @@ export function responseToWire(response: Response): unknown {
   assert(response.type !== 'hello', 'RaftNode builds a hello response, which includes cluster details');
   switch (response.type) {
     case 'vote': {
-      const { epoch, granted } = response;
-      const body: ResponseOf<typeof Vote> = { errorCode: 0, epoch, leaderId: -1, voteGranted: granted };
+      const { epoch, granted, isUnconfirmed = false } = response;
+      const body: ResponseOf<typeof Vote> = {
+        errorCode: 0,
+        epoch,
+        leaderId: -1,
+        voteGranted: granted,
+        isUnconfirmed,
+      };
       return body;
     }
     case 'append': {
@@ -234,7 +247,12 @@ export function responseFromWire(request: Request, wire: unknown): Response {
   switch (request.type) {
     case 'vote': {
       const body = wire as ResponseOf<typeof Vote>;
-      return { type: 'vote', epoch: body.epoch, granted: body.voteGranted };
+      return {
+        type: 'vote',
+        epoch: body.epoch,
+        granted: body.voteGranted,
+        isUnconfirmed: body.isUnconfirmed,
+      };
     }
     case 'append': {
       const body = wire as ResponseOf<typeof AppendEntries>;

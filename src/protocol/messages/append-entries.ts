@@ -2,6 +2,11 @@ import { NODES_ONLY } from '../access/access.ts';
 import { api } from '../api.ts';
 import { array, bool, bytes, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
+/** The first entries of the latest epochs in the sender's metadata log. Empty if the sender omits them. */
+export const EPOCH_HISTORY = array(struct({ epoch: int32(), index: int64(), nonce: int64() }))
+  .sinceProtocol(25, { ignorable: true })
+  .optional();
+
 /** The quorum leader sends entries and its commit index (Raft 5.3). Without entries, this is a heartbeat. */
 export const AppendEntries = api({
   key: 10000,
@@ -24,6 +29,7 @@ export const AppendEntries = api({
     commitIndex: int64(),
     /** `voterSet` is the new voter set as JSON, or empty if the entry does not change it. */
     entries: array(struct({ epoch: int32(), payload: bytes(), voterSet: bytes().sinceProtocol(3) })),
+    epochs: EPOCH_HISTORY,
   }),
   response: struct({
     errorCode: int16(),

@@ -28,6 +28,11 @@ export const QuorumHello = api({
      * with UNSUPPORTED_VERSION.
      */
     catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
+    /**
+     * Identifies the sender's process. If it is set, and another process runs the same voter, the request fails
+     * with DUPLICATE_BROKER_REGISTRATION.
+     */
+    incarnationId: string().sinceProtocol(25, { ignorable: true }).optional(),
   }),
   response: struct({
     errorCode: int16(),
@@ -45,5 +50,7 @@ export const QuorumHello = api({
     ),
     leaderId: int32().default(-1),
     epoch: int32(),
+    /** Identifies the responding process. */
+    incarnationId: string().sinceProtocol(25, { ignorable: true }).optional(),
   }),
 });

@@ -2,6 +2,7 @@ import { NODES_ONLY } from '../access/access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+import { EPOCH_HISTORY } from './append-entries.ts';
 
 /** Requests a vote or a pre-vote (Raft 5.2, 9.6; KIP-996). */
 export const Vote = api({
@@ -29,12 +30,17 @@ export const Vote = api({
      * still valid (KAFKA-20895).
      */
     transfer: bool(),
+    epochs: EPOCH_HISTORY,
+    /** Identifies the candidate's process, as in `QuorumHello`. */
+    incarnationId: string().sinceProtocol(25, { ignorable: true }).optional(),
   }),
   response: struct({
     errorCode: int16(),
     epoch: int32(),
     leaderId: int32().default(-1),
     voteGranted: bool(),
+    /** True if the voter has not caught up with a leader since its start, so its disk may be an older copy. */
+    isUnconfirmed: bool().sinceProtocol(25, { ignorable: true }).optional(),
   }),
 });
 

@@ -95,13 +95,12 @@ describe('first start', () => {
     expect(cluster.leader()).toBeUndefined();
   });
 
-  it('fails if a cluster id is expected but the directory is empty or belongs to another cluster', async () => {
+  it('fails if a cluster id is expected but the directory or the other voters belong to another cluster', async () => {
     const cluster = await startedCluster(3);
-    const clusterId = cluster.get(1).raft.clusterId ?? '';
     cluster.wipe(1);
-    const lost = cluster.start(1, { clusterId });
+    const lost = cluster.start(1, { clusterId: 'another' });
     await cluster.world.run(cluster.world.nowMs + 500);
-    expect(lost.startError).toMatchObject({ code: 'RAFT_STATE_MISSING' });
+    expect(lost.startError).toMatchObject({ code: 'FOREIGN_CLUSTER' });
     cluster.kill(1);
     cluster.kill(2);
     const foreign = cluster.start(2, { clusterId: 'another' });

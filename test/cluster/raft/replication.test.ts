@@ -67,6 +67,29 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
     expect(() => request(core, 3, append(2, 1, 1, [entry(2, 2)]))).toThrow(/committed entry 2/);
   });
 
+  it('crashes rather than install a snapshot of a log that lacks a committed entry', () => {
+    const core = lone([entry(1, 1), entry(2, 1)]);
+    request(core, 2, append(1, 2, 1, [], 2));
+    const epochs = [{ epoch: 2, index: 2, nonce: 7 }];
+    const snapshot = { index: 50, epoch: 2, sizeBytes: 0, crc: 0, voterSet: { ...voterSet, epochs } };
+    const message = { type: 'snapshot', epoch: 2, snapshot, position: 0, lengthBytes: 0 } as const;
+    expect(() => request(core, 3, message)).toThrow(/committed entry 2/);
+  });
+
+  it('does not repeat a vote, because a twin of the candidate could be asking', () => {
+    const core = lone();
+    const vote = {
+      type: 'vote',
+      preVote: false,
+      epoch: 1,
+      lastIndex: 0,
+      lastEpoch: 0,
+      transfer: false,
+    } as const;
+    expect(find(request(core, 2, vote), 'reply').response).toMatchObject({ granted: true });
+    expect(find(request(core, 2, vote), 'reply').response).toMatchObject({ granted: false });
+  });
+
   it('crashes if it sees two leaders in one epoch', () => {
     const core = lone();
     request(core, 2, append(1, 0, 0, []));

@@ -29,12 +29,11 @@ const rejection = (sim: QuorumSim, change: VoterChange, id = leaderOf(sim)) =>
 
 describe('adding a voter (thesis 4.1, KIP-853)', () => {
   it('requires the feature level at which all replicas support voter sets', () => {
-    const sim = settled(3, 1);
+    const sim = new QuorumSim({ seed: 1, voters: 3, observers: 1, featureLevel: 2 });
+    sim.run(3000);
     const leader = leaderOf(sim);
     const before = sim.state(leader).log.lastIndex;
-    sim.replica(leader).core?.step({ kind: 'featureLevel', level: 2 }, sim.nowMs);
     expect(rejection(sim, add(sim, 4))).toBe('levelTooLow');
-    for (const id of [1, 2, 3]) sim.replica(id).core?.step({ kind: 'featureLevel', level: 2 }, sim.nowMs);
     sim.crash(leader);
     expect(sim.run(10_000, () => sim.leaders().some(({ core }) => core?.canPropose))).toBe(true);
     const { log } = sim.state(leaderOf(sim));

@@ -20,7 +20,7 @@ test.each([
 ])(
   'a snapshot sent at feature level %i carries its voter set or falls back to the known one',
   (featureLevel, expected) => {
-    const sender = { clusterId: 'c', self: VOTER, catalogueVersion: 3, featureLevel };
+    const sender = { clusterId: 'c', self: VOTER, incarnationId: 'i', catalogueVersion: 3, featureLevel };
     const { body } = toWire(request, { ...VOTER, id: 3 }, sender);
     const received = requestFromWire(InstallSnapshot, body, known).request as SnapshotRequest;
     expect(received.snapshot.voterSet).toEqual(expected);

@@ -17,6 +17,7 @@ import type {
 } from '../../../../src/cluster/raft/types.ts';
 import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../src/cluster/raft/types.ts';
 import { crc32c } from '../../../../src/protocol/bytes/crc32c.ts';
+import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
 import { blank, keepSnapshot, type SimDurable, write } from './durable.ts';
 import { QuorumChecks } from './quorum-checks.ts';
 import { type AppliedState, applyEntry, decodeState, encodeState } from './state-machine.ts';
@@ -45,6 +46,7 @@ export interface SimOptions {
   readonly repeatRatio?: number;
   readonly delayMs?: number;
   readonly snapshotEvery?: number;
+  readonly featureLevel?: number;
   readonly limits?: Partial<RaftLimits>;
 }
 
@@ -72,6 +74,7 @@ export class QuorumSim {
   intercept: ((from: number, to: number, request: Request) => boolean) | undefined;
   readonly #limits: RaftLimits;
   readonly #snapshotEvery: number;
+  readonly #featureLevel: number;
   #random: number;
   #events: SimEvent[] = [];
   #nextId = 1;
@@ -83,6 +86,7 @@ export class QuorumSim {
     this.repeatRatio = options.repeatRatio ?? 0;
     this.delayMs = options.delayMs ?? 2;
     this.#snapshotEvery = options.snapshotEvery ?? Number.POSITIVE_INFINITY;
+    this.#featureLevel = options.featureLevel ?? PROTOCOL_VERSION;
     this.#limits = { ...DEFAULT_RAFT_LIMITS, trailingEntries: 2, snapshotChunkBytes: 16, ...options.limits };
     const key = (id: number): ReplicaKey => ({ id, directoryId: `disk-${id}` });
     this.voters = Array.from({ length: options.voters }, (_, at) => key(at + 1));
@@ -148,7 +152,15 @@ export class QuorumSim {
       entries,
       limits: this.#limits,
     };
-    replica.core = new RaftCore({ ...start, randomSeed: Math.floor(this.random() * 2 ** 32) }, this.nowMs);
+    replica.core = new RaftCore(
+      {
+        ...start,
+        trust: 'unconfirmed',
+        featureLevel: this.#featureLevel,
+        randomSeed: Math.floor(this.random() * 2 ** 32),
+      },
+      this.nowMs,
+    );
     this.#armTick(replica);
   }
 
@@ -316,6 +328,9 @@ export class QuorumSim {
         this.notes.push(
           `${this.nowMs.toFixed(1)} ${replica.key.id} ${effect.message} ${JSON.stringify(effect.fields)}`,
         );
+        break;
+      case 'lostEntries':
+        this.notes.push(`${this.nowMs.toFixed(1)} ${effect.replicaId} lost metadata log entries`);
         break;
       case 'compacted':
         break;

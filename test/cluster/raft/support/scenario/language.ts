@@ -71,6 +71,11 @@ const STEPS: Record<string, Step> = {
   'snapshot NODE': ({ world }, id) => world.snapshot(numberOf(id)),
   'crash NODE': ({ world }, id) => world.crash(numberOf(id)),
   'restart NODE': ({ world }, id) => world.restart(numberOf(id)),
+  /** Copies the disk of a node. `roll back` later starts the node from that copy. */
+  'copy disk NODE': ({ world }, id) => world.copyDisk(numberOf(id)),
+  'roll back NODE': ({ world }, id) => world.rollBack(numberOf(id)),
+  /** Unlike `restart`, this starts a node with an unconfirmed log, as a real node does. */
+  'start NODE': ({ world }, id) => world.restart(numberOf(id), 'unconfirmed'),
   'wipe NODE': ({ world }, id) => world.wipe(numberOf(id)),
 
   'propose NODE PAYLOAD': ({ world }, id, payload = '') => world.propose(numberOf(id), payload),

@@ -68,6 +68,7 @@ export function changesOf(before: Before, s: Readonly<RaftState>, effects: reado
   if (s.commitIndex > before.commitIndex) changes.push(`commits ${s.commitIndex}`);
   for (const effect of effects) {
     if (effect.kind === 'confirmed') changes.push(effect.isLeader ? 'serves the read' : 'rejects the read');
+    if (effect.kind === 'lostEntries') changes.push(`reports that ${effect.replicaId} lost entries`);
     if (effect.kind === 'compacted') changes.push(`compacts its log to ${effect.index}`);
   }
   return changes;

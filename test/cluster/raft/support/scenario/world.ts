@@ -2,6 +2,7 @@ import { RaftCore } from '../../../../../src/cluster/raft/core.ts';
 import type {
   Effect,
   Input,
+  LogTrust,
   PersistEffect,
   RaftLimits,
   ReplicaKey,
@@ -23,6 +24,7 @@ interface Node {
   /** Each node has its own clock, so that a scenario can fire a timer on one node only. */
   nowMs: number;
   durable: SimDurable;
+  copy?: SimDurable;
   /** Pending writes, and the messages that must wait for earlier writes. */
   disk: (PersistEffect | (() => void))[];
   isDiskHeld: boolean;
@@ -85,7 +87,7 @@ export class ScenarioWorld {
     this.#addTrace(id, statusOf(this.#up(id).core.state));
   }
 
-  #start(node: Node): void {
+  #start(node: Node, trust: LogTrust = 'confirmed'): void {
     const { hardState, snapshot, entries, snapshots } = node.durable;
     node.applied = decode(snapshots.get(snapshot.index));
     const start = {
@@ -94,7 +96,9 @@ export class ScenarioWorld {
       snapshot,
       entries,
       limits: this.#limits,
-      randomSeed: node.key.id,
+      trust,
+      // A process on a restored disk needs a nonce of its own.
+      randomSeed: node.key.id + (node.copy ? 100 : 0),
     };
     node.core = new RaftCore(start, node.nowMs);
   }
@@ -111,10 +115,22 @@ export class ScenarioWorld {
     );
   }
 
-  restart(id: number): void {
+  copyDisk(id: number): void {
+    const node = this.#node(id);
+    node.copy = structuredClone(node.durable);
+  }
+
+  rollBack(id: number): void {
+    const node = this.#node(id);
+    if (node.core || !node.copy) throw new Error(`node ${id} must be down, and have a copy of its disk`);
+    node.durable = structuredClone(node.copy);
+    this.restart(id, 'unconfirmed');
+  }
+
+  restart(id: number, trust?: LogTrust): void {
     const node = this.#node(id);
     if (node.core) throw new Error(`node ${id} is up`);
-    this.#start(node);
+    this.#start(node, trust);
     this.show(id);
   }
 
@@ -308,7 +324,7 @@ export class ScenarioWorld {
       effects = core.step(input, node.nowMs);
     } catch (error) {
       node.core = undefined;
-      this.#addTrace(node.key.id, `stops: ${(error as Error).message}`);
+      this.#addTrace(node.key.id, `stops: ${(error as Error).message.split('. ')[0]}`);
       return;
     }
     const changes = changesOf(before, core.state, effects);
