@@ -30,9 +30,11 @@ import { DecompressionLimiter } from './apis/validation/decompression-limiter.ts
 import { SchemaValidator } from './apis/validation/schema-validator.ts';
 import { brokerConfig } from './config/broker-config.ts';
 import type { NodeConfig } from './config/config.ts';
-import { authenticationOptions, mustNodesAuthenticate, userRulesOf } from './config/security-settings.ts';
+import { issuersOf } from './config/oauth-config.ts';
+import { authenticationOptions, mustNodesAuthenticate } from './config/security-settings.ts';
 import type { PeerProber } from './health/peer-prober.ts';
 import type { ActiveController } from './membership/active-controller.ts';
+import type { AgreedSettings } from './membership/agreed-settings.ts';
 import type { BrokerLifecycle } from './membership/broker-lifecycle.ts';
 import type { MetadataStore } from './membership/metadata-store.ts';
 import { quorumResponse } from './membership/quorum.ts';
@@ -48,6 +50,7 @@ const LEADER_TIMEOUT_MS = 5000;
 interface Services
   extends Pick<BrokerContext, 'scheduler' | 'jobs' | 'shares' | 'coordinator' | 'transactions'> {
   readonly config: NodeConfig;
+  readonly settings: AgreedSettings;
   readonly platform: Platform;
   readonly store: MetadataStore;
   readonly logs: LogDirectory;
@@ -107,14 +110,11 @@ export function brokerContext(
     mustNodesAuthenticate: mustNodesAuthenticate(node.config),
     endUserOf: (from) => access.endUserOf(from),
   });
-  const { jobErrorsForEndUsers, edition } = node.config;
-  const statuses = new EndUserStatuses(
-    jobErrorsForEndUsers ?? (edition === undefined ? undefined : 'public'),
-    ports.logger,
-  );
+  const { settings } = node;
+  const statuses = new EndUserStatuses(() => settings.config.jobErrorsForEndUsers, ports.logger);
   const authenticator = new Authenticator({
     ...ports,
-    ...authenticationOptions(node.config, node.platform),
+    ...authenticationOptions(node.config, node.platform, settings.derived(issuersOf)),
     formerSecret: parts.formerSecret,
     consoleSessionLifetimeMs: node.config.security.console.sessionLifetimeMs,
     confirmMetadata: () => parts.catchUp.confirm(),
@@ -132,7 +132,9 @@ export function brokerContext(
     scheduler: node.scheduler,
     jobs: node.jobs,
     flows: {
-      isStrict: node.config.edition !== undefined,
+      get isStrict() {
+        return settings.config.edition !== undefined;
+      },
       logger: boundedLogger(ports.logger, ports.clock),
       send: parts.sender.on('produce'),
     },
@@ -183,7 +185,7 @@ export function brokerContext(
       image: () => node.store.image,
     }),
     nodeId,
-    config: { ...brokerConfig(node.config, node.erasure), ...userRulesOf(node.config) },
+    config: brokerConfig(node.config, settings, node.erasure),
     replicas: node.replicas,
     coordinator: node.coordinator,
     transactions: node.transactions,

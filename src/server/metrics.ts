@@ -43,6 +43,13 @@ export const SERVER_METRICS = {
     help: 'Partitions and other stores of this node that may hold deleted data after erasureDeadlineMs; the log names them, with the reason',
     worry: 'it is above 0',
   },
+  settingDiffers: {
+    name: 'odradek_setting_differing_nodes',
+    type: 'gauge',
+    labels: ['setting'],
+    help: 'Nodes whose value of a config key that must agree differs from that of this node; absent while all agree. The log and "odradek cluster describe" show the values',
+    worry: 'it is above 0 outside a rolling restart',
+  },
   memoryBudget: {
     name: 'odradek_memory_budget_bytes',
     type: 'gauge',

@@ -13,7 +13,7 @@ import { frozenAppendError } from '../cluster/metadata/sections/freezes.ts';
 import { tooOld } from '../cluster/raft/errors.ts';
 import { RaftNode } from '../cluster/raft/raft-node.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
-import type { Erasure } from '../platform/erasure.ts';
+import type { Erasure, ErasureSchedule } from '../platform/erasure.ts';
 import { type LoggerName, LogLevels } from '../platform/logging/log-levels.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/bytes/uuid.ts';
@@ -53,6 +53,7 @@ import { apiServer } from './listeners/api-server.ts';
 import { httpHandler, type ListenerHttpHandler } from './listeners/http-api.ts';
 import { addressesIn, Listeners } from './listeners/listeners.ts';
 import { ActiveController } from './membership/active-controller.ts';
+import { AgreedSettings } from './membership/agreed-settings.ts';
 import { BrokerLifecycle } from './membership/broker-lifecycle.ts';
 import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './membership/identity.ts';
 import { IsolationWatch } from './membership/isolation-watch.ts';
@@ -93,6 +94,8 @@ const platformFor = (platform: NodePlatform, component: LoggerName): Platform =>
 /** One node of a cluster. `start` and `stop` are called once each. */
 export class OdradekNode {
   readonly config: NodeConfig;
+  /** The config with the safe value of each setting on which the nodes differ. */
+  readonly settings: AgreedSettings;
   readonly store: MetadataStore;
   readonly replicas: ReplicaManager;
   readonly scheduler: Scheduler;
@@ -135,6 +138,9 @@ export class OdradekNode {
   readonly #catchUp: MetadataCatchUp;
   readonly #lifecycle: BrokerLifecycle;
   readonly #tiering: Tiering;
+  readonly #erasureMonitor: ErasureMonitor;
+  /** The schedule with which the replicas were last configured. */
+  #assignedErasure: ErasureSchedule | undefined;
   readonly #services: readonly NodeService[];
   #isClosed = false;
   readonly #server: RpcServer;
@@ -164,6 +170,8 @@ export class OdradekNode {
     const owner = {
       wasMember: identity.clusterId !== undefined,
       image: () => store.image,
+      settings: () => node.settings,
+      erasure: () => node.erasure,
       link: () => node.#link,
       tiering: () => node.#tiering,
       jobs: () => node.jobs,
@@ -200,7 +208,15 @@ export class OdradekNode {
       logger: platform.logger,
       image: () => this.store.image,
     });
-    const erasureMonitor = new ErasureMonitor(config, this.#ports('storage'));
+    this.settings = new AgreedSettings({
+      ...this.#ports(),
+      config,
+      incarnationId: this.#incarnationId,
+      image: () => store.image,
+    });
+    const erasureMonitor = new ErasureMonitor(config, this.settings, this.#ports('storage'));
+    this.#erasureMonitor = erasureMonitor;
+    this.#assignedErasure = erasureMonitor.ofLogs;
     this.erasure = erasureMonitor.erasure;
     this.erasure?.watch((nowWallMs) => overduePartitions(logs, store.image, nowWallMs));
     this.placeholderSecret = this.#createPlaceholderSecret();
@@ -221,7 +237,7 @@ export class OdradekNode {
       logger: platform.logLevels.logger('quorum'),
     });
     const access = new AccessControl(
-      authorizationOptions(config),
+      this.settings.derived(authorizationOptions),
       image,
       platform.logLevels.logger('requests'),
       {
@@ -250,7 +266,13 @@ export class OdradekNode {
     this.#catchUp = this.#createCatchUp();
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
-    this.#tiering = createTiering(this, platformFor(platform, 'tiering'), this.#link, () => this.#identity);
+    this.#tiering = createTiering(
+      this,
+      erasureMonitor.own,
+      platformFor(platform, 'tiering'),
+      this.#link,
+      () => this.#identity,
+    );
     const queues = createQueues(this, {
       ports: this.#ports('queues'),
       sender,
@@ -295,7 +317,7 @@ export class OdradekNode {
       throttle,
     });
     this.schemaValidator = context.schemaValidator;
-    this.httpAccess = new HttpAccess(context, platform.clock);
+    this.httpAccess = new HttpAccess(context, platform.clock, () => !this.settings.isKnown);
     this.http = new HttpRouter();
     this.http.add(...consoleLoginRoutes(config, context));
     this.#onHttp = httpHandler({
@@ -314,6 +336,7 @@ export class OdradekNode {
     this.#services = [
       this.#clocks,
       context.audit,
+      this.settings,
       this.#active,
       { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
       // These use the replicas, which must have their new roles first.
@@ -339,7 +362,9 @@ export class OdradekNode {
       this.#tiering,
       hangingTransactions,
       erasureMonitor,
-      this.erasure ? previousLogEraser(platform, config.dataDir, this.erasure) : {},
+      erasureMonitor.ofPreviousLog
+        ? previousLogEraser(platform, config.dataDir, erasureMonitor.ofPreviousLog)
+        : {},
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },
       { onApplied: (before, after) => this.#reconfigure(before, after) },
       this.#prober,
@@ -466,7 +491,9 @@ export class OdradekNode {
 
   /** Gives the replicas their roles. */
   #assign(before: MetadataImage, after: MetadataImage): void {
-    const delta = assignmentDelta(before, after, this.config.nodeId, this.erasure);
+    const erasure = this.#erasureMonitor.ofLogs;
+    const delta = assignmentDelta(before, after, this.config.nodeId, erasure, this.#assignedErasure);
+    this.#assignedErasure = erasure;
     void this.replicas.applyAssignments(delta);
     this.#onBrokerEpoch();
     this.scheduler.onAssignments(delta.changed);
@@ -575,7 +602,7 @@ export class OdradekNode {
       },
       dir: `${dataDir}/raft`,
       limits: quorumLimits(this.config),
-      erasure: this.erasure,
+      erasure: this.#erasureMonitor.own,
       send: (toId, api, body) => this.#peers.call('control', toId, api, body, PEER_TIMEOUT_MS),
       endpoint: () => this.#listeners.endpoint,
       onRecovered: (log) => this.#locate(log),
@@ -598,6 +625,7 @@ export class OdradekNode {
     const send = sender.on('control');
     return new ActiveController({
       config: this.config,
+      settings: this.settings,
       platform: platformFor(this.#platform, 'controller'),
       coordinatorLogger: this.#platform.logLevels.logger('coordinator'),
       raft: this.raft,
@@ -666,6 +694,7 @@ export class OdradekNode {
       runId: this.#runs.id,
       logEnds: () => this.replicas.logEnds(),
       health: () => this.#healthReport(),
+      unreportedSettings: () => this.settings.unreported,
       machine: machine ?? null,
       onFenced: (fenced) => this.replicas.setFenced(fenced),
       onTooOld: () => this.#platform.crash(tooOld(catalogueVersion)),
@@ -679,6 +708,7 @@ export class OdradekNode {
           directoryId: this.#identity.directoryId,
           listeners: this.#listeners.advertised(),
           rack: rack ?? null,
+          settings: this.settings.own,
           // Report an unclean shutdown only in this process's first registration. If the broker already has
           // an epoch, it is re-registering without a restart, and the controller already knows of that
           // shutdown.

@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { brokerConfig } from '../../src/server/config/broker-config.ts';
 import { checkConfig, nodeConfig } from '../../src/server/config/config-check.ts';
 import { writtenConfig } from '../../src/server/config/written-config.ts';
+import { AgreedSettings } from '../../src/server/membership/agreed-settings.ts';
 
 const SECRET = 'a secret of the nodes';
 const configWith = (clusterSecret: string) => ({
@@ -19,7 +22,14 @@ test('no command, API or error message reveals the cluster secret', () => {
     security: { clusterSecret: 'a new secret of the nodes', acceptedClusterSecrets: [SECRET] },
   });
   expect(JSON.stringify(writtenConfig(others))).not.toContain(SECRET);
-  expect(JSON.stringify(brokerConfig(config))).not.toContain(SECRET);
+  const settings = new AgreedSettings({
+    config,
+    logger: silentLogger,
+    meter: undefined,
+    incarnationId: '',
+    image: () => MetadataImage.EMPTY,
+  });
+  expect(JSON.stringify([brokerConfig(config, settings, undefined), settings.own])).not.toContain(SECRET);
   const complaint = JSON.stringify(checkConfig(configWith('too short')));
   expect(complaint).toContain('security.clusterSecret');
   expect(complaint).not.toContain('too short');

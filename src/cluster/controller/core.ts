@@ -60,6 +60,7 @@ import { endSessions } from './access/session-ends.ts';
 import { Brokers } from './brokers/brokers.ts';
 import { DeadBrokers } from './brokers/dead-brokers.ts';
 import { DegradedBrokers } from './brokers/degraded-brokers.ts';
+import { SettingReports } from './brokers/node-settings.ts';
 import { BrokerSessions } from './brokers/sessions.ts';
 import { admitBroker, unregisterBroker } from './brokers/unregister-broker.ts';
 import type { ControllerConfig } from './config.ts';
@@ -136,6 +137,7 @@ export class ControllerCore {
     });
     if (before) this.#sessions.wasSilent(before.id, nowMs - before.contactMs);
     const topics = new Topics(config);
+    const settings = new SettingReports();
     this.#deciders = new Map([
       decider(CreateTopics, (image, request, entropy) => topics.create(image, request, entropy)),
       decider(DeleteTopics, (image, request) => topics.delete(image, request)),
@@ -182,14 +184,14 @@ export class ControllerCore {
       ),
       decider(ListPartitionReassignments, listReassignments),
       decider(BrokerRegistration, (image, request, entropy) =>
-        withOwnership(this.#brokers.register(image, request), entropy),
+        settings.record(withOwnership(this.#brokers.register(image, request), entropy), request),
       ),
       decider(AdmitBroker, (image, { brokerId }) => admitBroker(image, brokerId)),
       decider(UnregisterBroker, (image, { brokerId }) =>
-        unregisterBroker(image, brokerId, voterIds(), this.featureLevels),
+        settings.record(unregisterBroker(image, brokerId, voterIds(), this.featureLevels)),
       ),
       decider(BrokerHeartbeat, (image, request, entropy) =>
-        withOwnership(this.#brokers.heartbeat(image, request), entropy),
+        settings.record(withOwnership(this.#brokers.heartbeat(image, request), entropy), request),
       ),
       decider(AllocateProducerIds, (image, request, { wallMs }) =>
         allocateProducerIds(image, request, producerIdBlockLength, wallMs),

@@ -4,6 +4,7 @@ import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+import { reportedSettings } from './node-settings.ts';
 
 /**
  * Keeps a broker's session with the controller alive. The broker is unfenced once its metadata has caught up.
@@ -69,6 +70,10 @@ export const BrokerHeartbeat = api({
     )
       .nullable()
       .sinceProtocol(FEATURE_LEVEL.outdatedReplicas, { ignorable: true })
+      .optional(),
+    /** Repeats the settings from the registration until the metadata has them, so that a new controller learns them. */
+    settings: reportedSettings()
+      .sinceProtocol(FEATURE_LEVEL.comparedSettings, { ignorable: true })
       .optional(),
   }),
   response: struct({

@@ -4,6 +4,7 @@ import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+import { reportedSettings } from './node-settings.ts';
 
 /** Registers a starting broker with the controller, which returns its broker epoch. */
 export const BrokerRegistration = api({
@@ -35,6 +36,10 @@ export const BrokerRegistration = api({
     runIds: array(uuid())
       .nullable()
       .sinceProtocol(FEATURE_LEVEL.outdatedReplicas, { ignorable: true })
+      .optional(),
+    /** The broker's values of the settings that must agree between nodes. */
+    settings: reportedSettings()
+      .sinceProtocol(FEATURE_LEVEL.comparedSettings, { ignorable: true })
       .optional(),
   }),
   response: struct({

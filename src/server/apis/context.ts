@@ -15,6 +15,7 @@ import type { Clock, Disk, Logger, Meter, Timers } from '../../platform/ports.ts
 import type { Slabs } from '../../platform/slabs.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
+import type { ShownDifference } from '../../protocol/messages/node-settings.ts';
 import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import type { Scheduler } from '../../queues/scheduler/scheduler.ts';
 import type { DeadLetterIndexes } from '../../queues/share/dead-letter-index.ts';
@@ -150,6 +151,8 @@ export interface BrokerConfig {
   readonly endsReplacedSessions?: boolean;
   readonly removesGrants?: boolean;
   readonly erasure?: Erasure | undefined;
+  /** The settings on which the nodes differ. */
+  readonly differences?: readonly ShownDifference[];
   /** The listeners for Kafka clients, with the addresses that they bind. The port 0 stands for a free port. */
   readonly kafkaListeners: readonly { readonly name: string; readonly host: string; readonly port: number }[];
   /** The maximum time that a request waits for the controller, regardless of the client's timeout. */

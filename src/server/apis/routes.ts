@@ -4,6 +4,7 @@ import { isFatal } from '../../platform/isolation.ts';
 import { isPromise } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
+import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../../protocol/messages/sasl-handshake.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
@@ -30,6 +31,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
     const permitted = authenticated(api, redirected(api, deduplicated(api, audited(api, checked))));
     const isDiagnostic = DIAGNOSTIC_APIS.includes(api.name);
     const isSasl = SASL_APIS.has(api.key);
+    const reachesController = (isForwarded && !isDiagnostic) || api.key === InitProducerId.key;
     const hasError = errorDetector(api.response);
     // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
     const isLogged = (from: RequestContext) => !(isForwarded && isPeer(from));
@@ -60,6 +62,8 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
         if (!isSasl && context.authenticator.closeIfExpired(from, isDiagnostic)) return undefined;
         let result: unknown;
         try {
+          // The controller trusts this node's authorization, and a starting node may not know that others have ACLs.
+          if (reachesController && !isUpToDate() && !isPeer(from)) throw starting();
           result = permitted(context, request, from);
         } catch (thrown) {
           return failed(request, thrown, from);
@@ -74,11 +78,13 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   });
 }
 
+const starting = () =>
+  new KafkaError('BROKER_NOT_AVAILABLE', 'this node is starting; retry, or use another node');
+
 /** Makes the errors retriable that only seem final. */
 function asClientError(error: unknown, isUpToDate: () => boolean): unknown {
   // A starting node does not know the feature level yet, and its own registration may raise it.
-  if (codeOf(error) === ERROR_CODE.UNSUPPORTED_VERSION && !isUpToDate())
-    return new KafkaError('BROKER_NOT_AVAILABLE', 'this node is starting; retry, or use another node');
+  if (codeOf(error) === ERROR_CODE.UNSUPPORTED_VERSION && !isUpToDate()) return starting();
   // A failed request to another node (an `RpcError`) is no bug of this one.
   const isPeerFailure =
     error instanceof Error && 'maybeExecuted' in error && 'retriable' in error && error.retriable;

@@ -177,8 +177,13 @@ export class Subscribers {
     if (redirect)
       for (const [caller, { isApplication }] of [...this.#sessions])
         if (isApplication) caller.close(movedReason(redirect));
-    // Which claims count depends on the feature level.
-    if (before.acls === after.acls && before.featureLevel === after.featureLevel) return;
+    // Which claims count depends on the feature level, and whether ACLs apply depends on the settings of all nodes.
+    if (
+      before.acls === after.acls &&
+      before.featureLevel === after.featureLevel &&
+      before.nodeSettings === after.nodeSettings
+    )
+      return;
     this.#shared.permissionsVersion++;
     this.#shared.service.slices.run(reauthorizing(this.#sessions.values()));
   }

@@ -7,6 +7,7 @@ import { BROKER_VERSION, OPEN_LISTENERS } from '../../protocol/messages/describe
 import type { ConnectionLimits } from '../../transport/limits/connection-limiter.ts';
 import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from '../apis/context.ts';
 import { METADATA_VERSION } from '../apis/features.ts';
+import type { AgreedSettings } from '../membership/agreed-settings.ts';
 import { erasureOf } from '../partitions/erasure.ts';
 import type { NodeConfig } from './config.ts';
 import { type ConfigKey, configKey } from './config-keys.ts';
@@ -25,14 +26,31 @@ const SHOWN_TYPE: Readonly<Record<ConfigKey['type'], ShownConfig['type']>> = {
 };
 
 /** The config as the broker's handlers use it, and as `DescribeConfigs` shows it. */
-export function brokerConfig(config: NodeConfig, erasure?: BrokerConfig['erasure']): BrokerConfig {
+export function brokerConfig(
+  config: NodeConfig,
+  settings: AgreedSettings,
+  erasure: BrokerConfig['erasure'],
+): BrokerConfig {
   const logDir = `${config.dataDir}/log`;
   let shown: readonly ShownConfig[] | undefined;
   return {
     ...BROKER_DEFAULTS,
-    autoCreateTopics: config.autoCreateTopics,
     createTopicsOnUse: config.createTopicsOnUse,
-    allowTopicDeletion: config.allowTopicDeletion,
+    get autoCreateTopics() {
+      return settings.isKnown && settings.config.autoCreateTopics;
+    },
+    get allowTopicDeletion() {
+      return settings.config.allowTopicDeletion;
+    },
+    get endsReplacedSessions() {
+      return settings.userRules.endsReplacedSessions;
+    },
+    get removesGrants() {
+      return settings.userRules.removesGrants;
+    },
+    get differences() {
+      return settings.differences;
+    },
     kafkaListeners: listenerConfigs(config).filter(({ encoding }) => encoding === 'kafka'),
     logDir,
     erasure,

@@ -15,7 +15,7 @@ import type { AccessControlOptions } from '../apis/auth/access-control.ts';
 import type { PlaintextRule } from '../apis/auth/authenticator.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
-import { issuersOf } from './oauth-config.ts';
+import { type IssuerConfig, issuersOf } from './oauth-config.ts';
 
 /**
  * Returns the SASL client with which this node authenticates to other nodes. SCRAM never sends the cluster
@@ -98,23 +98,34 @@ export function authorizationOptions(config: NodeConfig): AccessControlOptions {
   };
 }
 
-/** Extracts the authentication settings from a node's config. */
+/**
+ * Extracts the authentication settings from a node's config.
+ * @param currentIssuers returns the issuers of `config` in the same order, with the checks that apply now
+ */
 export function authenticationOptions(
   config: NodeConfig,
   { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,
+  currentIssuers: () => readonly IssuerConfig[],
 ) {
   const { security, limits, isDevelopment = false } = config;
   const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs } = security;
-  const issuers = issuersOf(config).flatMap(
-    ({ jwksEndpointUrl, publicKey, secret, acceptedSecrets, ...rules }) => {
-      const keys =
-        jwksEndpointUrl === undefined
-          ? configuredKeys(publicKey, secret, acceptedSecrets)
-          : issuerKeys(jwksEndpointUrl, clock);
-      return keys ? [{ ...rules, keys }] : [];
-    },
+  const keySets = issuersOf(config).map(({ jwksEndpointUrl, publicKey, secret, acceptedSecrets }) =>
+    jwksEndpointUrl === undefined
+      ? configuredKeys(publicKey, secret, acceptedSecrets)
+      : issuerKeys(jwksEndpointUrl, clock),
   );
-  const tokens: TokenCheck | undefined = issuers.length > 0 ? { issuers, clock } : undefined;
+  const check: TokenCheck = {
+    clock,
+    get issuers() {
+      return currentIssuers().flatMap(
+        ({ jwksEndpointUrl, publicKey, secret, acceptedSecrets, ...rules }, at) => {
+          const keys = keySets[at];
+          return keys ? [{ ...rules, keys }] : [];
+        },
+      );
+    },
+  };
+  const tokens = keySets.some(Boolean) ? check : undefined;
   const clusterSecrets = clusterSecret === undefined ? [] : [clusterSecret, ...acceptedClusterSecrets];
   // A developer who has enabled access control wants to see what production would do.
   const ignoresTokens =

@@ -1,3 +1,4 @@
+import type { ControllerConfig } from '../../cluster/controller/config.ts';
 import { Controller } from '../../cluster/controller/controller.ts';
 import { BackupCoordinator } from '../../cluster/coordinator/backups/coordinator.ts';
 import type { CutSources } from '../../cluster/coordinator/backups/cut.ts';
@@ -11,6 +12,7 @@ import {
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import type { RaftNode } from '../../cluster/raft/raft-node.ts';
 import type { Isolation } from '../../platform/isolation.ts';
+import { withGetters } from '../../platform/live-options.ts';
 import type { Platform } from '../../platform/ports.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { AddPartitionsToTxn } from '../../protocol/messages/add-partitions-to-txn.ts';
@@ -23,12 +25,13 @@ import { WriteShareState } from '../../protocol/messages/write-share-state.ts';
 import { isSessionRevoked } from '../../security/credentials.ts';
 import type { AccessControl } from '../apis/auth/access-control.ts';
 import type { NodeConfig } from '../config/config.ts';
-import { userRulesOf } from '../config/security-settings.ts';
 import { erasureOf } from '../partitions/erasure.ts';
+import type { AgreedSettings } from './agreed-settings.ts';
 import { VoterChanges } from './quorum.ts';
 
 export interface ActiveControllerOptions {
   readonly config: NodeConfig;
+  readonly settings: AgreedSettings;
   readonly platform: Platform;
   readonly coordinatorLogger: Platform['logger'];
   readonly raft: RaftNode;
@@ -45,6 +48,49 @@ export interface ActiveControllerOptions {
  */
 const FORMER_COORDINATOR_LISTED_MS = 10_000;
 const RELOAD_RETRY_MS = 100;
+
+/**
+ * Returns the controller's config. The settings that must agree are getters: an active controller has all committed
+ * metadata, so they return the safe value for all nodes from its first decision on.
+ */
+function controllerConfig({
+  config,
+  settings,
+  platform,
+}: ActiveControllerOptions): Partial<ControllerConfig> {
+  const { limits } = config;
+  const erasure = settings.derived(erasureOf);
+  const fixed = {
+    nodeId: config.nodeId,
+    slowSyncMsMin: limits.slowSyncMsMin,
+    brokerSessionTimeoutMs: limits.brokerSessionTimeoutMs,
+    leaderRebalanceIntervalMs: limits.leaderRebalanceIntervalMs,
+    hasObjectStore: platform.objectStore !== undefined,
+    groupsMax: limits.groupsMax,
+    groupIdBytesMax: limits.groupIdBytesMax,
+  };
+  return withGetters(fixed, {
+    deleteDelayMsMax: () => erasure()?.upperLayerMs,
+    offsetTombstoneMsMax: () => erasure()?.holdMs,
+    defaultPartitions: () => settings.config.topicDefaults.partitions,
+    defaultReplicationFactor: () => settings.config.topicDefaults.replicationFactor,
+    defaultMinInsyncReplicas: () => settings.config.topicDefaults.minInsyncReplicas,
+    endsReplacedSessions: () => settings.userRules.endsReplacedSessions,
+    removesGrants: () => settings.userRules.removesGrants,
+    raisesMinIsr: () => settings.hasEdition,
+    allowTopicDeletion: () => settings.config.allowTopicDeletion,
+    topicPolicy: () => settings.config.topicPolicy,
+    autoLeaderRebalance: () => settings.config.autoLeaderRebalance,
+  });
+}
+
+const coordinatorLimits = (settings: AgreedSettings): NodeConfig['limits'] =>
+  withGetters(settings.config.limits, {
+    offsetsRetentionMs: () => settings.config.limits.offsetsRetentionMs,
+    transactionalIdExpirationMs: () => settings.config.limits.transactionalIdExpirationMs,
+    transactionalIdsMax: () => settings.config.limits.transactionalIdsMax,
+    transactionalIdsPerPrincipalMax: () => settings.config.limits.transactionalIdsPerPrincipalMax,
+  });
 
 /**
  * The cluster-wide services: the controller and the coordinators. They are active while this node leads the
@@ -73,7 +119,7 @@ export class ActiveController {
     const { raft, access, writeMarkers } = options;
     const { clock, timers, random, crash, meter, logger } = options.platform;
     const ports = { clock, timers, random, crash, meter, logger: options.coordinatorLogger };
-    const { limits, topicDefaults } = options.config;
+    const limits = coordinatorLimits(options.settings);
     this.#voterChanges = new VoterChanges(raft, options.image);
     this.controller = new Controller({
       ...ports,
@@ -84,25 +130,7 @@ export class ActiveController {
       clusterId: () => raft.quorumId ?? '',
       voterIds: () => raft.voters.map(({ id }) => id),
       resign: (reason) => raft.resign(reason),
-      config: {
-        nodeId: options.config.nodeId,
-        deleteDelayMsMax: erasureOf(options.config)?.upperLayerMs,
-        offsetTombstoneMsMax: erasureOf(options.config)?.holdMs,
-        slowSyncMsMin: limits.slowSyncMsMin,
-        brokerSessionTimeoutMs: limits.brokerSessionTimeoutMs,
-        defaultPartitions: topicDefaults.partitions,
-        defaultReplicationFactor: topicDefaults.replicationFactor,
-        defaultMinInsyncReplicas: topicDefaults.minInsyncReplicas,
-        ...userRulesOf(options.config),
-        raisesMinIsr: options.config.edition !== undefined,
-        allowTopicDeletion: options.config.allowTopicDeletion,
-        topicPolicy: options.config.topicPolicy,
-        autoLeaderRebalance: options.config.autoLeaderRebalance,
-        leaderRebalanceIntervalMs: limits.leaderRebalanceIntervalMs,
-        hasObjectStore: options.platform.objectStore !== undefined,
-        groupsMax: limits.groupsMax,
-        groupIdBytesMax: limits.groupIdBytesMax,
-      },
+      config: controllerConfig(options),
     });
     const isolation: Isolation = { ports, state: 'coordinator', discard: () => this.#reloadCoordinators() };
     this.coordinator = new GroupCoordinator({

@@ -38,6 +38,8 @@ export interface BrokerLifecycleOptions {
   readonly runId: string | null;
   logEnds(): LogEnd[];
   health(): HealthReport;
+  /** Returns the compared settings of this node, or none if the metadata has them. */
+  unreportedSettings(): NonNullable<BrokerHeartbeatRequest['settings']>;
   /** The `machine` config: the name of the host that this broker shares with other nodes. */
   readonly machine: string | null;
   /**
@@ -210,6 +212,7 @@ export class BrokerLifecycle {
       logEnds: this.#options.logEnds(),
       machine: this.#options.machine,
       health: this.#options.health(),
+      settings: this.#options.unreportedSettings(),
     });
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
     this.#heard();

@@ -20,19 +20,25 @@ import type { AssignmentDelta, PartitionAssignment, PartitionId } from '../../st
 
 /**
  * Compares two metadata images, and returns the broker's replicas that changed or must be removed. A replica
- * is removed when its topic is deleted or its partition has moved to other brokers.
+ * is removed when its topic is deleted or its partition has moved to other brokers. A new erasure deadline changes all replicas.
  */
 export function assignmentDelta(
   before: MetadataImage,
   after: MetadataImage,
   brokerId: number,
   erasure: ErasureSchedule | undefined,
+  erasureBefore: ErasureSchedule | undefined,
 ): AssignmentDelta {
   const { changed, removed } = deltaOf(before.topics, after.topics);
+  const isSameDeadline = erasure?.deadlineMs === erasureBefore?.deadlineMs;
   return {
-    changed: changed.flatMap((topic) =>
-      changedPartitions(after, before.topics.get(topic.id), topic, brokerId, erasure),
-    ),
+    changed: isSameDeadline
+      ? changed.flatMap((topic) =>
+          changedPartitions(after, before.topics.get(topic.id), topic, brokerId, erasure),
+        )
+      : after
+          .sortedTopics()
+          .flatMap((topic) => changedPartitions(after, undefined, topic, brokerId, erasure)),
     removed: [
       ...removed.flatMap((topic) => replicasOn(topic, brokerId)),
       ...changed.flatMap((topic) => movedAway(before.topics.get(topic.id), topic, brokerId)),

@@ -23,13 +23,13 @@ export function backupHolds(
   image: () => MetadataImage,
   controller: () => ControllerLink,
   { logger, clock }: Pick<Platform, 'logger' | 'clock'>,
-  erasure: ErasureSchedule | undefined,
+  erasure: () => ErasureSchedule | undefined,
 ): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs' | 'uncompactedFromOffset'> {
   const bounded = boundedLogger(logger, clock);
   return {
     isHeld: (topicId) => isHeldForBackup(image(), topicId),
     uncompactedSinceMs: (topicId, nowWallMs) =>
-      uncompactedSinceMs(image(), topicId, nowWallMs, erasure?.holdMs),
+      uncompactedSinceMs(image(), topicId, nowWallMs, erasure()?.holdMs),
     uncompactedFromOffset: (log, nowWallMs) =>
       Math.min(
         neededByHeldCut(image(), log.topicId, log.partition),

@@ -12,6 +12,7 @@ import type { Scheduler } from '../../queues/scheduler/scheduler.ts';
 import { type CleanerTuning, LogDirectory, type LogPolicy } from '../../storage/log/log-directory.ts';
 import type { Tiering } from '../../storage/tiering/tiering.ts';
 import type { NodeConfig } from '../config/config.ts';
+import type { AgreedSettings } from '../membership/agreed-settings.ts';
 import type { ControllerLink } from '../peers/controller-link.ts';
 import { backupHolds } from './backup-holds.ts';
 import { erasureOf } from './erasure.ts';
@@ -34,6 +35,8 @@ interface LogOwner {
   /** True if the data directory belonged to a cluster before this start, and so had a log directory. */
   readonly wasMember: boolean;
   image(): MetadataImage;
+  settings(): AgreedSettings;
+  erasure(): ErasureSchedule | undefined;
   link(): ControllerLink;
   tiering(): Tiering;
   jobs(): JobTracker;
@@ -41,13 +44,12 @@ interface LogOwner {
 }
 
 function policyOf(
-  { image, link, tiering, jobs, scheduler }: LogOwner,
+  { image, settings, erasure, link, tiering, jobs, scheduler }: LogOwner,
   platform: Platform,
-  erasure: ErasureSchedule | undefined,
 ): LogPolicy {
   const holds = backupHolds(image, link, platform, erasure);
   return {
-    mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction,
+    mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction && settings().isKnown,
     mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
     mayShift: () => image().featureLevel >= FEATURE_LEVEL.segmentShifts,
     mayCheckpoint: () => image().featureLevel >= FEATURE_LEVEL.segmentCheckpoints,
@@ -61,7 +63,7 @@ function policyOf(
         holds.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
         jobs().stores.uncompactedFromOffset(log.topicId),
         // A short deadline lets tombstones expire sooner than a load ends.
-        erasure && scheduler().isLoading(log.topicId) ? 0 : Number.POSITIVE_INFINITY,
+        erasure() && scheduler().isLoading(log.topicId) ? 0 : Number.POSITIVE_INFINITY,
       ),
   };
 }
@@ -79,7 +81,7 @@ export function openLogs(
   const erasure = erasureOf(config);
   return LogDirectory.open({
     erasure,
-    policy: policyOf(owner, platform, erasure),
+    policy: policyOf(owner, platform),
     disk: boundedDisk(timedDisk(platform, 'partitions', latency), PARTITION_DISK_CALLS_MAX),
     clock,
     timers,

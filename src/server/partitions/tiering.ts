@@ -10,6 +10,7 @@ import type { ReplicaManager } from '../../storage/replication/replica-manager.t
 import { RemoteReader } from '../../storage/tiering/read/remote-reader.ts';
 import { Tiering } from '../../storage/tiering/tiering.ts';
 import type { NodeConfig } from '../config/config.ts';
+import type { AgreedSettings } from '../membership/agreed-settings.ts';
 import type { Identity } from '../membership/identity.ts';
 import type { MetadataStore } from '../membership/metadata-store.ts';
 import type { ControllerLink } from '../peers/controller-link.ts';
@@ -20,19 +21,20 @@ interface NodeParts {
   readonly logs: LogDirectory;
   readonly replicas: ReplicaManager;
   readonly raft: RaftNode;
-  readonly erasure: Erasure | undefined;
+  readonly settings: AgreedSettings;
 }
 
 /** Creates the node's tiered storage. */
 export function createTiering(
-  { config, store: metadata, logs, replicas, raft, erasure }: NodeParts,
+  { config, store: metadata, logs, replicas, raft, settings }: NodeParts,
+  erasure: Erasure | undefined,
   platform: Platform,
   link: ControllerLink,
   identity: () => Identity,
 ): Tiering {
   const { objectStore: store, meter } = platform;
   const logger = boundedLogger(platform.logger, platform.clock);
-  const { cacheBytesMax, readsMax, endpoint, ownershipDelayMs } = config.tieredStorage;
+  const { cacheBytesMax, readsMax, endpoint } = config.tieredStorage;
   return new Tiering({
     ...platform,
     nodeId: config.nodeId,
@@ -62,7 +64,9 @@ export function createTiering(
       disk: platform.disk,
       path: config.dataDir,
       directoryId: identity().directoryId,
-      delayMs: ownershipDelayMs,
+      get delayMs() {
+        return settings.config.tieredStorage.ownershipDelayMs;
+      },
       isRegistered: () => metadata.image.broker(config.nodeId)?.epoch === replicas.brokerEpoch,
     },
     alterRemoteLog: (request) => link.send(AlterRemoteLog, request),

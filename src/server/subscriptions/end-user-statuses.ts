@@ -48,13 +48,13 @@ function fieldsOf(json: string): ReturnType<typeof JSON.parse> {
 }
 
 export class EndUserStatuses {
-  readonly #errors: 'public' | 'all' | undefined;
+  readonly #errors: () => 'public' | 'all' | undefined;
   readonly #logger: Logger;
   /** Readers with the same filter share a delivery, and so its copy. */
   readonly #copies = new WeakMap<Delivery, Delivery>();
 
   /** @param errors With undefined, all errors are shown, with a warning */
-  constructor(errors: 'public' | 'all' | undefined, logger: Logger) {
+  constructor(errors: () => 'public' | 'all' | undefined, logger: Logger) {
     this.#errors = errors;
     this.#logger = logger;
   }
@@ -94,8 +94,8 @@ export class EndUserStatuses {
   #errorOf({ error, state, queue }: Readonly<Record<'error' | 'state' | 'queue', string>>): string {
     const marked = PUBLIC_ERROR.exec(error)?.[1];
     if (marked !== undefined) return marked;
-    if (this.#errors === 'public') return GENERIC_ERRORS.get(state) ?? 'an attempt failed';
-    if (this.#errors === undefined && state !== 'cancelled')
+    if (this.#errors() === 'public') return GENERIC_ERRORS.get(state) ?? 'an attempt failed';
+    if (this.#errors() === undefined && state !== 'cancelled')
       warnOfDefault(
         this.#logger,
         { queue },

@@ -11,6 +11,7 @@ import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
 import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
+import { nodeSettings } from './node-settings.ts';
 import { offsetTombstones } from './offset-tombstones.ts';
 import { producerIds } from './producer-ids.ts';
 import { queueLimiters } from './queue-limiters.ts';
@@ -33,6 +34,7 @@ export const SECTIONS = [
   featureLevel,
   brokers,
   removedBrokers,
+  nodeSettings,
   brokerConfigs,
   clientQuotas,
   offsetTombstones,

@@ -107,7 +107,7 @@ const ALLOW_CLIENT_OPERATIONS: Authorizer = {
 
 /** Authorizes callers against the ACLs in the cluster metadata. */
 export class AccessControl {
-  readonly #options: AccessControlOptions;
+  readonly #currentOptions: () => AccessControlOptions;
   readonly #image: () => MetadataImage;
   readonly #logger: Logger;
   /** Connections already logged for using a node's client id without authenticating as a node. */
@@ -118,8 +118,13 @@ export class AccessControl {
     { readonly permissions: Permissions; readonly principal: Principal; readonly user: string | undefined }
   >();
   readonly #keyPatterns: Omit<KeyPatternOptions, 'hasStructuredClaims'>;
-  /** The permissions, and the metadata from which they were built. */
-  #built: (Pick<MetadataImage, 'acls' | 'featureLevel'> & { readonly permissions: Permissions }) | undefined;
+  /** The permissions, and the metadata and options from which they were built. */
+  #built:
+    | (Pick<MetadataImage, 'acls' | 'featureLevel'> & {
+        readonly options: AccessControlOptions;
+        readonly permissions: Permissions;
+      })
+    | undefined;
   #roles:
     | {
         readonly acls: Permissions;
@@ -133,18 +138,23 @@ export class AccessControl {
     { readonly principal: Principal; readonly authorizer: Authorizer | undefined }
   >();
 
+  /** @param options A function must return the same object until an option changes. */
   constructor(
-    options: AccessControlOptions,
+    options: AccessControlOptions | (() => AccessControlOptions),
     image: () => MetadataImage,
     logger: Logger,
     ports?: KeyPatternPorts,
   ) {
     this.#logger = ports ? boundedLogger(logger, ports.clock) : logger;
-    this.#options = options;
+    this.#currentOptions = typeof options === 'function' ? options : () => options;
     this.#image = image;
     this.#keyPatterns = ports
       ? { keysPerPatternMax: ports.keysPerPatternMax, onProblem: problemReporter(logger, ports) }
       : { keysPerPatternMax: KEYS_PER_PATTERN_MAX };
+  }
+
+  get #options(): AccessControlOptions {
+    return this.#currentOptions();
   }
 
   get isEnabled(): boolean {
@@ -313,14 +323,14 @@ export class AccessControl {
     return this.#current().isForbidden(senderOf(from), operation, 'topic', topic);
   }
 
-  /** Identifies the caller's current permissions, for a request that may wait. Undefined if no ACL can revoke them. */
+  /** Identifies the caller's current permissions, for a request that may wait. Undefined if nothing restricts the caller. */
   stampOf(from: RequestContext): object | undefined {
-    return this.#options.acls ? this.authorizerFor(from) : undefined;
+    return this.#options.acls || this.mustAuthenticate(from) ? this.authorizerFor(from) : undefined;
   }
 
   /** Returns whether the caller may have lost a permission since `stampOf` returned `stamp`. */
   isOutdated(from: RequestContext, stamp: object | undefined): boolean {
-    return stamp !== undefined && this.stampOf(from) !== stamp;
+    return this.stampOf(from) !== stamp;
   }
 
   #authorizerOf(
@@ -371,13 +381,18 @@ export class AccessControl {
 
   #current(): Permissions {
     const { acls, featureLevel } = this.#image();
-    if (this.#built?.acls !== acls || this.#built.featureLevel !== featureLevel) {
+    const options = this.#options;
+    if (
+      this.#built?.acls !== acls ||
+      this.#built.featureLevel !== featureLevel ||
+      this.#built.options !== options
+    ) {
       const hasStructuredClaims = featureLevel >= FEATURE_LEVEL.structuredClaims;
-      const permissions = new Permissions(acls.values(), this.#options, {
+      const permissions = new Permissions(acls.values(), options, {
         ...this.#keyPatterns,
         hasStructuredClaims,
       });
-      this.#built = { acls, featureLevel, permissions };
+      this.#built = { acls, featureLevel, options, permissions };
       this.#authorizers = new WeakMap();
     }
     return this.#built.permissions;

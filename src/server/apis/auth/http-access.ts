@@ -52,6 +52,7 @@ const unauthorized = (headers: HttpCaller['headers'], body = UNAUTHORIZED_BODY):
 });
 
 const UNAVAILABLE: HttpResponse = { status: 503, body: `${ISOLATED}\n` };
+const STARTING: HttpResponse = { status: 503, body: 'this node is starting; retry, or use another node\n' };
 
 interface CachedCredentials {
   readonly authorization: string;
@@ -68,6 +69,7 @@ type Context = Pick<BrokerContext, 'access' | 'audit' | 'authenticator' | 'image
 export class HttpAccess {
   readonly #context: Context;
   readonly #clock: Clock;
+  readonly #isStarting: () => boolean;
   /**
    * Caches verified credentials per connection. If the cache were per IP address, other clients at that
    * address could test passwords against it and bypass the limit on failed authentications.
@@ -76,13 +78,16 @@ export class HttpAccess {
   /** The metadata at the latest request. Any change to its credentials empties the cache. */
   #image: MetadataImage | undefined;
 
-  constructor(context: Context, clock: Clock) {
+  /** @param isStarting True until the node knows the security settings of the others. */
+  constructor(context: Context, clock: Clock, isStarting = () => false) {
+    this.#isStarting = isStarting;
     this.#context = context;
     this.#clock = clock;
   }
 
   /** Authenticates a request of the HTTP API, or returns an error response. Its client id for quotas is `http`. */
   async open(request: HttpCaller, listener: string): Promise<HttpSession | HttpResponse> {
+    if (this.#isStarting()) return STARTING;
     const from = { ...senderOf(request, listener), clientId: 'http' };
     const result = await this.#authenticate(from, request.headers);
     if (typeof result === 'number') return { from, lifetimeMs: result - this.#clock.monotonicMs() };
@@ -96,6 +101,7 @@ export class HttpAccess {
     resourceType: Resource,
     resource: string,
   ): Promise<HttpResponse | undefined> {
+    if (operation !== 'describe' && this.#isStarting()) return STARTING;
     const from = senderOf(request);
     const rejection = await this.#authorize(from, request, { operation, resourceType, resource });
     // An operator needs the metrics of an isolated node.
@@ -115,6 +121,7 @@ export class HttpAccess {
     execute: (readBody: HttpRequest['readBody']) => Promise<HttpResponse>,
     reword: (rejection: HttpResponse) => HttpResponse,
   ): Promise<HttpResponse> {
+    if (this.#isStarting()) return reword(STARTING);
     const from = senderOf(request);
     const rejection = await this.#authorize(from, request, action);
     if (rejection) return reword(rejection);

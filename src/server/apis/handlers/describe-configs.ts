@@ -18,6 +18,7 @@ import {
   type DescribeConfigsResponse,
   OVERDUE_ERASURES,
 } from '../../../protocol/messages/describe-configs.ts';
+import { CLOCK_AGREED, CLOCK_SKEW, DIFFERING_SETTING } from '../../../protocol/messages/node-settings.ts';
 import { loggerEntries, wrongNodeMessage } from '../broker-loggers.ts';
 import type { BrokerContext, ShownConfig } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';
@@ -102,6 +103,8 @@ function describe(
         ...brokerEntries(context),
         ...listenerEntries(context),
         ...overdueEntries(context),
+        ...differenceEntries(context),
+        ...clockEntries(context),
       ]);
     case BROKER_LOGGER_RESOURCE: {
       const wrongNode = wrongNodeMessage(context.nodeId, resourceName);
@@ -179,15 +182,34 @@ function overdueEntries({ config }: BrokerContext): Entry[] {
   const value = Array.from(counts, ([reason, count]) => `${reason} (${count} affected)`)
     .join('\n')
     .slice(0, MESSAGE_LENGTH_MAX);
+  return [findingEntry(OVERDUE_ERASURES, value)];
+}
+
+function differenceEntries({ config: { differences = [] } }: BrokerContext): Entry[] {
+  return differences.map(({ setting, values }) =>
+    findingEntry(DIFFERING_SETTING + setting, JSON.stringify(values)),
+  );
+}
+
+function clockEntries({ clock: { agreement } }: BrokerContext): Entry[] {
+  const { skewMs = 0, isAgreed = true } = agreement ?? {};
   return [
-    staticEntry({ name: OVERDUE_ERASURES, value, type: 'string', isDefault: false, documentation: null }),
+    ...(skewMs === 0 ? [] : [findingEntry(CLOCK_SKEW, String(Math.round(skewMs)))]),
+    ...(isAgreed ? [] : [findingEntry(CLOCK_AGREED, 'false')]),
   ];
 }
+
+/** An entry that exists only while there is a problem to report. */
+const findingEntry = (name: string, value: string): Entry =>
+  staticEntry({ name, value, type: 'string', isDefault: false, documentation: null });
 
 /** Shows Odradek's client that a topic cannot be deleted, so that it does not delete a queue halfway. */
 function deletionEntries({ config }: BrokerContext, { caller }: RequestContext): Entry[] {
   if (config.allowTopicDeletion || caller.encoding === 'kafka') return [];
-  return config.shown.filter(({ name }) => name === 'delete.topic.enable').map(staticEntry);
+  // It may be another node that forbids it.
+  return config.shown
+    .filter(({ name }) => name === 'delete.topic.enable')
+    .map((shown) => staticEntry({ ...shown, value: 'false', isDefault: false }));
 }
 
 /** Returns `listeners` and `advertised.listeners`. They omit WebSocket listeners, to which tools would try to connect. */
