@@ -110,6 +110,21 @@ groups:
         for: 15m
         annotations:
           summary: '{{ $labels.instance }} may hold deleted data after its erasure deadline; "odradek cluster describe" shows the reason'
+      - alert: OdradekSettingsDiffer
+        expr: topk by (job, setting) (1, odradek_setting_differing_nodes > 0)
+        for: 30m
+        annotations:
+          summary: '{{ $labels.setting }} on {{ $labels.instance }} differs from that of other nodes; "odradek cluster describe" shows the values'
+      - alert: OdradekClockWrong
+        expr: abs(odradek_clock_skew_seconds) > 0
+        for: 2m
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} differs from that of the cluster by {{ $value | humanizeDuration }}; check its time synchronization'
+      - alert: OdradekClocksDisagree
+        expr: odradek_clock_agreed == 0
+        for: 10m
+        annotations:
+          summary: 'No majority of the clocks confirms the time of {{ $labels.instance }}, so retention and erasure are delayed; check the time synchronization of all nodes'
       - alert: OdradekQueueStalled
         expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
         for: 5m

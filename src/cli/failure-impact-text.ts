@@ -1,10 +1,12 @@
+import { WHILE_DISAGREEING } from '../client/admin/health/disagreements.ts';
 import type { FailureReport } from '../client/admin/health/redundancy.ts';
 import { printable } from '../platform/text/printable.ts';
 import { impactTexts } from '../protocol/recovery/failure-impact.ts';
 import { green, yellow } from './style.ts';
 
 /** Formats what the failure of one node would affect. */
-export function failureImpactText({ impacts, advice }: FailureReport): string {
+export function failureImpactText({ impacts, advice }: FailureReport, nodesDisagree = false): string {
+  if (advice.length === 0 && nodesDisagree) return yellow(WHILE_DISAGREEING);
   if (advice.length === 0) return green('If any one node fails, nothing is lost and nothing stops.');
   return impactTexts(impacts ?? [])
     .flatMap(({ title, lines }) => [yellow(`${title}:`), ...lines.map((line) => `  ${printable(line)}`)])

@@ -1,4 +1,5 @@
 import type { Argv } from 'yargs';
+import { disagreementsOf } from '../../client/admin/health/disagreements.ts';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { printable } from '../../platform/text/printable.ts';
@@ -58,7 +59,12 @@ async function loadView({ admin, client }: Connection, { bootstrap }: CommonOpti
   );
   return {
     json: { ...asJson(health), failureImpacts: report.impacts, ...(switches.length > 0 && { switches }) },
-    text: [...notices, asText(health, scheme), '', failureImpactText(report)].join('\n'),
+    text: [
+      ...notices,
+      asText(health, scheme),
+      '',
+      failureImpactText(report, disagreementsOf(health).length > 0),
+    ].join('\n'),
   };
 }
 
@@ -69,6 +75,7 @@ function asJson({
   quorum,
   partitions,
   partitionCounts,
+  differingSettings,
 }: ClusterHealth): object {
   return {
     clusterId,
@@ -81,6 +88,7 @@ function asJson({
     quorum,
     partitions: partitionCounts,
     unhealthy: partitions.filter(({ state }) => state !== 'ok'),
+    ...(differingSettings && { differingSettings }),
   };
 }
 
@@ -92,6 +100,7 @@ function asText(cluster: ClusterHealth, scheme: string): string {
     `cluster ${cluster.clusterId}  controller ${cluster.controllerId ?? red('none (no quorum, or an election is in progress)')}`,
     ...(quorum ? [levelText(quorum)] : []),
     ...brokers.flatMap(({ degradation }) => (degradation ? [red(printable(degradation))] : [])),
+    ...disagreementsOf(cluster).map(({ what, next }) => red(printable(`${what}. ${next}`))),
     healthLine(partitions),
   ];
   if (shown.length > 0)

@@ -68,6 +68,23 @@ export interface BrokerHealth extends BrokerDescription {
   readonly openListeners: readonly string[];
   /** The reasons why the broker may hold deleted data after its erasure deadline. Absent if there are none. */
   readonly overdueErasures?: readonly string[];
+  /** The milliseconds by which the broker's clock is ahead of the cluster's time, or behind if negative. Absent if it agrees. */
+  readonly clockSkewMs?: number;
+  /** False while no majority of the clocks confirms the broker's time. Absent otherwise. */
+  readonly isTimeAgreed?: boolean;
+}
+
+/** A config key that must have the same value on all nodes, but has not. */
+export interface SettingDifference {
+  /** The config key, such as `security.acls`. */
+  readonly setting: string;
+  /** Each value with the nodes that have it, the most common one first. A secret is only `set` or `unset`. */
+  readonly values: readonly {
+    /** The value as text, with commas between the items of a list. */
+    readonly value: string;
+    /** The nodes that have this value, including those that are down. */
+    readonly nodeIds: readonly number[];
+  }[];
 }
 
 /** The result of `describeHealth`. */
@@ -84,6 +101,8 @@ export interface ClusterHealth {
   readonly partitions: readonly PartitionHealth[];
   /** The number of partitions in each state. */
   readonly partitionCounts: Readonly<Record<PartitionState, number>>;
+  /** The settings on which the nodes differ. Absent if there are none, or without `describeConfigs` on the cluster. */
+  readonly differingSettings?: readonly SettingDifference[];
 }
 
 /** The backups that `odradek backup create` has reported to the cluster. */

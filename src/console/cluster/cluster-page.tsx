@@ -11,7 +11,7 @@ import { type Column, Table } from '../ui/table.tsx';
 import { FailureImpacts } from './failure-impacts.tsx';
 import { nodeRate, rates, samples } from './history.ts';
 import { LastBackup } from './last-backup.tsx';
-import { erasureProblems, nodeConfigs, nodeVersion } from './node-configs.ts';
+import { disagreementProblems, erasureProblems, nodeConfigs, nodeVersion } from './node-configs.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
@@ -34,7 +34,8 @@ export function ClusterPage() {
     disks: logs.value.value?.brokers,
     topics: topics.value.value ?? [],
   };
-  const problems = [...problemsOf(known), ...erasureProblems()];
+  const disagreements = disagreementProblems();
+  const problems = [...problemsOf(known), ...disagreements, ...erasureProblems()];
   return (
     <>
       <header class="page-head">
@@ -47,7 +48,7 @@ export function ClusterPage() {
         topics={known.topics}
         nodes={cluster.brokers.length}
       />
-      {may('describe') && <FailureImpacts />}
+      {may('describe') && <FailureImpacts nodesDisagree={disagreements.length > 0} />}
       {may('describe') && <Throughput />}
       <section class="panel">
         <Table

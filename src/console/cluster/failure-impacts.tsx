@@ -1,3 +1,4 @@
+import { WHILE_DISAGREEING } from '../../client/admin/health/disagreements.ts';
 import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
 import { impactTexts } from '../../protocol/recovery/failure-impact.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
@@ -17,7 +18,7 @@ const impacts = new Feed(
 );
 
 /** Shows what would be lost or stop if one node failed. */
-export function FailureImpacts() {
+export function FailureImpacts({ nodesDisagree }: { readonly nodesDisagree: boolean }) {
   useFeeds(impacts);
   const found = impacts.value.value?.impacts;
   const advice = impacts.value.value?.advice.join(' ');
@@ -25,7 +26,10 @@ export function FailureImpacts() {
   if (!found) return null;
   if (found.length === 0)
     return (
-      <p class="verdict neutral">{advice || 'If any one node fails, nothing is lost and nothing stops.'}</p>
+      <p class="verdict neutral">
+        {advice ||
+          (nodesDisagree ? WHILE_DISAGREEING : 'If any one node fails, nothing is lost and nothing stops.')}
+      </p>
     );
   if (brokers.length === 1)
     return <p class="verdict neutral">The only node holds the only copy of everything. {advice}</p>;

@@ -1,4 +1,5 @@
 import { queryBrokers, versionOf } from '../../client/admin/health/cluster-health.ts';
+import { clockOf, differingSettingsIn, disagreementsOf } from '../../client/admin/health/disagreements.ts';
 import { OVERDUE_ERASURES } from '../../protocol/messages/describe-configs.ts';
 import { Feed } from '../feed.ts';
 import { admin } from '../session.ts';
@@ -12,6 +13,15 @@ export const nodeConfigs = new Feed(async () => {
 
 /** Returns the version that a node runs, once it is known. */
 export const nodeVersion = (id: number): string | undefined => versionOf(nodeConfigs.value.value?.get(id));
+
+/** Lists the wrong clocks, and the settings on which the nodes differ. */
+export function disagreementProblems(): Problem[] {
+  const configs = [...(nodeConfigs.value.value ?? [])];
+  return disagreementsOf({
+    brokers: configs.map(([id, own]) => ({ id, ...clockOf(own) })),
+    differingSettings: differingSettingsIn(configs.map(([, own]) => own)),
+  }).map((disagreement) => ({ level: 'warning', ...disagreement }));
+}
 
 /** Lists the nodes that hold deleted data beyond `erasureDeadlineMs`. */
 export function erasureProblems(): Problem[] {

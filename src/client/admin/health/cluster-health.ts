@@ -10,6 +10,7 @@ import { partitionName } from '../../topic-partition.ts';
 import type { ClusterHealth } from '../operation-types.ts';
 import type { AdminRequests } from '../requests.ts';
 import type { ClusterDescription, QuorumDescription } from '../types.ts';
+import { clockOf, differingSettingsIn } from './disagreements.ts';
 import {
   type BrokerLogs,
   countStates,
@@ -56,10 +57,20 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
       isCordoned: dirs?.some(({ isCordoned }) => isCordoned) ?? false,
       openListeners: open ? open.split(',') : [],
       ...(overdue && { overdueErasures: overdue.split('\n') }),
+      ...clockOf(configs.get(broker.id)),
     };
   });
   const { clusterId, controllerId = null } = cluster;
-  return { clusterId, controllerId, brokers, quorum, partitions, partitionCounts: countStates(partitions) };
+  const differingSettings = differingSettingsIn(configs.values());
+  return {
+    clusterId,
+    controllerId,
+    brokers,
+    quorum,
+    partitions,
+    partitionCounts: countStates(partitions),
+    ...(differingSettings.length > 0 && { differingSettings }),
+  };
 }
 
 /** Returns the version in a broker's configs, if it has responded. Every build that reports none is 0.1.0. */
