@@ -1,6 +1,7 @@
 /** A node whose metadata may be stale never reports anything as missing. */
 
 import { expect, test } from 'vitest';
+import '../../src/client/admin/operations.ts';
 import '../../src/client/security.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
@@ -38,6 +39,9 @@ async function lagging() {
   const others = cluster.nodes.filter((member) => member !== behind).map(({ machine }) => machine.name);
   world.network.cut('app', others);
   world.network.cut('current', behind.machine.name);
+  // New topics get their replica elsewhere, so that writes do not wait for this node.
+  const broker = cluster.nodes.indexOf(behind) + 1;
+  await run(current.admin().alterConfigs({ broker }, { 'cordoned.log.dirs': '*' }));
   await wait(1000);
   const resume = world.network.stall(controller.machine.name, behind.machine.name);
   const catchUpSoon = () =>
@@ -50,7 +54,7 @@ async function lagging() {
 
 test('a lagging node describes a new topic', async () => {
   const { run, current, client, catchUpSoon } = await lagging();
-  await run(current.admin().createTopic({ name: 't', allowsOffline: true }));
+  await run(current.admin().createTopic({ name: 't', replicationFactor: 1 }));
   catchUpSoon();
   expect(await run(client.admin().describeTopics(['t']))).toMatchObject([{ name: 't' }]);
 });
@@ -66,16 +70,16 @@ test('a lagging node describes a new user', async () => {
 
 test('the registry of a lagging node finds the first schema', async () => {
   const { run, current, client, machine, catchUpSoon } = await lagging();
-  await run(current.admin().createTopic({ name: '_schemas', partitions: 1, allowsOffline: true }));
+  await run(current.admin().createTopic({ name: '_schemas', partitions: 1, replicationFactor: 1 }));
   const topic = new SchemasTopic(
     client,
     { logger: silentLogger, timers: machine.platform.timers },
     { workMax: 1e6 },
   );
-  catchUpSoon();
   const key = JSON.stringify({ keytype: 'SCHEMA', subject: 's', version: 1, magic: 1 });
   const value = JSON.stringify({ subject: 's', version: 1, id: 1, schema: '"long"', deleted: false });
-  await run(current.producer({ acks: 1, idempotent: false }).send({ topic: '_schemas', key, value }));
+  await run(current.producer().send({ topic: '_schemas', key, value }));
+  catchUpSoon();
   const found = topic.read((state) => {
     if (state.subjects().length === 0) throw registryErrors.subjectNotFound('s');
     return state.subjects();
