@@ -66,8 +66,8 @@ export function verifyTransaction(
   if (unverified === undefined) {
     // A former leader whose metadata lags would ask whether the partition is in the transaction already, and the
     // coordinator's "no" would abort it. The producer must retry at the leader instead.
-    const led = context.replicas.partition(topic.id, index)?.ledFor(-1, -1) ?? 'NOT_LEADER_OR_FOLLOWER';
-    if (typeof led === 'string') return Promise.resolve({ error: led, verification: undefined });
+    const producers = context.replicas.describeProducers(topic.id, index);
+    if (typeof producers === 'string') return Promise.resolve({ error: producers, verification: undefined });
   }
   const verifyOnly = !isAtLeast(from, IMPLICIT_ADD_SINCE) || unverified === undefined;
   const verification = unverified && { ...unverified, hasOwnEpoch: !verifyOnly };
