@@ -173,3 +173,16 @@ test('jobs in a topic that a producer created cause a warning before the first w
   expect(logged('Retention will')).toMatchObject([{ group: 'jobs', topic: 'jobs', records: 1 }]);
   expect(logged('The topic of a queue')).toHaveLength(1);
 });
+
+test('finished jobs outlast an unconfirmed jump of the clock, and go once it has lasted', async () => {
+  const { cluster, admin, queue, add, run, wait, settle, logStart } = await setUp();
+  await run(admin.alterConfigs({ topic: 'jobs' }, { 'queue.finished.retention.ms': '3600000' }));
+  await add(3);
+  queue.work(() => {});
+  await settle();
+  cluster.member(1).machine.wallOffsetMs = 20_000_000;
+  await wait(15_000);
+  expect(logStart()).toBe(0);
+  await wait(10_000);
+  expect(logStart()).toBe(3);
+});

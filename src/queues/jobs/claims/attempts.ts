@@ -11,6 +11,7 @@ import { type ClaimStore, JobConflict } from './claim-store.ts';
 import type { ClaimableJob, Content } from './claimable-job.ts';
 import { hasPendingChildren, settle } from './flows.ts';
 import {
+  correctInterval,
   countStart,
   hasRoom,
   ownThrottledMs,
@@ -42,6 +43,7 @@ export function throttle(store: ClaimStore, ms: number): boolean {
 export function permit(store: ClaimStore, args: ChangeArgs<'permit'>): JobChangeResults['permit'] {
   if (args.rateLimit) store.others?.noteWorkerRate(args.rateLimit);
   const limit = rateLimitOf(store, args.rateLimit);
+  correctInterval(store, limit);
   const waitMs = ownThrottledMs(store, limit?.jobs);
   const isGranted = waitMs === 0 && hasRoom(store);
   if (isGranted && limit) {
@@ -59,6 +61,7 @@ export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
     store,
     request.rateLimit ?? (request.advancesSchedule ? store.others?.workerRate : undefined),
   );
+  correctInterval(store, limit);
   const waitMs = ownThrottledMs(store, limit?.jobs);
   if (waitMs > 0) return { throttledMs: waitMs };
   if (!hasRoom(store)) return {};

@@ -9,6 +9,8 @@ import type { ClaimStore } from './claim-store.ts';
 
 /** The `starts` of an interval in which no job may start. */
 export const THROTTLED = Number.MAX_SAFE_INTEGER;
+/** As in BullMQ, the interval of another worker's limiter stays in force, unless it is longer by more than this. */
+const OTHER_INTERVAL_MS_MAX = 3_600_000;
 /** The setting in which the owner remembers the `maxStalledCount` of BullMQ's workers. */
 export const STALLS_SETTING = 'odradek.stallsMax';
 export const INT32_MAX = 2 ** 31 - 1;
@@ -41,6 +43,16 @@ export function rateLimitOf(store: ClaimStore, ofWorker?: JobRateLimit): JobRate
   if (!rateLimit) return global ?? ofWorker;
   const { records: jobs, intervalMs } = rateLimit;
   return global && global.jobs / global.intervalMs <= jobs / intervalMs ? global : { jobs, intervalMs };
+}
+
+/** An interval that a wrong clock has started in the future counts from now. */
+export function correctInterval(store: ClaimStore, limit: JobRateLimit | undefined): void {
+  const { counters, rules } = store;
+  if (!limit || counters.starts === THROTTLED) return;
+  const latestMs = rules.nowMs() + Math.floor(limit.intervalMs);
+  if (counters.throttledUntilMs <= latestMs + OTHER_INTERVAL_MS_MAX) return;
+  counters.throttledUntilMs = latestMs;
+  store.saveCounters();
 }
 
 /** Returns the rest of the current interval if the owner has seen this many starts in it, and otherwise 0. */

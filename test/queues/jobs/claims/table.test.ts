@@ -64,3 +64,15 @@ test.each(['no colon', 'other:', 'not a queue:x', 'other:\ud800'])(
     expect(stateOf(world.table)).toEqual(before);
   },
 );
+
+test('the interval of a rate limit that a wrong clock has started counts from the correction', () => {
+  const world = new ClaimWorld('q');
+  const permit = () =>
+    JSON.parse(world.run(['permit', { rateLimit: { jobs: 1, intervalMs: 1_000 } }])[0] ?? '');
+  world.time.nowMs += 1e10;
+  permit();
+  world.time.nowMs -= 1e10;
+  expect(permit()).toEqual({ isGranted: false, throttledMs: 1_000 });
+  world.time.nowMs += 1_000;
+  expect(permit().isGranted).toBe(true);
+});
