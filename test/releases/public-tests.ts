@@ -46,8 +46,11 @@ function asPublicTest(dir: string, file: string, exports: Exports): PublicTest |
   return sources.size > 0 ? { file, files: [...files], sources: [...sources] } : undefined;
 }
 
-/** The tests of other Kafka clients, and the test that a release's generated reference matches its declarations. */
-const NOT_PROGRAMS = /^compat\/|^docs\/client-reference\./;
+/**
+ * The tests of other Kafka clients, the test that a release's generated reference matches its declarations, and the
+ * tests of the registry's internal formats, which only share their names with the public serializers.
+ */
+const NOT_PROGRAMS = /^compat\/|^docs\/client-reference\.|^schemas\/registry\/formats\//;
 
 /** Returns the quick tests that use the public API and nothing else. */
 export function publicTests(dir: string, exports: Exports): PublicTest[] {
