@@ -169,6 +169,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     test: {
       file: 'test/cluster/raft/replication.test.ts',
       title: 'does not repeat a vote, because a twin of the candidate could be asking',
+      trips: 'a node votes once per epoch',
     },
   },
   {
