@@ -60,6 +60,12 @@ export function disagreementsOf({
       what: `No majority of the clocks confirms the time, according to ${nodesText(unagreed)}`,
       next: 'Retention, expiry and erasure are delayed. Start the nodes that are down, and check the time synchronization (NTP) of all.',
     });
+  // Of three different clocks, the nodes follow the middle one.
+  else if (2 * brokers.filter(({ clockSkewMs }) => clockSkewMs).length > brokers.length)
+    found.push({
+      what: 'The clocks of the nodes have no majority',
+      next: "The cluster's time may be wrong. Check the time synchronization (NTP) of every node.",
+    });
   for (const { id, clockSkewMs } of brokers)
     if (clockSkewMs)
       found.push({
