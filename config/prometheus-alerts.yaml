@@ -111,7 +111,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} may hold deleted data after its erasure deadline; "odradek cluster describe" shows the reason'
       - alert: OdradekSettingsDiffer
-        expr: topk by (job, setting) (1, odradek_setting_differing_nodes > 0)
+        expr: odradek_setting_differing_nodes == on (job, setting) group_left max by (job, setting) (odradek_setting_differing_nodes)
         for: 30m
         annotations:
           summary: '{{ $labels.setting }} on {{ $labels.instance }} differs from that of other nodes; "odradek cluster describe" shows the values'
