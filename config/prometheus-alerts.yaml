@@ -122,9 +122,14 @@ groups:
           summary: 'The clock of {{ $labels.instance }} differs from that of the cluster by {{ $value | humanizeDuration }}; check its time synchronization'
       - alert: OdradekClocksDisagree
         expr: odradek_clock_agreed == 0
-        for: 10m
+        for: 15m
         annotations:
           summary: 'No majority of the clocks confirms the time of {{ $labels.instance }}, so retention and erasure are delayed; check the time synchronization of all nodes'
+      - alert: OdradekReplicaForked
+        expr: odradek_forked_replicas > 0
+        for: 1m
+        annotations:
+          summary: '{{ $labels.instance }} has committed records that their leader has replaced, and keeps the only copy; its log names the partitions'
       - alert: OdradekQueueStalled
         expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
         for: 5m

@@ -98,7 +98,7 @@ export const SERVER_METRICS = {
     name: 'odradek_clock_agreed',
     type: 'gauge',
     help: '1 if a majority of the voters supports the time that this node uses',
-    worry: 'it is 0 for over 10 minutes: nothing expires on this node',
+    worry: 'it is 0 for 15 minutes: nothing expires on this node',
   },
   groupLag: {
     name: 'odradek_group_lag_records',

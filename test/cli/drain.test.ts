@@ -82,3 +82,17 @@ test('a drain fails while the node has replicas of a topic that the principal ma
   vi.stubEnv('ODRADEK_TOKEN', await tokenOf('admin'));
   expect(await odradek(cluster, 'cluster drain 2')).toContain('Node 2 holds no partitions');
 }, 30_000);
+
+test('"cluster add" lets a removed node join again', async () => {
+  await using cluster = await startCluster({ nodes: 3 });
+  const admin = cluster.client().admin();
+  const brokerIds = async () => (await admin.describeCluster()).brokers.map(({ id }) => id).sort();
+  await admin.removeVoter({ id: 3 });
+  await cluster.node(3).stop();
+  expect(await odradek(cluster, 'cluster unregister 3')).toContain('no longer part of the cluster');
+  await expect.poll(brokerIds).toEqual([1, 2]);
+  expect(await odradek(cluster, 'cluster add 7')).toBe('failed: there is no node 7');
+  expect(await odradek(cluster, 'cluster add 3')).toContain('Node 3 may join the cluster again');
+  await cluster.node(3).start();
+  await expect.poll(brokerIds).toEqual([1, 2, 3]);
+}, 30_000);
