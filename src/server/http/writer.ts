@@ -4,6 +4,7 @@
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -102,6 +103,7 @@ export class RecordWriter {
     const records = isScoped ? given.map((record) => ({ ...record, timestamp: undefined })) : given;
     const traced = withTraceContext(call, records);
     await chargeQuotas(call, sizeOf(traced ?? records));
+    if (isTimeGuessed(context.clock)) throw unavailable(TIME_NOT_AGREED);
     const layout: Layout = {
       ...(isScoped ? this.#scopedProducer() : (this.#idle.pop() ?? (await this.#newProducer()))),
       timestamp: Math.floor(context.clock.wallMs()),

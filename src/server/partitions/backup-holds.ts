@@ -34,7 +34,7 @@ export function backupHolds(
       Math.min(
         neededByHeldCut(image(), log.topicId, log.partition),
         // A full disk would stop the source, whereas a standby only has to wait for a later cut.
-        log.hasRoom ? neededByStandbys(image(), log, nowWallMs) : Number.POSITIVE_INFINITY,
+        log.overridesHolds ? Number.POSITIVE_INFINITY : neededByStandbys(image(), log, nowWallMs),
       ),
     // A backup notices records that retention deleted, but not those that compaction removed, so stale metadata
     // must not decide. If the controller knows of no hold, every later cut lies beyond the range to compact.

@@ -71,7 +71,7 @@ export interface LogPolicy {
   uncompactedSinceMs?(topicId: string, nowWallMs: number): number | undefined;
   /** Returns the offset from which compaction must leave a log's records for a standby. */
   uncompactedFromOffset?(
-    log: Pick<PartitionLog, 'topicId' | 'partition' | 'hasRoom'>,
+    log: Pick<PartitionLog, 'topicId' | 'partition' | 'overridesHolds'>,
     nowWallMs: number,
   ): number;
   /** Returns whether a topic's readers want only its newest state, so that it is compacted early. */

@@ -77,6 +77,8 @@ export class PartitionLog {
    * clock or outdated config would otherwise stay in sync without the records, and spread the loss once it leads.
    */
   decidesRetention: () => boolean = () => true;
+  /** Returns whether enough other in-sync replicas have room to accept writes. Set by the replication layer. */
+  isDispensable: () => boolean = () => false;
   readonly #state: LogState;
   readonly #context: LogContext;
   readonly #reader: LogReader;
@@ -241,11 +243,11 @@ export class PartitionLog {
   }
 
   /**
-   * True if freeing space matters more than a backup or a standby. While another replica is in sync, this one resigns
-   * instead, so one full disk deletes nothing that they need.
+   * True if freeing space matters more than a backup or a standby. While the other replicas can accept writes, this one
+   * resigns instead, so one full disk deletes nothing that they need.
    */
   get overridesHolds(): boolean {
-    return !this.hasRoom && !this.#state.isOnAnotherReplica;
+    return !this.hasRoom && !this.isDispensable();
   }
 
   /** True if more than half of `unwrittenBytesMax` is waiting to be written, across all logs. */

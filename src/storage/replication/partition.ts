@@ -349,6 +349,7 @@ export class Partition implements PartitionOwner {
     if (!log) return undefined;
     // A fenced leader may have missed a change that lengthened the retention.
     log.decidesRetention = () => this.#led !== undefined && !this.#host.isFenced();
+    log.isDispensable = () => this.#isDispensable;
     log.setConfig(this.#assignment.logConfig);
     this.#reportIsrToLog(log);
     log.onSynced = () => this.#onSynced();
@@ -362,6 +363,15 @@ export class Partition implements PartitionOwner {
     const { isr, replicas } = this.#assignment;
     const isOnAnother = isr.some((id) => id !== this.#host.nodeId);
     log.setOnAllReplicas(isr.length === replicas.length, isOnAnother, this.#isOnlyCopy);
+  }
+
+  get #isDispensable(): boolean {
+    const { nodeId, degradationOf } = this.#host;
+    const { isr, minInSyncReplicas } = this.#assignment;
+    return (
+      isr.filter((id) => id !== nodeId && degradationOf(id)?.cause !== 'full-disk').length >=
+      minInSyncReplicas
+    );
   }
 
   /** True if no other replica is known to have all acknowledged records, so that a corrupt log is salvaged. */

@@ -136,6 +136,8 @@ export interface ReplicaLog extends LogView {
   onSynced: (log: never) => void;
   /** Returns whether retention may advance the log start. Otherwise it frees only the records below it. */
   decidesRetention: () => boolean;
+  /** Returns whether enough other in-sync replicas have room to accept writes. */
+  isDispensable: () => boolean;
   appendAsLeader(
     batch: Uint8Array,
     leaderEpoch: number,

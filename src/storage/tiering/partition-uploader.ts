@@ -153,10 +153,12 @@ export class PartitionUploader {
 
   /** A standby uploads only what its cut holds, except during its first copy and when its disk is full. */
   get #cutOffset(): number {
-    const { topicId, partition, hasRoom } = this.led.log;
+    const { topicId, partition, overridesHolds } = this.led.log;
     const image = this.#context.host.image();
     const cutMs = image.standbyCuts.get(image.mirrorTopics.get(topicId)?.mirror ?? '')?.timeMs ?? -1;
-    return hasRoom && cutMs >= 0 ? neededByHeldCut(image, topicId, partition) : Number.POSITIVE_INFINITY;
+    return !overridesHolds && cutMs >= 0
+      ? neededByHeldCut(image, topicId, partition)
+      : Number.POSITIVE_INFINITY;
   }
 
   get #hasGap(): boolean {

@@ -129,15 +129,15 @@ test('a guess dates no record', async () => {
   await expect(t.write()).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
 });
 
-test('only the last in-sync replica overrides the hold of a backup when its disk is full', async () => {
+test('a full disk overrides the hold of a backup only if the other replicas cannot accept writes', async () => {
   const t = await start({ retentionMs: PERIOD_MS });
   t.node.policy.isHeld = () => true;
   await t.write();
-  t.log.setOnAllReplicas(true, true);
+  t.log.isDispensable = () => true;
   vi.spyOn(t.log, 'hasRoom', 'get').mockReturnValue(false);
   await t.check(2 * PERIOD_MS);
   expect(t.log.logStartOffset).toBe(0);
-  t.log.setOnAllReplicas(false, false);
+  t.log.isDispensable = () => false;
   await t.check();
   expect(t.log.logStartOffset).toBe(1);
 });

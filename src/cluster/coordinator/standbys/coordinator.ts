@@ -5,12 +5,7 @@
 
 import type { Logger, Meter, Metric, Timers } from '../../../platform/ports.ts';
 import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
-import {
-  CLOCK_TOLERANCE_MS,
-  type DateOf,
-  PLAUSIBLE_MS_MIN,
-  StoredDates,
-} from '../../../platform/time/stored-dates.ts';
+import { CLOCK_TOLERANCE_MS, PLAUSIBLE_MS_MIN } from '../../../platform/time/stored-dates.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
@@ -84,7 +79,6 @@ interface Term {
   cuts: Promise<unknown>;
   waiting: number;
   count: number;
-  readonly dates: StoredDates;
 }
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
@@ -125,7 +119,6 @@ export class StandbyCoordinator {
       cuts: Promise.resolve(),
       waiting: 0,
       count: 0,
-      dates: new StoredDates(this.#options.clock),
     }));
   }
 
@@ -236,13 +229,13 @@ export class StandbyCoordinator {
     return { nowMs: Math.floor(clock.wallMs()), metadataIndex: image.index, standbys };
   };
 
-  #tick({ sent, dates }: Term): void {
+  #tick({ sent }: Term): void {
     const { clock } = this.#options;
     for (const [name, { atMs }] of sent) if (clock.monotonicMs() - atMs > VIEW_MS) sent.delete(name);
     if (!isTimeAgreed(clock)) return;
     const nowMs = Math.floor(clock.wallMs());
     this.#correctHolds(nowMs);
-    this.#deleteHiddenCopies(nowMs, dates.at(nowMs));
+    this.#deleteHiddenCopies(nowMs);
   }
 
   /** A hold that a wrong clock has renewed in the future counts from now. Every node reads the date, so it is stored. */
@@ -259,17 +252,13 @@ export class StandbyCoordinator {
     }
   }
 
-  #deleteHiddenCopies(nowMs: number, dateOf: DateOf): void {
+  #deleteHiddenCopies(nowMs: number): void {
     const { log, logger } = this.#options;
     const { topics, mirrorTopics, standbyCuts } = log.speculativeImage();
     for (const [topicId, { mirror }] of mirrorTopics) {
       const topic = topics.get(topicId);
-      if (topic?.deleteAtMs === undefined) continue;
-      const cut = standbyCuts.get(mirror);
-      const dueMs = cut
-        ? dateOf(topic, topic.deleteAtMs - cut.deleteDelayMs) + cut.deleteDelayMs
-        : topic.deleteAtMs;
-      if (dueMs > nowMs || cut?.topics.has(topicId)) continue;
+      if (topic?.deleteAtMs === undefined || topic.deleteAtMs > nowMs) continue;
+      if (standbyCuts.get(mirror)?.topics.has(topicId)) continue;
       logger.info(
         { topic: formerNameOf(topic), topicId, mirror },
         'Deleting the hidden copy of a deleted topic',
