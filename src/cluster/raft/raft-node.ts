@@ -269,7 +269,15 @@ export class RaftNode {
     const { platform, dir, clusterId } = this.#options;
     const { disk, logger } = platform;
     const crash = (error: Error): never => platform.crash(error);
-    const { storage, recovered } = await RaftStorage.open({ disk, dir, logger, limits: this.#limits, crash });
+    const featureLevel = () => this.#options.stateMachine.featureLevel();
+    const { storage, recovered } = await RaftStorage.open({
+      disk,
+      dir,
+      logger,
+      limits: this.#limits,
+      featureLevel,
+      crash,
+    });
     this.#storage = storage;
     this.#hasCluster = recovered !== undefined || clusterId !== undefined;
     if (!recovered) {
