@@ -74,6 +74,8 @@ export class Brokers {
   #mayLackLeaders = true;
   /** The session time until which elections wait for the log ends of live replicas. Each unfencing renews it. */
   #comparesUntilMs: number;
+  /** The session time of each known broker's last attempt to register, which shows that it runs even if it must wait. */
+  readonly #attemptedAtMs = new Map<number, number>();
   /**
    * The ids of the brokers that tried to register again before sending this controller any heartbeat. The
    * attempt shows that the broker has restarted, so no heartbeat will come from its old process.
@@ -109,6 +111,7 @@ export class Brokers {
     const draft = new Draft(image);
     // This incarnation is already registered. The broker is retrying because the response was lost.
     if (before?.incarnationId === incarnationId) return { draft, reply: () => registered(before.epoch) };
+    if (before) this.#attemptedAtMs.set(brokerId, this.#sessions.nowMs);
     checkRegistration(image, request, this.#presenceOf(brokerId));
     this.#featureLevels.recordVersion(image, brokerId, request.catalogueVersion);
     if (this.#awaitingHeartbeat.has(brokerId)) this.#fenceCrashedTogether(draft, brokerId);
@@ -165,6 +168,7 @@ export class Brokers {
     const broker = brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
     this.#sessions.touch(broker.id, broker.epoch, request.currentMetadataOffset);
     this.#awaitingHeartbeat.delete(broker.id);
+    this.#attemptedAtMs.delete(broker.id);
     this.#restarting.delete(broker.id);
     if (request.health) this.#degraded.onReport(broker, request.health);
     this.#featureLevels.recordVersion(image, broker.id, request.catalogueVersion);
@@ -275,14 +279,9 @@ export class Brokers {
   #electMissing(draft: Draft): void {
     const { image } = draft;
     const mayWait = this.#sessions.nowMs < this.#comparesUntilMs;
-    const comingIds = image
-      .sortedBrokers()
-      .filter(({ id, fenced, inControlledShutdown }) => {
-        // Until a broker contacts this controller, it may be restarting after a shutdown under an earlier one.
-        const hasLeft = fenced && inControlledShutdown && !this.#awaitingHeartbeat.has(id);
-        return mayWait && !hasLeft && this.#sessions.isLive(id);
-      })
-      .map(({ id }) => id);
+    const comingIds = mayWait
+      ? image.sortedBrokers().flatMap((each) => (this.#mayReport(each) ? [each.id] : []))
+      : [];
     let isWaiting = false;
     const elected = electMissingLeaders(draft, ELECTIONS_MAX, (goal, partition) => {
       if (image.featureLevel < FEATURE_LEVEL.outdatedReplicas) return goal;
@@ -293,6 +292,15 @@ export class Brokers {
     // Keep the flag set if any leader was elected: more partitions may be waiting, or appending these
     // elections to the metadata log may fail. The next tick then searches again.
     this.#mayLackLeaders = elected > 0 || isWaiting;
+  }
+
+  /** True if a broker runs or may be starting, so that an election should wait for its log ends. */
+  #mayReport({ id, fenced, inControlledShutdown }: BrokerImage): boolean {
+    const { nowMs, timeoutMs } = this.#sessions;
+    if (nowMs - (this.#attemptedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) < timeoutMs) return true;
+    // Until a broker contacts this controller, it may be restarting after a shutdown under an earlier one.
+    const hasLeft = fenced && inControlledShutdown && !this.#awaitingHeartbeat.has(id);
+    return !hasLeft && this.#sessions.isLive(id);
   }
 
   /**

@@ -30,7 +30,7 @@ export class LogEnds {
     if (this.#reports.get(brokerId)) this.#reports.delete(brokerId);
   }
 
-  /** True if the election should wait for one of `comingIds`: it has not reported, or is the best but still fenced. */
+  /** True if the election should wait for one of `comingIds`: it has not reported, or has the most complete log but is still fenced. */
   isAwaited(image: MetadataImage, partition: PartitionImage, comingIds: readonly number[]): boolean {
     const ends = this.#endsOf(image, partition);
     const trusted = [...partition.isr, ...partition.elr];
@@ -42,9 +42,7 @@ export class LogEnds {
       if (image.isCorrupt(id, partition) || this.#reports.get(id) === null) return false;
       const end = ends.get(id);
       if (!end) return true;
-      return (
-        trusted.includes(id) && !image.isActive(id) && activeEnds.every((each) => compareEnds(end, each) > 0)
-      );
+      return !image.isActive(id) && activeEnds.every((each) => compareEnds(end, each) > 0);
     });
   }
 
@@ -53,25 +51,29 @@ export class LogEnds {
     const { image } = goal;
     const ends = this.#endsOf(image, partition);
     if (ends.size === 0) return goal;
-    const mostCompleteFirst = (ids: readonly number[]) =>
-      ids.toSorted((a, b) => {
-        const [endA, endB] = [ends.get(a), ends.get(b)];
-        return endA && endB ? compareEnds(endB, endA) : Number(!!endB) - Number(!!endA);
-      });
-    const ordered = mostCompleteFirst(partition.replicas);
+    const ordered = partition.replicas.toSorted((a, b) => {
+      const [endA, endB] = [ends.get(a), ends.get(b)];
+      return endA && endB ? compareEnds(endB, endA) : Number(!!endB) - Number(!!endA);
+    });
+    const canLead = (id: number) => image.isActive(id) && image.serves(id, partition);
     const eligible = ordered.filter((id) => partition.isr.includes(id) || partition.elr.includes(id));
-    const lacking = eligible.filter((id) => lacksCommitted(partition, ends.get(id), ends.values()));
-    // If every eligible replica lacks records, the one that has shown that is the best that remains.
-    const remaining = eligible.filter((id) => !lacking.includes(id));
-    const trusted = remaining.length > 0 || lacking.length === 0 ? remaining : ordered.slice(0, 1);
-    const leader = trusted.find((id) => image.isActive(id) && image.serves(id, partition));
-    const best = leader === undefined ? undefined : ends.get(leader);
+    const intact = eligible.filter((id) => !lacksCommitted(partition, ends.get(id), ends.values()));
+    // If every eligible replica lacks committed records, the most complete log is the best that remains.
+    const kept = intact.length > 0 || eligible.length === 0 ? intact : ordered.slice(0, 1);
+    // A log that continues an eligible one has all of its records, and perhaps committed ones that it has lost.
+    const first = ends.get(kept.find(canLead) ?? NO_LEADER);
+    const longer = ordered.filter(
+      (id) => !kept.includes(id) && canLead(id) && continues(partition, ends.get(id), first),
+    );
+    const trusted = ordered.filter((id) => kept.includes(id) || id === longer[0]);
+    const best = ends.get(trusted.find(canLead) ?? NO_LEADER);
     const isAsComplete = (id: number) => {
       const end = ends.get(id);
       return !best || !end || compareEnds(end, best) >= 0;
     };
-    const candidates = leader === undefined ? ordered : trusted.filter(isAsComplete);
-    if (lacking.length === 0) return { ...goal, candidates };
+    const candidates = trusted.some(canLead) ? trusted.filter(isAsComplete) : ordered;
+    if (trusted.length === eligible.length && trusted.every((id) => eligible.includes(id)))
+      return { ...goal, candidates };
     return { ...goal, candidates, trusted, isr: trusted.filter((id) => image.serves(id, partition)) };
   }
 
@@ -85,6 +87,12 @@ export class LogEnds {
     }
     return ends;
   }
+}
+
+/** True if `end` is further on in the same epoch as `other`, and no unclean election has declared its records void. */
+function continues(partition: PartitionImage, end: LogEnd | undefined, other: LogEnd | undefined): boolean {
+  if (!end || !other || end.lastEpoch < (partition.uncleanEpoch ?? -1)) return false;
+  return (end.lastEpoch === other.lastEpoch || other.endOffset === 0) && end.endOffset > other.endOffset;
 }
 
 /**
