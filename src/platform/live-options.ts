@@ -10,3 +10,10 @@ export function withGetters<Fixed extends object, Live extends object>(
     Object.defineProperty(options, key, { get, enumerable: true, configurable: true });
   return options as Fixed & Live;
 }
+
+/** Like `{ ...defaults, ...given }`, but the getters of `given` stay getters. */
+export const withDefaults = <Options extends object>(
+  defaults: Options,
+  given: Partial<Options> = {},
+): Options =>
+  Object.defineProperties({ ...defaults }, Object.getOwnPropertyDescriptors(given) as PropertyDescriptorMap);

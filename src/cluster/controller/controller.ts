@@ -9,6 +9,7 @@ import { asError } from '../../platform/as-error.ts';
 import { assert, InvariantError } from '../../platform/assert.ts';
 import { warnOfDefault } from '../../platform/editions.ts';
 import { type Isolation, isIsolated, isolate } from '../../platform/isolation.ts';
+import { withDefaults } from '../../platform/live-options.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { StoredDates } from '../../platform/time/stored-dates.ts';
@@ -108,10 +109,12 @@ export class Controller {
 
   constructor(options: ControllerShellOptions) {
     this.#options = options;
-    const config = { ...CONTROLLER_DEFAULTS, ...options.config };
+    const config = withDefaults(CONTROLLER_DEFAULTS, options.config);
     // An expired broker session is noticed only at the next timer tick. Cap the tick interval at a quarter of
     // the session timeout to keep that delay small.
-    this.#config = { ...config, tickMs: Math.min(config.tickMs, config.brokerSessionTimeoutMs / 4) };
+    this.#config = Object.assign(config, {
+      tickMs: Math.min(config.tickMs, config.brokerSessionTimeoutMs / 4),
+    });
     this.#events = new ControllerEvents(options.logger, options.meter);
     this.#leadership = new Leadership({
       timers: options.timers,

@@ -10,6 +10,7 @@
  */
 
 import type { Isolation } from '../../platform/isolation.ts';
+import { withDefaults } from '../../platform/live-options.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import { isTimeAgreed } from '../../platform/time/agreed-time.ts';
@@ -111,7 +112,7 @@ export class GroupCoordinator {
     this.#clock = options.clock;
     this.#random = options.random;
     this.#logger = options.logger;
-    this.#limits = { ...GROUP_LIMITS, ...options.limits };
+    this.#limits = withDefaults(GROUP_LIMITS, options.limits);
     this.#core = new GroupCoordinatorCore(this.#limits, options.canDescribeTopic);
     const meter = options.meter ?? silentMeter;
     this.#rebalances = meter.counter(COORDINATOR_METRICS.rebalances);

@@ -102,7 +102,10 @@ export function openLogs(
       directBytesPerSecondMin: limits.directBytesPerSecondMin,
       diskFreeBytesMin: limits.diskFreeBytesMin,
       retentionIntervalMs: limits.retentionCheckMs,
-      producerExpirationMs: limits.producerIdExpirationMs,
+      get producerExpirationMs() {
+        const { isKnown, config: agreed } = owner.settings();
+        return isKnown ? agreed.limits.producerIdExpirationMs : Number.POSITIVE_INFINITY;
+      },
       producerStatesMax: limits.producerStatesMax,
       endUsersProducersMax: limits.endUsersProducersMax,
       trashDelayMs: limits.trashDelayMs,

@@ -10,6 +10,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { type ErasureSchedule, intervalWithin } from '../../platform/erasure.ts';
+import { withDefaults } from '../../platform/live-options.ts';
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import type {
   BackgroundThread,
@@ -203,7 +204,7 @@ export class LogDirectory {
     this.#marks = marks;
     this.slabs = o.slabs ?? new Slabs();
     const { disk, clock, timers, random, logger, dir, policy } = o;
-    const limits = { ...DEFAULT_LOG_LIMITS, ...o.limits };
+    const limits = withDefaults(DEFAULT_LOG_LIMITS, o.limits);
     this.#limits = limits;
     const events = new LogEvents(logger, o.meter);
     const onError = (error: unknown) => void this.#fail(error);

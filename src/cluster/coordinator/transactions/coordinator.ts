@@ -6,6 +6,7 @@
  */
 
 import type { Isolation } from '../../../platform/isolation.ts';
+import { withDefaults } from '../../../platform/live-options.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
@@ -96,7 +97,7 @@ export class TransactionCoordinator {
 
   constructor(options: TransactionCoordinatorOptions) {
     this.#options = options;
-    this.#limits = { ...TRANSACTION_LIMITS, ...options.limits };
+    this.#limits = withDefaults(TRANSACTION_LIMITS, options.limits);
     const meter = options.meter ?? silentMeter;
     const counter = (outcome: Outcome) => meter.counter(TRANSACTION_METRICS.ended, outcome);
     this.#ended = { committed: counter('committed'), aborted: counter('aborted'), forced: counter('forced') };
