@@ -242,6 +242,8 @@ test('unregistering a retired broker lets the feature level rise', async () => {
   expect(levels()).toEqual([PROTOCOL_VERSION, PROTOCOL_VERSION, undefined]);
   expect((await world.settle(admin.describeCluster())).brokers.map(({ id }) => id)).toEqual([1, 2]);
 
+  // The removal itself raised the level, so the node stays out until it is added.
+  expect(await world.settle(admin.admitBroker(3))).toBe(true);
   cluster.member(3).config = {};
   cluster.start(cluster.member(3));
   await untilReady();

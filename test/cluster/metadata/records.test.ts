@@ -38,6 +38,7 @@ const samples: MetadataRecord[] = [
     leader: -1,
     leaderEpoch: 4,
     partitionEpoch: 9,
+    uncleanEpoch: 3,
     reassignment: { original: [1], target: [2] },
   },
   { type: 'Config', topicId: id(3), name: 'retention.ms', value: null },
