@@ -75,7 +75,7 @@ test('one node grows to three and four, and shrinks to two', async () => {
   await expect
     .poll(async () => (await admin.describeCluster()).brokers.some(({ isFenced }) => isFenced))
     .toBe(true);
-  expect(await odradek('cluster remove 2')).toContain('nothing is lost');
+  expect(await odradek('cluster remove 2')).toMatch(/from the cluster.\nWith an empty disk.*nodes 1, 3, 4/);
   expect([await placement(/./), await voters()]).toEqual([['1,3,4'], [1, 3, 4]]);
 
   expect(await odradek('cluster remove 4', 1)).toContain('--replication-factor 2');
