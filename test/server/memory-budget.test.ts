@@ -49,6 +49,13 @@ test('without the edition, only limits that reject nothing new are lowered', () 
   });
 });
 
+test('without the edition, a heap of 256 MiB has room for 600 producers on 100 partitions, and is still bounded', () => {
+  const config = { ...resolve().config, edition: undefined };
+  const { limits } = memoryBudget(config, { memoryBytes: 512 * MIB, heapBytes: 256 * MIB }, new Set()).config;
+  expect(limits.producerStatesMax).toBeGreaterThan(60_100);
+  expect(limits.producerStatesMax).toBeLessThan(100_000);
+});
+
 test('a small heap lowers only the limits of the heap', () => {
   expect(budget(16_384, 160).config.limits).toMatchObject({
     trackedJobsBytesMax: 32 * MIB,

@@ -45,7 +45,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   INVALID_TOPIC_EXCEPTION: 'Use at most 249 letters, digits, dots, dashes and underscores.',
   RECORD_LIST_TOO_LARGE: 'Send smaller batches, or raise segment.bytes of the topic.',
   NOT_ENOUGH_REPLICAS:
-    'Except in a planned switch, bring replicas back into sync, or lower min.insync.replicas of the topic.',
+    'Unless the error names a planned switch or a limit, bring replicas back into sync, or lower min.insync.replicas of the topic.',
   NOT_ENOUGH_REPLICAS_AFTER_APPEND:
     'Bring replicas back into sync. The record was appended but is not yet sufficiently replicated.',
   INCONSISTENT_GROUP_PROTOCOL:

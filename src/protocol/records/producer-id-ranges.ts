@@ -27,7 +27,7 @@ export function endUserProducerId(group: Uint8Array, member: Uint8Array): number
   );
 }
 
-/** All stored ids of one principal are in one group, by which every replica can limit its producer states. */
+/** All stored ids of one principal are in one group, by which a leader limits its producer states. */
 export const endUserGroupOf = (producerId: number): number =>
   Math.floor((producerId - END_USER_IDS_START) / IDS_PER_GROUP);
 

@@ -285,10 +285,10 @@ function trackFirstSequence(write: PartitionWrite, next: Next): Outcome {
   // Record a failed validation now, without waiting for the append. A transactional batch is appended
   // asynchronously, so the producer's next batch could otherwise pass its sequence check before this
   // rejection is recorded.
-  if (write.rejection) first.recordResult(true);
+  if (write.rejection) first.recordResult(ERROR_CODE[write.rejection.code]);
   const produced = next(write);
-  if (!(produced instanceof Promise)) first.recordResult(produced.errorCode !== ERROR_CODE.NONE);
-  else void produced.then(({ errorCode }) => first.recordResult(errorCode !== ERROR_CODE.NONE));
+  if (!(produced instanceof Promise)) first.recordResult(produced.errorCode);
+  else void produced.then(({ errorCode }) => first.recordResult(errorCode));
   return produced;
 }
 
@@ -450,6 +450,7 @@ function appendDelayed(write: PartitionWrite): Outcome {
 
 /** Call it immediately before the append, because a rejection of an earlier batch changes `allowAnySequence`. */
 const optionsOf = ({
+  shared: { context, from },
   data,
   firstSequence,
   scoped,
@@ -458,6 +459,8 @@ const optionsOf = ({
   rejection,
 }: PartitionWrite) => ({
   allowAnySequence: firstSequence?.isAcceptable ?? false,
+  earlierRejection: firstSequence?.earlierRejection,
+  endUser: context.access.endUserOf(from),
   formerProducerId: scoped instanceof KafkaError ? undefined : scoped?.formerProducerId,
   verification,
   expectedEndOffset: data.expectedEndOffset,

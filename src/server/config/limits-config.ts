@@ -197,7 +197,7 @@ export const limits = z.strictObject({
   endUsersProducersMax: count(100, 100_000_000)
     .default(100_000)
     .describe(
-      'The maximum number of producer states, at about 500 bytes each, that a node keeps for writers with a key pattern in all partitions together. The least recently active are evicted.',
+      'The maximum number of producer states, at about 500 bytes each, that a node keeps for writers with a key pattern in all partitions together. It is enforced like `limits.producerStatesMax`. Once half of it is in use, one user gets at most 1%.',
     ),
   endUsersBufferBytesMax: bytes(1024 * 1024)
     .default(END_USER_LIMITS.endUsersBufferBytesMax)
@@ -237,7 +237,7 @@ export const limits = z.strictObject({
   producerStatesMax: count(1000, 100_000_000)
     .default(DEFAULT_LOG_LIMITS.producerStatesMax)
     .describe(
-      'The maximum number of producer states on a node. An idempotent producer has one, of 300 to 600 bytes, in each partition that it writes to. The partitions with the most states evict their least recently active ones, except those with an open transaction.',
+      'The maximum number of producer states on a node. An idempotent producer has one, of 300 to 600 bytes, in each partition that it writes to. At the limit, states that have been idle for 10 minutes are evicted. If there are none, new producers are rejected with a retriable error. After a restart, and as a follower, a node can hold twice as many.',
     ),
   tailCacheBytesMax: bytes(0)
     .default(8 * 1024 * 1024)

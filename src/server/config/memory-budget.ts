@@ -16,6 +16,8 @@ type Key = `limits.${LimitName}` | typeof REMOTE_CACHE;
 interface Share {
   readonly key: Key;
   readonly percent: number;
+  /** Replaces `percent` without the edition, so that a node rejects only what would endanger its heap. */
+  readonly percentWithoutEdition?: number;
   /** The memory that is charged for one unit of the limit. Defaults to 1. */
   readonly unitBytes?: number;
   /** The lowest value that still serves ordinary use. */
@@ -31,8 +33,8 @@ interface Share {
 /** The heap is half of the budget. These shares leave a fifth of it for metadata, requests and garbage. */
 const HEAP_SHARES: readonly Share[] = [
   { key: 'limits.trackedJobsBytesMax', percent: 12.5, min: 4 * MIB },
-  { key: 'limits.producerStatesMax', percent: 7, unitBytes: 600, min: 10_000 },
-  { key: 'limits.endUsersProducersMax', percent: 1, unitBytes: 500, min: 1000 },
+  { key: 'limits.producerStatesMax', percent: 7, percentWithoutEdition: 14, unitBytes: 600, min: 10_000 },
+  { key: 'limits.endUsersProducersMax', percent: 1, percentWithoutEdition: 2, unitBytes: 500, min: 1000 },
   {
     key: 'limits.subscriptionEntriesMax',
     percent: 5,
@@ -143,13 +145,24 @@ export function memoryBudget(
   const shareBytes: Record<string, number> = {};
 
   const assign = (
-    { key, percent, unitBytes = 1, min, contains = {}, isNested, editionDefault }: Share,
+    {
+      key,
+      percent: editionPercent,
+      percentWithoutEdition,
+      unitBytes = 1,
+      min,
+      contains = {},
+      isNested,
+      editionDefault,
+    }: Share,
     budgetBytes: number,
   ) => {
     const name = key.slice('limits.'.length) as LimitName;
     const needs = Object.entries(contains)
       .filter(([inner]) => explicitKeys.has(`limits.${inner}`))
       .map(([inner, units]) => written.limits[inner as LimitName] * units);
+    const percent =
+      written.edition === undefined ? (percentWithoutEdition ?? editionPercent) : editionPercent;
     const allowed = Math.floor(Math.max((budgetBytes * percent) / 100 / unitBytes, min, ...needs));
     const given = key === REMOTE_CACHE ? tieredStorage.cacheBytesMax : limits[name];
     const isFixed = explicitKeys.has(key) || (written.edition === undefined && REJECTING.includes(key));

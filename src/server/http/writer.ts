@@ -82,7 +82,7 @@ export class RecordWriter {
   readonly #keys: IdempotencyKeys;
   /** Each request borrows a producer id with a new epoch, so its sequence numbers start at 0 (KIP-360). */
   readonly #idle: Producer[] = [];
-  /** Partitions limit the state of these ids separately, so key-scoped writers cannot evict that of services. */
+  /** Nodes limit the states of these ids separately, so end users cannot take the room of services. */
   readonly #idleScoped: Producer[] = [];
 
   constructor(host: HttpApiHost, leaders: Leaders) {
@@ -105,7 +105,9 @@ export class RecordWriter {
     await chargeQuotas(call, sizeOf(traced ?? records));
     if (isTimeGuessed(context.clock)) throw unavailable(TIME_NOT_AGREED);
     const layout: Layout = {
-      ...(isScoped ? this.#scopedProducer() : (this.#idle.pop() ?? (await this.#newProducer()))),
+      ...(isScoped || call.budget.endUser !== undefined
+        ? this.#scopedProducer()
+        : (this.#idle.pop() ?? (await this.#newProducer()))),
       timestamp: Math.floor(context.clock.wallMs()),
       topics: topics.map((topic) => layoutOf(topic, Math.floor(random.float() * topic.partitions.length))),
     };

@@ -119,10 +119,7 @@ export interface LogLimits {
   readonly trashDelayMs: number;
   /** `producer.id.expiration.ms`: how long the state of an idle producer is kept. */
   readonly producerExpirationMs: number;
-  /**
-   * The maximum number of idempotent producers tracked per partition. The least recently active is evicted
-   * first.
-   */
+  /** Beyond this many producer states of one kind, a partition evicts those that have been idle for an hour. */
   readonly producersMax: number;
   /** The maximum number of producer states of services in all logs together. */
   readonly producerStatesMax: number;

@@ -245,6 +245,7 @@ export class LogDirectory {
       }),
       producerLimiter: new ProducerLimiter({
         limits,
+        clock,
         logger,
         meter: events.meter,
         tables: (kind) => Array.from(this.#logs.values(), (log) => log.producerTable(kind)),

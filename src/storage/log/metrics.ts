@@ -28,14 +28,26 @@ export const LOG_METRICS = {
   evictedProducers: {
     name: 'odradek_log_evicted_producers_total',
     type: 'counter',
-    help: 'Producer states that were evicted at limits.producerStatesMax',
-    worry: 'it grows by that limit within minutes: a retry after an eviction can be stored twice',
+    help: 'Producer states that were evicted at limits.producerStatesMax after at least 10 idle minutes',
   },
   evictedEndUserProducers: {
     name: 'odradek_log_evicted_end_user_producers_total',
     type: 'counter',
-    help: 'Producer states of writers with a key pattern that were evicted at limits.endUsersProducersMax',
-    worry: 'it grows by that limit within minutes: a retry after an eviction can be stored twice',
+    help: 'Producer states of writers with a key pattern that were evicted at limits.endUsersProducersMax after at least 10 idle minutes',
+  },
+  rejectedProducers: {
+    name: 'odradek_log_rejected_producers_total',
+    type: 'counter',
+    labels: ['limit'],
+    help: 'Batches of new producers that were rejected with a retriable error, because the node had no room for their state',
+    worry: 'it grows: reuse producers, or raise the limit in the label',
+  },
+  droppedProducers: {
+    name: 'odradek_log_dropped_producers_total',
+    type: 'counter',
+    labels: ['limit'],
+    help: 'Recent producer states that the node dropped at twice a limit. As a leader, it rejects these producers for at least 10 minutes',
+    worry: 'it grows while the node is not catching up: give it the limit of the other nodes',
   },
   tailCache: {
     name: 'odradek_log_tail_cache_bytes',

@@ -1,14 +1,17 @@
 import { expect, test } from 'vitest';
+import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
 import { stampProducer } from '../../../src/protocol/records/record-batch.ts';
+import type { RequestContext } from '../../../src/server/apis/request-context.ts';
+import { FirstSequence } from '../../../src/server/apis/validation/first-sequences.ts';
 import { batch, errorName, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 
 const { peer, newTopic } = kafkaListener();
 
-/** A batch of one record of producer 7 in its first epoch. */
-function numbered(baseSequence: number): Uint8Array {
+/** A batch of one record of a producer in its first epoch. */
+function numbered(baseSequence: number, producerId = 7): Uint8Array {
   const bytes = batch(['v']);
-  stampProducer(bytes, 0, { producerId: 7, producerEpoch: 0, baseSequence });
+  stampProducer(bytes, 0, { producerId, producerEpoch: 0, baseSequence });
   return bytes;
 }
 
@@ -38,4 +41,22 @@ test("a new producer's second batch is not accepted after its first was rejected
   await newTopic('late');
   expect(await sendAll(client, 'late', [1, 2])).toEqual(['UNKNOWN_PRODUCER_ID', 'UNKNOWN_PRODUCER_ID']);
   expect(await sendAll(client, 'late', [0, 1, 2])).toEqual(['NONE', 'NONE', 'NONE']);
+});
+
+test('a connection with more rejected batches than it can track accepts no later batch as the first', () => {
+  const caller = {} as RequestContext['caller'];
+  const of = (producerId: number, sequence: number) =>
+    new FirstSequence(caller, { name: 't', topicId: '' }, 0, numbered(sequence, producerId));
+  const first = numbered(0);
+  of(0, 0).recordResult(ERROR_CODE.NOT_ENOUGH_REPLICAS);
+  for (let partition = 1; partition < 10_000; partition++)
+    new FirstSequence(caller, { name: 't', topicId: '' }, partition, first).recordResult(
+      ERROR_CODE.NOT_ENOUGH_REPLICAS,
+    );
+  of(1, 0).recordResult(ERROR_CODE.NOT_ENOUGH_REPLICAS);
+  expect([of(0, 1), of(1, 1), of(0, 0)].map(({ isAcceptable }) => isAcceptable)).toEqual([
+    false,
+    false,
+    true,
+  ]);
 });

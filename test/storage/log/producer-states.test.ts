@@ -1,9 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
 import { readBatchHeader, stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import { decodeProducers, encodeProducers } from '../../../src/storage/log/checkpoints/checkpoint-format.ts';
+import { DEFAULT_LOG_LIMITS } from '../../../src/storage/log/log-config.ts';
 import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { ProducerLimiter } from '../../../src/storage/log/producers/producer-limits.ts';
 import { addSequence, ProducerStates } from '../../../src/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
@@ -17,9 +21,20 @@ function header(baseSequence: number, count = 1, producerEpoch = 0, producerId =
   return readBatchHeader(bytes);
 }
 
+const newStates = () =>
+  new ProducerStates(
+    new ProducerLimiter({
+      limits: DEFAULT_LOG_LIMITS,
+      clock: { monotonicMs: () => 0 },
+      logger: silentLogger,
+      meter: silentMeter,
+      tables: () => [],
+    }),
+  );
+
 describe('the producer state', () => {
   test('an unknown producer must start at sequence 0 and continue without gaps', () => {
-    const states = new ProducerStates(10);
+    const states = newStates();
     expect(() => states.check(header(41))).toThrow(expect.objectContaining({ code: 'UNKNOWN_PRODUCER_ID' }));
     expect(states.check(header(0, 42))).toBeUndefined();
     states.update(header(0, 42), NO_MARKER, 0);
@@ -33,7 +48,7 @@ describe('the producer state', () => {
   });
 
   test('fences older epochs and requires a new epoch to start at sequence 0', () => {
-    const states = new ProducerStates(10);
+    const states = newStates();
     states.update(header(0, 3, 2), NO_MARKER, 0);
     expect(() => states.check(header(3, 1, 1))).toThrow(
       expect.objectContaining({ code: 'INVALID_PRODUCER_EPOCH' }),
@@ -46,23 +61,23 @@ describe('the producer state', () => {
 
   test('sequences wrap around', () => {
     expect(addSequence(SEQUENCE_MAX, 1)).toBe(0);
-    const states = new ProducerStates(10);
+    const states = newStates();
     states.update(header(SEQUENCE_MAX - 1, 4), NO_MARKER, 0);
     expect(states.check(header(2))).toBeUndefined();
     expect(states.check(header(SEQUENCE_MAX - 1, 4))).toMatchObject({ baseOffset: 0, lastOffset: 3 });
   });
 
-  test('the least recently active producer is evicted first, and idle producers expire', () => {
-    const states = new ProducerStates(2);
+  test('producers are listed by their last activity, and idle ones expire', () => {
+    const states = newStates();
     for (const [producerId, at] of [1, 2, 1, 3].entries())
       states.update(header(0, 1, 0, at), NO_MARKER, producerId);
-    expect(states.entries().map(({ producerId }) => producerId)).toEqual([1, 3]);
+    expect(states.entries().map(({ producerId }) => producerId)).toEqual([2, 1, 3]);
     states.expire(3);
     expect(states.entries().map(({ producerId }) => producerId)).toEqual([3]);
   });
 
   test('an evicted producer may continue if allowed, and is then tracked on followers too', () => {
-    for (const states of [new ProducerStates(10), new ProducerStates(10)]) {
+    for (const states of [newStates(), newStates()]) {
       states.update(header(0, 41), NO_MARKER, 0);
       states.expire(1);
       expect(states.check(header(41), { allowAnySequence: true })).toBeUndefined();
@@ -74,7 +89,7 @@ describe('the producer state', () => {
   });
 
   test('a snapshot preserves all state, and a corrupt snapshot is rejected', () => {
-    const states = new ProducerStates(10);
+    const states = newStates();
     for (let i = 0; i < 8; i++) states.update(header(i * 2, 2, 1, 5 + (i % 2), i * 2), NO_MARKER, i);
     const snapshot = { producers: states.entries(), aborted: [] };
     const bytes = encodeProducers(snapshot);

@@ -10,14 +10,22 @@
  */
 
 import { readInt32, readInt64 } from '../../../protocol/bytes/bytes.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/records/record-batch.ts';
 import type { RequestContext } from '../request-context.ts';
 
-/** The maximum number of rejected batches tracked per connection. The oldest is evicted first. */
+/** The maximum number of rejected batches tracked per connection. */
 const REJECTED_MAX = 10_000;
 
-/** For each connection, the base sequences of rejected batches, by partition and producer. */
-const rejectedOn = new WeakMap<RequestContext['caller'], Map<string, number>>();
+/** The rejected batches of one connection that have not been resent. */
+interface Rejected {
+  /** By partition and producer. */
+  readonly batches: Map<string, { readonly sequence: number; readonly errorCode: number }>;
+  /** True if one did not fit. Any producer on the connection may then be waiting to resend its first batch. */
+  isIncomplete: boolean;
+}
+
+const rejectedOn = new WeakMap<RequestContext['caller'], Rejected>();
 
 /** A topic as the client named it. */
 interface NamedTopic {
@@ -53,19 +61,34 @@ export class FirstSequence {
 
   /** True when a log that does not know the producer may accept the batch, whatever its sequence is. */
   get isAcceptable(): boolean {
-    return (rejectedOn.get(this.#caller)?.get(this.#key) ?? this.#sequence) >= this.#sequence;
+    const rejected = rejectedOn.get(this.#caller);
+    const earlier = rejected?.batches.get(this.#key);
+    return earlier ? earlier.sequence >= this.#sequence : !rejected?.isIncomplete;
   }
 
-  /** Records whether the batch was rejected. Call it before the connection's next request is handled. */
-  recordResult(isRejected: boolean): void {
-    if (!isRejected) {
-      const rejected = rejectedOn.get(this.#caller);
-      if (rejected?.delete(this.#key) && rejected.size === 0) rejectedOn.delete(this.#caller);
+  /**
+   * The error for a batch behind one that the producer is about to retry. `UNKNOWN_PRODUCER_ID` would be fatal for
+   * librdkafka, although the node only has regained its room or its replicas between the two.
+   */
+  get earlierRejection(): KafkaError | undefined {
+    const earlier = rejectedOn.get(this.#caller)?.batches.get(this.#key);
+    return earlier?.errorCode === ERROR_CODE.NOT_ENOUGH_REPLICAS && earlier.sequence < this.#sequence
+      ? new KafkaError('NOT_ENOUGH_REPLICAS', 'an earlier batch of the producer must be retried first')
+      : undefined;
+  }
+
+  /** Records the result of the batch. Call it before the connection's next request is handled. */
+  recordResult(errorCode: number): void {
+    const known = rejectedOn.get(this.#caller);
+    if (errorCode === ERROR_CODE.NONE) {
+      if (known?.batches.delete(this.#key) && known.batches.size === 0 && !known.isIncomplete)
+        rejectedOn.delete(this.#caller);
     } else if (this.isAcceptable) {
-      const rejected = rejectedOn.get(this.#caller) ?? new Map<string, number>();
-      rejectedOn.set(this.#caller, rejected.set(this.#key, this.#sequence));
-      const [oldest] = rejected.keys();
-      if (oldest !== undefined && rejected.size > REJECTED_MAX) rejected.delete(oldest);
+      const rejected: Rejected = known ?? { batches: new Map(), isIncomplete: false };
+      rejectedOn.set(this.#caller, rejected);
+      if (rejected.batches.size >= REJECTED_MAX && !rejected.batches.has(this.#key))
+        rejected.isIncomplete = true;
+      else rejected.batches.set(this.#key, { sequence: this.#sequence, errorCode });
     }
   }
 

@@ -1,12 +1,27 @@
 /**
- * Bounds the producer states of a node. Key-scoped writers are many and can create states at will, so their states
- * are kept apart from those of services, have their own limit, and are also bounded per user.
+ * Bounds the producer states of a node, without ever storing a retry twice.
+ *
+ * 1. At a limit, only states that have been idle for the retry window are evicted. Their age is measured on the
+ *    monotonic clock, from when this node stored or loaded them, so no wall clock or timestamp can shorten it.
+ * 2. If that frees no room, a leader rejects producers that its partition does not know, with a retriable error.
+ *    Historic states (see `ProducerTable`) do not count, or every restart of a full node would reject for a window.
+ * 3. A follower cannot reject, and its leader may be a larger node, so it keeps up to twice its limit.
+ * 4. Beyond that, it drops the oldest states and remembers their ids. If it becomes the leader, it rejects these
+ *    producers until they can no longer retry.
+ *
+ * Key-scoped writers are many and can create states at will, so they have a pool and a limit of their own. Other
+ * end users write under the same ids as services, and leave half of that pool to them.
  */
 
-import type { Logger, Meter } from '../../../platform/ports.ts';
+import type { Clock, Logger, Meter } from '../../../platform/ports.ts';
+import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { endUserGroupOf } from '../../../protocol/records/producer-id-ranges.ts';
 import type { LogLimits } from '../log-config.ts';
 import { LOG_METRICS } from '../metrics.ts';
+import { DroppedProducers } from './dropped-producers.ts';
+import type { ProducerTable } from './producer-table.ts';
+
+export type { ProducerTable };
 
 const KINDS = {
   services: { limit: 'producerStatesMax', metric: LOG_METRICS.evictedProducers },
@@ -15,123 +30,234 @@ const KINDS = {
 
 export type ProducerKind = keyof typeof KINDS;
 
-/** The states of one kind in one log, least recently active first. */
-export interface ProducerTable {
-  readonly size: number;
-  values(): Iterable<{ readonly producerId: number; readonly txnStartOffset: number }>;
-  delete(producerId: number): void;
-}
+/**
+ * How long after a write its producer may still retry it. This is twice the longest default delivery timeout: 300 s in
+ * librdkafka, 120 s in Java and in our client, which retries an expired batch while up to four later ones are pending.
+ */
+export const RETRY_WINDOW_MS = 600_000;
+const RETRY_WINDOW_S = RETRY_WINDOW_MS / 1000;
+/** Below the limits that reject, a state also outlives an HTTP `Idempotency-Key`, whose retry relies on it. */
+const IDEMPOTENCY_KEY_S = 3600;
 
-/** A trim visits every log, so it waits for new states: this fraction of the limit, up to a maximum. */
-const UNTRIMMED_FRACTION = 0.05;
-const UNTRIMMED_MAX = 10_000;
+/** Every snapshot of a log lists all its states, so a log has at most this many, or this share of the node's limit. */
+const PER_LOG = { statesMax: 100_000, share: 0.1 };
+/** Once end users have used half of their room, one user gets no more than this many states, or this share of the limit. */
+const PER_USER = { statesMax: 32, share: 0.01 };
+const CEILING_FACTOR = 2;
+/** A node that loads this multiple of its limit may have dropped states just before it stopped. */
+const NEAR_CEILING_FACTOR = 1.8;
 
-/** A user who starts more producers than this evicts only the states of its own group. */
-const PRODUCERS_PER_GROUP_MAX = 32;
+/** A trim visits every log, so it frees room for this fraction of a limit, and waits for as many new states. */
+const STEP_FRACTION = 0.05;
+const STEP_MAX = 10_000;
+const stepOf = (statesMax: number): number => Math.min(Math.ceil(statesMax * STEP_FRACTION), STEP_MAX);
 
-/** The states of key-scoped writers in one log by producer id, least recently set first. */
-export class EndUserProducers<Entry> {
-  readonly #entries = new Map<number, Entry>();
-  /** The producer ids of each group, in the same order. */
-  readonly #groups = new Map<number, number[]>();
-
-  get size(): number {
-    return this.#entries.size;
-  }
-
-  get(producerId: number): Entry | undefined {
-    return this.#entries.get(producerId);
-  }
-
-  values(): IterableIterator<Entry> {
-    return this.#entries.values();
-  }
-
-  set(producerId: number, entry: Entry): void {
-    this.delete(producerId);
-    this.#entries.set(producerId, entry);
-    const ids = this.#groups.get(endUserGroupOf(producerId)) ?? [];
-    this.#groups.set(endUserGroupOf(producerId), ids);
-    if (ids.push(producerId) > PRODUCERS_PER_GROUP_MAX) this.delete(ids[0] as number);
-  }
-
-  delete(producerId: number): void {
-    if (!this.#entries.delete(producerId)) return;
-    const ids = this.#groups.get(endUserGroupOf(producerId)) ?? [];
-    ids.splice(ids.indexOf(producerId), 1);
-    if (ids.length === 0) this.#groups.delete(endUserGroupOf(producerId));
-  }
-}
+const sizeOf = (tables: readonly ProducerTable[]): number => tables.reduce((sum, { size }) => sum + size, 0);
 
 /**
- * Evicts the least recently active states until `size` remain. States with an open transaction stay, because they
- * define the last stable offset. So does the newest, whose batch is the most likely to be retried.
+ * Evicts states that were last seen before `beforeS`, until the tables have `totalMax` together. The largest tables
+ * are trimmed to a common size first. Returns the evicted ids.
  */
-export function trimProducers(table: ProducerTable, size: number): void {
-  let unvisited = table.size;
-  for (const { producerId, txnStartOffset } of table.values()) {
-    if (table.size <= size || --unvisited === 0) return;
-    if (txnStartOffset < 0) table.delete(producerId);
-  }
-}
-
-/**
- * Trims the largest tables to a common size, so that together they have `totalMax` states. Returns the evictions.
- * Ages are not compared across logs, because recovery dates the states that it replays by when their log was loaded.
- */
-function trimTogether(tables: readonly ProducerTable[], totalMax: number): number {
-  if (tables.reduce((sum, { size }) => sum + size, 0) <= totalMax) return 0;
+function trimTogether(tables: readonly ProducerTable[], totalMax: number, beforeS: number): number[] {
+  if (sizeOf(tables) <= totalMax) return [];
   const ascending = tables.filter(({ size }) => size > 0).sort((left, right) => left.size - right.size);
-  let [left, evicted] = [totalMax, 0];
+  const evicted: number[][] = [];
+  let room = totalMax;
   for (const [at, table] of ascending.entries()) {
-    const { size } = table;
-    trimProducers(table, Math.floor(left / (ascending.length - at)));
-    evicted += size - table.size;
-    left -= table.size;
+    evicted.push(table.evict(Math.floor(room / (ascending.length - at)), beforeS));
+    room -= table.size;
   }
-  return evicted;
+  // A table whose states must stay has used the room of the others.
+  for (const table of ascending.reverse()) {
+    if (room >= 0) break;
+    const ids = table.evict(table.size + room, beforeS);
+    evicted.push(ids);
+    room += ids.length;
+  }
+  return evicted.flat();
 }
 
 interface ProducerLimiterOptions {
   readonly limits: LogLimits;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
   readonly meter: Meter;
   tables(kind: ProducerKind): readonly ProducerTable[];
 }
 
-/** Enforces the limits over all logs. It trims as states are added, because a burst or a recovery outruns a timer. */
-export class ProducerLimiter {
+/** The states of one kind in all logs. */
+export class ProducerPool {
+  readonly #kind: ProducerKind;
   readonly #options: ProducerLimiterOptions;
-  readonly #untrimmed = { services: 0, endUsers: 0 };
-  readonly #unreported = { services: 0, endUsers: 0 };
+  readonly #statesMax: number;
+  readonly #logStatesMax: number;
+  readonly #dropped: DroppedProducers;
+  /** The number of live states. Each trim corrects it. */
+  #live = 0;
+  /** The states that were added since the last trim. */
+  #added = 0;
+  /** The live states of key-scoped writers within the retry window, by the group of their user. They are counted only while the pool is half full. */
+  #groups: Map<number, number> | undefined;
+  /** The states that end users have added to the pool of services through this leader, in the current window. */
+  #admitted = { sinceS: 0, total: 0, byUser: new Map<string, number>() };
+  /** The last trim that failed to make room. Within its second, only a trim to a lower size can free more. */
+  #failedTrim = { atS: -1, totalMax: 0 };
+  #isLoaded = false;
+  #unreported = { evicted: 0, dropped: 0, rejected: 0, reason: '' };
 
-  constructor(options: ProducerLimiterOptions) {
+  constructor(kind: ProducerKind, options: ProducerLimiterOptions) {
+    this.#kind = kind;
     this.#options = options;
+    this.#statesMax = options.limits[KINDS[kind].limit];
+    this.#logStatesMax = Math.max(PER_LOG.statesMax, Math.floor(this.#statesMax * PER_LOG.share));
+    this.#dropped = new DroppedProducers(RETRY_WINDOW_S, this.#statesMax);
   }
 
-  readonly onAdded = (kind: ProducerKind, count: number): void => {
-    const statesMax = this.#options.limits[KINDS[kind].limit];
-    this.#untrimmed[kind] += count;
-    if (this.#untrimmed[kind] >= Math.min(statesMax * UNTRIMMED_FRACTION, UNTRIMMED_MAX)) this.#trim(kind);
-  };
+  get nowS(): number {
+    return Math.floor(this.#options.clock.monotonicMs() / 1000);
+  }
 
-  /** Trims to the limits, and reports all evictions since the last call. */
+  /** Counts a state against the room for new producers. */
+  onLive(producerId: number): void {
+    this.#live++;
+    if (this.#groups) increment(this.#groups, endUserGroupOf(producerId));
+  }
+
+  /** Counts a new state, and may evict states of any log. It cannot wait for a timer, which a burst would outrun. */
+  onAdded(table: ProducerTable): void {
+    const step = stepOf(this.#statesMax);
+    const ceiling = this.#statesMax * CEILING_FACTOR;
+    if (++this.#added >= step) this.#trim(this.#statesMax);
+    // A table that is being rebuilt from disk is not yet one of the node's.
+    if (table.size > ceiling + step) this.#drop(table.evict(ceiling, Number.POSITIVE_INFINITY));
+  }
+
+  /** Returns the error for a producer that `table` does not have, or undefined if the leader may add it. */
+  rejectionOf(table: ProducerTable, producerId: number, endUser: string | undefined): KafkaError | undefined {
+    const { nowS } = this;
+    const guest = this.#kind === 'services' ? endUser : undefined;
+    const room = guest === undefined ? this.#statesMax : Math.floor(this.#statesMax / 2);
+    const totalMax = room - stepOf(room);
+    if (nowS - this.#admitted.sinceS > RETRY_WINDOW_S)
+      this.#admitted = { sinceS: nowS, total: 0, byUser: new Map() };
+    let reason = this.#shortageOf(table, producerId, room, guest);
+    if (reason && (this.#failedTrim.atS !== nowS || totalMax < this.#failedTrim.totalMax)) {
+      this.#trim(totalMax);
+      reason = this.#shortageOf(table, producerId, room, guest);
+      if (reason) this.#failedTrim = { atS: nowS, totalMax };
+    }
+    if (!reason && this.#dropped.mayHave(producerId, nowS))
+      reason = 'the node may have dropped the state of this producer, so it cannot recognize a retry';
+    if (!reason) {
+      if (guest !== undefined && this.#admitted.total++ < room) increment(this.#admitted.byUser, guest);
+      return undefined;
+    }
+    this.#unreported.rejected++;
+    this.#unreported.reason = reason;
+    const limit = `limits.${KINDS[this.#kind].limit} (${this.#statesMax})`;
+    // Every client retries this error with the same sequence numbers, and knows that nothing was written.
+    return new KafkaError(
+      'NOT_ENOUGH_REPLICAS',
+      `${reason}; retry later, reuse producers, or raise ${limit}`,
+    );
+  }
+
+  /** `guest` names an end user who writes to the pool of services. */
+  #shortageOf(
+    table: ProducerTable,
+    producerId: number,
+    room: number,
+    guest: string | undefined,
+  ): string | undefined {
+    const states = 'states of producers that may still retry';
+    if (this.#live >= room) return `the node has no room for more ${states}`;
+    if (table.liveSize >= this.#logStatesMax * (room / this.#statesMax))
+      return `the partition has used its share of the ${states}`;
+    const { total, byUser } = this.#admitted;
+    const used =
+      guest !== undefined && total >= room / 2
+        ? byUser.get(guest)
+        : this.#groups?.get(endUserGroupOf(producerId));
+    const isOverShare = (used ?? 0) >= Math.max(PER_USER.statesMax, this.#statesMax * PER_USER.share);
+    return isOverShare ? `the user has used its share of the ${states}` : undefined;
+  }
+
+  /** Trims to the limits, and reports what has happened since the last call. The first call follows the recovery. */
   trimAndReport(): void {
-    const { limits, logger, meter } = this.#options;
-    for (const kind of ['services', 'endUsers'] as const) {
-      this.#trim(kind);
-      const { limit, metric } = KINDS[kind];
-      const evicted = this.#unreported[kind];
-      if (evicted === 0) continue;
-      this.#unreported[kind] = 0;
+    const { logger, meter, tables } = this.#options;
+    if (!this.#isLoaded && sizeOf(tables(this.#kind)) >= this.#statesMax * NEAR_CEILING_FACTOR)
+      this.#dropped.addAll(this.nowS);
+    this.#isLoaded = true;
+    this.#trim(this.#statesMax);
+    const { limit, metric } = KINDS[this.#kind];
+    const { evicted, dropped, rejected, reason } = this.#unreported;
+    this.#unreported = { evicted: 0, dropped: 0, rejected: 0, reason: '' };
+    const fields = { [limit]: this.#statesMax };
+    if (evicted > 0) {
       meter.counter(metric).add(evicted);
-      logger.info({ evicted, [limit]: limits[limit] }, `Evicted producer states at limits.${limit}`);
+      logger.info({ evicted, ...fields }, `Evicted producer states at limits.${limit}`);
+    }
+    if (dropped > 0) {
+      meter.counter(LOG_METRICS.droppedProducers, limit).add(dropped);
+      logger.warn({ dropped, ...fields }, `Dropped recent producer states at twice limits.${limit}`);
+    }
+    if (rejected > 0) {
+      meter.counter(LOG_METRICS.rejectedProducers, limit).add(rejected);
+      logger.warn({ rejected, reason, ...fields }, `Rejected new producers at limits.${limit}`);
     }
   }
 
-  #trim(kind: ProducerKind): void {
-    const { limits, tables } = this.#options;
-    this.#untrimmed[kind] = 0;
-    this.#unreported[kind] += trimTogether(tables(kind), limits[KINDS[kind].limit]);
+  #trim(totalMax: number): void {
+    const { nowS } = this;
+    const tables = this.#options.tables(this.#kind);
+    const windowStartS = nowS - RETRY_WINDOW_S;
+    const size = sizeOf(tables);
+    for (const table of tables) {
+      table.evict(this.#options.limits.producersMax, nowS - IDEMPOTENCY_KEY_S);
+      table.evict(Math.floor(this.#logStatesMax * (totalMax / this.#statesMax)), windowStartS);
+    }
+    trimTogether(tables, totalMax, windowStartS);
+    this.#unreported.evicted += size - sizeOf(tables);
+    this.#dropped.expire(nowS);
+    this.#drop(trimTogether(tables, this.#statesMax * CEILING_FACTOR, Number.POSITIVE_INFINITY));
+    this.#live = tables.reduce((sum, { liveSize }) => sum + liveSize, 0);
+    this.#added = 0;
+    if (this.#kind === 'endUsers') this.#groups = this.#countGroups(tables, windowStartS);
+  }
+
+  #drop(producerIds: readonly number[]): void {
+    this.#dropped.add(producerIds, this.nowS);
+    this.#unreported.dropped += producerIds.length;
+  }
+
+  #countGroups(tables: readonly ProducerTable[], windowStartS: number): Map<number, number> | undefined {
+    if (this.#live < this.#statesMax / 2) return undefined;
+    const groups = new Map<number, number>();
+    let total = 0;
+    for (const table of tables)
+      for (const producerId of table.liveIdsSince(windowStartS)) {
+        increment(groups, endUserGroupOf(producerId));
+        total++;
+      }
+    return total < this.#statesMax / 2 ? undefined : groups;
+  }
+}
+
+function increment<Key>(counts: Map<Key, number>, key: Key): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1);
+}
+
+export class ProducerLimiter {
+  readonly pools: Readonly<Record<ProducerKind, ProducerPool>>;
+
+  constructor(options: ProducerLimiterOptions) {
+    this.pools = {
+      services: new ProducerPool('services', options),
+      endUsers: new ProducerPool('endUsers', options),
+    };
+  }
+
+  trimAndReport(): void {
+    for (const pool of Object.values(this.pools)) pool.trimAndReport();
   }
 }

@@ -10,7 +10,8 @@ import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { END_USER_IDS_START } from '../../../protocol/records/producer-id-ranges.ts';
 import { ATTRIBUTE, type RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
 import { readMarker, type TransactionMarker } from '../../../protocol/records/transaction-marker.ts';
-import { EndUserProducers, type ProducerKind, type ProducerTable, trimProducers } from './producer-limits.ts';
+import { type ProducerKind, type ProducerLimiter, RETRY_WINDOW_MS } from './producer-limits.ts';
+import { ProducerTable } from './producer-table.ts';
 import { type AbortedTransaction, UnstableTransactions } from './transactions.ts';
 
 /**
@@ -59,6 +60,10 @@ export interface Verification {
 export interface CheckOptions {
   /** If true, an unknown producer may start at any sequence number, as in Kafka. */
   readonly allowAnySequence?: boolean;
+  /** Replaces `UNKNOWN_PRODUCER_ID`, if an earlier batch of the producer has been rejected and will be retried. */
+  readonly earlierRejection?: KafkaError | undefined;
+  /** The writer's name if it is an end user, who may use only a part of the room for producer states. */
+  readonly endUser?: string | undefined;
   /** The id under which the producer's earlier batches may be stored. Its state is read, and never changed. */
   readonly formerProducerId?: number | undefined;
   readonly verification?: Verification | undefined;
@@ -94,39 +99,35 @@ export function addSequence(sequence: number, delta: number): number {
   return (sequence + delta) % (SEQUENCE_MAX + 1);
 }
 
-/** Reports new states to the node, which may evict states of any log during the call. */
-type OnAdded = (kind: ProducerKind, count: number) => void;
+const kindOf = (producerId: number): ProducerKind =>
+  producerId < END_USER_IDS_START ? 'services' : 'endUsers';
 
 export class ProducerStates {
-  /** Producer states by id, least recently active first. */
-  readonly #producers = new Map<number, ProducerEntry>();
-  /** The same for key-scoped writers. Each map has its own limit, so they cannot evict the state of a service. */
-  readonly #endUsers = new EndUserProducers<ProducerEntry>();
-  readonly #producersMax: number;
+  /** Each kind has its own limit, so key-scoped writers cannot take the room of services. */
+  readonly #tables = {
+    services: new ProducerTable<ProducerEntry>(),
+    endUsers: new ProducerTable<ProducerEntry>(),
+  };
+  readonly #limiter: ProducerLimiter;
   readonly #unstable: UnstableTransactions;
-  readonly #onAdded: OnAdded | undefined;
-  #newestId = -1;
 
-  constructor(producersMax: number, entries: readonly ProducerEntry[] = [], onAdded?: OnAdded) {
-    this.#producersMax = producersMax;
-    for (const entry of entries) this.#mapOf(entry.producerId).set(entry.producerId, entry);
+  constructor(limiter: ProducerLimiter, entries: readonly ProducerEntry[] = []) {
+    this.#limiter = limiter;
+    for (const entry of entries) this.#put(entry, true);
     this.#unstable = new UnstableTransactions(openOffsets(entries));
-    this.#onAdded = onAdded;
-    onAdded?.('services', this.#producers.size);
-    onAdded?.('endUsers', this.#endUsers.size);
   }
 
   get size(): number {
-    return this.#producers.size + this.#endUsers.size;
+    return this.#tables.services.size + this.#tables.endUsers.size;
   }
 
-  /** Returns a new instance with the given entries and the same size limit. */
+  /** Returns a new instance with the given entries and the same limits. */
   replacedBy(entries: readonly ProducerEntry[]): ProducerStates {
-    return new ProducerStates(this.#producersMax, entries, this.#onAdded);
+    return new ProducerStates(this.#limiter, entries);
   }
 
   table(kind: ProducerKind): ProducerTable {
-    return kind === 'services' ? this.#producers : this.#endUsers;
+    return this.#tables[kind];
   }
 
   /**
@@ -138,11 +139,11 @@ export class ProducerStates {
   }
 
   get(producerId: number): ProducerEntry | undefined {
-    return this.#mapOf(producerId).get(producerId);
+    return this.#tableOf(producerId).get(producerId);
   }
 
   entries(): ProducerEntry[] {
-    return [...this.#producers.values(), ...this.#endUsers.values()];
+    return [...this.#tables.services.entries(), ...this.#tables.endUsers.entries()];
   }
 
   /** Returns the producer states, omitting the batches and open transactions at or after `offset`. */
@@ -162,6 +163,22 @@ export class ProducerStates {
   /** Completes the transactions whose markers are below the high watermark. */
   settle(highWatermark: number): void {
     this.#unstable.settle(highWatermark);
+  }
+
+  /** Returns a retriable error if the producer is new to this log, and the node has no room for its state. */
+  rejectionOf(producerId: number, endUser: string | undefined): KafkaError | undefined {
+    if (producerId < 0 || this.get(producerId)) return undefined;
+    return this.#limiter.pools[kindOf(producerId)].rejectionOf(
+      this.#tableOf(producerId),
+      producerId,
+      endUser,
+    );
+  }
+
+  /** Counts the state of a producer that has just written to this leader as live, whatever its timestamps are. */
+  markLive(producerId: number): void {
+    if (this.#tableOf(producerId).markLive(producerId))
+      this.#limiter.pools[kindOf(producerId)].onLive(producerId);
   }
 
   /**
@@ -239,7 +256,7 @@ export class ProducerStates {
       (hasOwnEpoch || coordinatorEpoch === entry.coordinatorEpoch);
     // A duplicate marker is not appended, but it must still invalidate transaction verifications that are in
     // progress. They compare the producer's entry by identity, so replace the entry with a copy.
-    if (isWritten) this.#mapOf(producerId).set(producerId, { ...entry });
+    if (isWritten) this.#tableOf(producerId).replace({ ...entry });
     return !isWritten;
   }
 
@@ -253,17 +270,22 @@ export class ProducerStates {
     const entry = this.get(producerId);
     const { coordinatorEpoch = -1, txnStartOffset = -1 } = entry ?? {};
     const batches = entry?.epoch === producerEpoch ? entry.batches : [];
+    // The timestamp decides only whether the state counts against new producers, never how long it stays.
+    const isHistoric = header.maxTimestamp < nowWallMs - RETRY_WINDOW_MS;
     if ((attributes & ATTRIBUTE.control) !== 0) {
       const marker = readMarker(bytes);
       if (marker === undefined) return undefined;
-      this.#put({
-        producerId,
-        epoch: producerEpoch,
-        lastAppendMs: nowWallMs,
-        batches,
-        coordinatorEpoch: marker.coordinatorEpoch,
-        txnStartOffset: -1,
-      });
+      this.#put(
+        {
+          producerId,
+          epoch: producerEpoch,
+          lastAppendMs: nowWallMs,
+          batches,
+          coordinatorEpoch: marker.coordinatorEpoch,
+          txnStartOffset: -1,
+        },
+        isHistoric,
+      );
       if (txnStartOffset < 0) return undefined;
       this.#unstable.end(txnStartOffset, baseOffset);
       return marker.isCommit
@@ -272,42 +294,40 @@ export class ProducerStates {
     }
     const isFirst = (attributes & ATTRIBUTE.transactional) !== 0 && txnStartOffset < 0;
     if (isFirst) this.#unstable.begin(baseOffset);
-    this.#put({
-      producerId,
-      epoch: producerEpoch,
-      lastAppendMs: nowWallMs,
-      batches: withNewest(batches, batchOf(header)),
-      coordinatorEpoch,
-      txnStartOffset: isFirst ? baseOffset : txnStartOffset,
-    });
+    this.#put(
+      {
+        producerId,
+        epoch: producerEpoch,
+        lastAppendMs: nowWallMs,
+        batches: withNewest(batches, batchOf(header)),
+        coordinatorEpoch,
+        txnStartOffset: isFirst ? baseOffset : txnStartOffset,
+      },
+      isHistoric,
+    );
     return undefined;
   }
 
   /** Removes the producers that have not appended since `beforeWallMs` and have no open transaction. */
   expire(beforeWallMs: number, dateOf = asStored): void {
-    for (const producers of [this.#producers, this.#endUsers])
-      for (const entry of producers.values())
+    for (const producers of Object.values(this.#tables))
+      for (const entry of producers.entries())
         if (dateOf(entry, entry.lastAppendMs) < beforeWallMs && entry.txnStartOffset < 0)
           producers.delete(entry.producerId);
   }
 
-  #mapOf(producerId: number): Producers {
-    return producerId < END_USER_IDS_START ? this.#producers : this.#endUsers;
+  #tableOf(producerId: number): ProducerTable<ProducerEntry> {
+    return this.#tables[kindOf(producerId)];
   }
 
-  #put(entry: ProducerEntry): void {
-    const producers = this.#mapOf(entry.producerId);
-    const { size } = producers;
-    // Moving the last entry to the end would only make the map rehash.
-    if (entry.producerId !== this.#newestId) producers.delete(entry.producerId);
-    this.#newestId = entry.producerId;
-    producers.set(entry.producerId, entry);
-    if (producers.size > this.#producersMax) trimProducers(producers, this.#producersMax);
-    if (producers.size > size) this.#onAdded?.(producers === this.#producers ? 'services' : 'endUsers', 1);
+  #put(entry: ProducerEntry, isHistoric: boolean): void {
+    const pool = this.#limiter.pools[kindOf(entry.producerId)];
+    const table = this.#tableOf(entry.producerId);
+    if (!table.put(entry, pool.nowS, isHistoric)) return;
+    if (!isHistoric) pool.onLive(entry.producerId);
+    pool.onAdded(table);
   }
 }
-
-type Producers = Map<number, ProducerEntry> | EndUserProducers<ProducerEntry>;
 
 function openOffsets(entries: readonly ProducerEntry[]): number[] {
   return entries.map(({ txnStartOffset }) => txnStartOffset).filter((offset) => offset >= 0);

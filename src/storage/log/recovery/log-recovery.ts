@@ -59,7 +59,7 @@ export function emptyLog(context: LogContext, config: LogConfig, startOffset: nu
   return new LogState({
     config,
     tail: new Tail(context.budget),
-    producers: new ProducerStates(context.limits.producersMax, [], context.producerLimiter.onAdded),
+    producers: new ProducerStates(context.producerLimiter),
     startOffset,
     nowWallMs: context.clock.wallMs(),
   });

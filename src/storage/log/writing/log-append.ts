@@ -34,12 +34,17 @@ export interface LeaderAppend {
  * A batch behind one that got the `rejection` gets it too. A sequence error would be true, but makes librdkafka bump
  * its epoch or fail, although it only has to retry both.
  */
-function checkProducer(state: LogState, header: ReturnType<typeof readBatchHeader>, options: CheckOptions) {
+function checkProducer(
+  state: LogState,
+  header: RecordBatchHeader,
+  options: CheckOptions,
+  rejection: KafkaError | undefined,
+) {
   try {
     return state.producers.check(header, options);
   } catch (error) {
-    const isGap = error instanceof KafkaError && SEQUENCE_ERRORS.has(error.code);
-    throw (isGap && options.rejection) || error;
+    if (!(error instanceof KafkaError && SEQUENCE_ERRORS.has(error.code))) throw error;
+    throw rejection ?? ((error.code === 'UNKNOWN_PRODUCER_ID' && options.earlierRejection) || error);
   }
 }
 
@@ -53,10 +58,11 @@ export function appendLeaderBatch(
 ): LeaderAppend {
   const header = checkClientBatch(batch, state.config, nowWallMs);
   const maxTimestamp = checkRecords(header, batch, state.config, nowWallMs, options.decompressor);
-  const before = header.producerId < 0 ? undefined : checkProducer(state, header, options);
+  const rejection = options.rejection ?? state.producers.rejectionOf(header.producerId, options.endUser);
+  const before = header.producerId < 0 ? undefined : checkProducer(state, header, options, rejection);
   if (before !== undefined)
     return { baseOffset: before.baseOffset, lastOffset: before.lastOffset, duplicate: true };
-  const { expectedEndOffset = -1, rejection } = options;
+  const { expectedEndOffset = -1 } = options;
   if (rejection) throw rejection;
   if (expectedEndOffset >= 0 && expectedEndOffset !== state.logEndOffset)
     throw new KafkaError(
@@ -70,6 +76,7 @@ export function appendLeaderBatch(
   else if (header.maxTimestamp !== maxTimestamp) stampMaxTimestamp(batch, 0, maxTimestamp);
   const stamped = readBatchHeader(batch);
   state.append(stamped, batch, nowWallMs);
+  state.producers.markLive(header.producerId);
   return { baseOffset: stamped.baseOffset, lastOffset: state.logEndOffset - 1, duplicate: false };
 }
 
