@@ -258,17 +258,10 @@ export class Admin {
 
   /**
    * @internal Counts each broker's replicas in metadata that the quorum has confirmed. The result is empty if the
-   * responding node is older than protocol version 25, or if the caller may not describe the cluster.
+   * responding node is older than protocol version 25.
    */
   countReplicas(): Promise<ReadonlyMap<number, ReplicaCount>> {
-    return this.#calls.retry(async () => {
-      const request = { includeFencedBrokers: true, countsReplicas: true };
-      const response = await this.#cluster.sendHedged(DescribeCluster, request);
-      check(response);
-      return new Map(
-        response.brokers.flatMap(({ brokerId, replicas }) => (replicas ? [[brokerId, replicas]] : [])),
-      );
-    });
+    return this.#calls.retry(async () => (await operations()).countReplicas(this.#cluster));
   }
 
   /**

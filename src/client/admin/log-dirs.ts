@@ -4,8 +4,16 @@ import { DescribeLogDirs } from '../../protocol/messages/describe-log-dirs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { byTopic } from '../grouping.ts';
+import type { ReplicaCount } from './requests.ts';
 import { check } from './retry.ts';
 import type { LogDirDescription } from './types.ts';
+
+/** Asks any node for the replicas that are assigned to each broker, without retrying. */
+export async function countReplicas(cluster: Cluster): Promise<ReadonlyMap<number, ReplicaCount>> {
+  const response = await cluster.sendHedged(DescribeLogDirs, { topics: [], countsReplicas: true });
+  check(response);
+  return new Map(response.replicaCounts?.map(({ brokerId, ...count }) => [brokerId, count]));
+}
 
 /** Sends DescribeLogDirs to a broker, without retrying. If `of` is null, all partitions are included. */
 export async function describeLogDirs(

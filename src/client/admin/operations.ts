@@ -7,7 +7,7 @@ export { describeBackups } from './backups.ts';
 export { electLeaders } from './elections.ts';
 export { groupLag } from './group-lag.ts';
 export { describeHealth } from './health/cluster-health.ts';
-export { describeLogDirs } from './log-dirs.ts';
+export { countReplicas, describeLogDirs } from './log-dirs.ts';
 export { deleteRecords } from './logs.ts';
 export { describeMirrors } from './mirrors.ts';
 export { planOffsetReset } from './offset-reset.ts';

@@ -41,14 +41,18 @@ export function requestTopics(
   return cluster.sendHedged(Metadata, request);
 }
 
-/** Like `requestTopics`, but a topic is reported as unknown only by a node that has confirmed its metadata. */
+/**
+ * Like `requestTopics`, but only a node that has confirmed its metadata reports that the topics are missing.
+ * @param missing `every` if some of the topics are optional, as those of a queue are
+ */
 export async function requestNamedTopics(
   cluster: Cluster,
   names: readonly string[],
-  options: DescribeOptions = {},
+  options: DescribeOptions,
+  missing: 'some' | 'every' = 'some',
 ): Promise<MetadataResponse> {
   const response = await requestTopics(cluster, names, options);
-  if (!response.topics.some(({ errorCode }) => errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION))
+  if (!response.topics[missing](({ errorCode }) => errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION))
     return response;
   const confirmed = await requestTopics(cluster, names, { ...options, isLinearizable: true });
   if (confirmed.errorCode === ERROR_CODE.BROKER_NOT_AVAILABLE) check(confirmed);

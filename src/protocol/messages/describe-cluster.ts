@@ -16,11 +16,6 @@ export const DescribeCluster = api({
     /** The type of node to describe: 1 for brokers, 2 for controllers (KIP-919). */
     endpointType: int8().since(1).default(1).optional(),
     includeFencedBrokers: bool().since(2),
-    /**
-     * Odradek extension: the node first applies all committed metadata, and then returns `replicas`. It is ignored
-     * unless the caller may describe the cluster.
-     */
-    countsReplicas: bool().notInKafka().sinceProtocol(25, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -40,16 +35,6 @@ export const DescribeCluster = api({
         machine: string().nullable().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
         /** Odradek extension: the reason why the controller keeps work away from the broker. */
         degradation: string().nullable().notInKafka().sinceProtocol(17, { ignorable: true }).optional(),
-        /** Odradek extension: the replicas that are assigned to the broker, including those that move to or from it. */
-        replicas: struct({
-          total: int32(),
-          /** The part of `total` in topics that the caller may not describe. */
-          hidden: int32(),
-        })
-          .nullable()
-          .notInKafka()
-          .sinceProtocol(25, { ignorable: true })
-          .optional(),
       }),
     ),
     clusterAuthorizedOperations: authorizedOperations(),

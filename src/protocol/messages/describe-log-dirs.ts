@@ -10,9 +10,14 @@ export const DescribeLogDirs = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [1, 5], flexible: 2 },
-  access: [{ operation: 'describe', on: 'cluster' }],
+  access: [
+    { operation: 'describe', on: 'cluster' },
+    { operation: 'describe', on: 'topic', isDeferred: true },
+  ],
   request: struct({
     topics: array(struct({ topic: string(), partitions: array(int32()) })).nullable(),
+    /** Odradek extension: the node first applies all committed metadata, and then returns `replicaCounts`. */
+    countsReplicas: bool().notInKafka().sinceProtocol(25, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -59,6 +64,18 @@ export const DescribeLogDirs = api({
         isFull: bool().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
       }),
     ),
+    /** Odradek extension: the replicas that are assigned to each broker, including those that move to or from it. */
+    replicaCounts: array(
+      struct({
+        brokerId: int32(),
+        total: int32(),
+        /** The part of `total` in topics that the caller may not describe. */
+        hidden: int32(),
+      }),
+    )
+      .notInKafka()
+      .sinceProtocol(25, { ignorable: true })
+      .optional(),
   }),
   errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, results: [] }),
 });

@@ -50,7 +50,11 @@ export class QueueSurvey {
       ...Object.values(queueTopicNames(queue)),
       removalTopicOf(queue),
     ]);
-    return new QueueSurvey(calls, queues, await calls.retry(() => requestNamedTopics(calls.cluster, names)));
+    return new QueueSurvey(
+      calls,
+      queues,
+      await calls.retry(() => requestNamedTopics(calls.cluster, names, {}, 'every')),
+    );
   }
 
   get coversAllJobs(): boolean {
