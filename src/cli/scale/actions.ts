@@ -1,5 +1,6 @@
 /** Executes `cluster scale` and `cluster remove`. They keep no state: every run plans from what the cluster reports. */
 
+import { disagreementsOf } from '../../client/admin/health/disagreements.ts';
 import { describeFailureImpacts, fetchMinIsrs } from '../../client/admin/health/redundancy.ts';
 import { type Placement, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
 import {
@@ -220,7 +221,12 @@ class ClusterChange {
     const { admin, client } = this.#connection;
     const report = await describeFailureImpacts(admin, client.internalCluster());
     if (this.#options.json) sayJson({ ...json, moved: this.#moved, failureImpacts: report.impacts });
-    else say(`${text}\n${failureImpactText(report)}`);
+    else {
+      const health = await admin.bestEffort((quick) => quick.describeHealth());
+      say(
+        `${text}\n${failureImpactText(report, health !== undefined && disagreementsOf(health).length > 0)}`,
+      );
+    }
   }
 
   /** Waits for the moves of an earlier run, whose copies a new plan could discard. Returns false if none can proceed. */

@@ -58,3 +58,16 @@ test('a single node doubts its clock after a reboot into the future', async () =
   await scene.run(11_000);
   expect(member.node?.platform.clock.agreement?.isAgreed).toBe(true);
 });
+
+test('a producer that a node recovers under a clock that is behind is still known after the next restart', async () => {
+  const scene = await startScene({ config, replicas: [1] });
+  const member = scene.cluster.member(1);
+  await scene.write(1);
+  scene.cluster.kill(member, 'process');
+  member.machine.wallOffsetMs = -2 * DAY_MS;
+  await scene.start(1);
+  await scene.stop(1);
+  member.machine.wallOffsetMs = 0;
+  await scene.start(1);
+  expect(scene.logOf(member)?.producers()).toHaveLength(1);
+});

@@ -79,7 +79,7 @@ function trimTogether(tables: readonly ProducerTable[], totalMax: number, before
 
 interface ProducerLimiterOptions {
   readonly limits: LogLimits;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'agreement'>;
   readonly logger: Logger;
   readonly meter: Meter;
   tables(kind: ProducerKind): readonly ProducerTable[];
@@ -249,8 +249,10 @@ function increment<Key>(counts: Map<Key, number>, key: Key): void {
 
 export class ProducerLimiter {
   readonly pools: Readonly<Record<ProducerKind, ProducerPool>>;
+  readonly clock: ProducerLimiterOptions['clock'];
 
   constructor(options: ProducerLimiterOptions) {
+    this.clock = options.clock;
     this.pools = {
       services: new ProducerPool('services', options),
       endUsers: new ProducerPool('endUsers', options),

@@ -4,6 +4,7 @@
  * KIP-360).
  */
 
+import { isTimeGuessed } from '../../../platform/time/agreed-time.ts';
 import { asStored } from '../../../platform/time/stored-dates.ts';
 import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
@@ -272,6 +273,8 @@ export class ProducerStates {
     const batches = entry?.epoch === producerEpoch ? entry.batches : [];
     // The timestamp decides only whether the state counts against new producers, never how long it stays.
     const isHistoric = header.maxTimestamp < nowWallMs - RETRY_WINDOW_MS;
+    // A snapshot keeps the date, and the next process cannot know that it was a guess that may have been behind.
+    const datedMs = isTimeGuessed(this.#limiter.clock) ? Math.max(nowWallMs, header.maxTimestamp) : nowWallMs;
     if ((attributes & ATTRIBUTE.control) !== 0) {
       const marker = readMarker(bytes);
       if (marker === undefined) return undefined;
@@ -279,7 +282,7 @@ export class ProducerStates {
         {
           producerId,
           epoch: producerEpoch,
-          lastAppendMs: nowWallMs,
+          lastAppendMs: datedMs,
           batches,
           coordinatorEpoch: marker.coordinatorEpoch,
           txnStartOffset: -1,
@@ -298,7 +301,8 @@ export class ProducerStates {
       {
         producerId,
         epoch: producerEpoch,
-        lastAppendMs: nowWallMs,
+        // An open transaction never expires, but a later date would delay the check for a hanging one.
+        lastAppendMs: (attributes & ATTRIBUTE.transactional) === 0 ? datedMs : nowWallMs,
         batches: withNewest(batches, batchOf(header)),
         coordinatorEpoch,
         txnStartOffset: isFirst ? baseOffset : txnStartOffset,
