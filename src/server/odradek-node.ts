@@ -607,6 +607,7 @@ export class OdradekNode {
       endpoint: () => this.#listeners.endpoint,
       onRecovered: (log) => this.#locate(log),
       onAnnounced: (id, endpoint) => this.#peers.announced(id, endpoint),
+      onWrongAddress: (id) => this.#peers.skipAddress(id),
       onVotersReported: (voters) => this.#peers.reported(voters),
       onChange: () => this.#onQuorumChange(),
       stateMachine: {

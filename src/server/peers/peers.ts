@@ -122,6 +122,12 @@ export class Peers {
     return this.#client(channel, id, url).call(api, request, { timeoutMs, isAbandoned });
   }
 
+  /** Moves on to a node's next known address, because the present one leads to a twin of that node. */
+  skipAddress(id: number): void {
+    const url = this.#addresses.urlOf(id);
+    if (url !== undefined) this.#addresses.missed(id, url);
+  }
+
   /** Sends a health probe. After a failure, the next one uses a new connection. */
   async probe(
     id: number,

@@ -294,10 +294,14 @@ export class Brokers {
     this.#mayLackLeaders = elected > 0 || isWaiting;
   }
 
+  #isRegistering(brokerId: number): boolean {
+    const { nowMs, timeoutMs } = this.#sessions;
+    return nowMs - (this.#attemptedAtMs.get(brokerId) ?? Number.NEGATIVE_INFINITY) < timeoutMs;
+  }
+
   /** True if a broker runs or may be starting, so that an election should wait for its log ends. */
   #mayReport({ id, fenced, inControlledShutdown }: BrokerImage): boolean {
-    const { nowMs, timeoutMs } = this.#sessions;
-    if (nowMs - (this.#attemptedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) < timeoutMs) return true;
+    if (this.#isRegistering(id)) return true;
     // Until a broker contacts this controller, it may be restarting after a shutdown under an earlier one.
     const hasLeft = fenced && inControlledShutdown && !this.#awaitingHeartbeat.has(id);
     return !hasLeft && this.#sessions.isLive(id);
@@ -333,7 +337,9 @@ export class Brokers {
     const others = image.sortedBrokers().filter(({ id, fenced }) => id !== nodeId && !fenced);
     return (
       others.some(({ id }) => !this.#sessions.isLive(id)) &&
-      others.every(({ id }) => this.#sessions.isOverdue(id) && !this.#restarting.has(id)) &&
+      others.every(
+        ({ id }) => this.#sessions.isOverdue(id) && !this.#restarting.has(id) && !this.#isRegistering(id),
+      ) &&
       voterIds.includes(nodeId) &&
       others.filter(({ id }) => voterIds.includes(id)).length >= 2
     );
