@@ -568,6 +568,7 @@ export class OdradekNode {
       platform: platformFor(this.#platform, 'network'),
       limits: this.config.limits,
       image: () => this.#storedAddresses.image,
+      clusterId: () => this.raft.clusterId,
       mayDial: (id, endpoint) => this.#storedAddresses.mayDial(id, endpoint),
       onDead: (id) => this.#active.nodeDied(id),
     });

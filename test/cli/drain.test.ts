@@ -76,6 +76,9 @@ test('a drain fails while the node has replicas of a topic that the principal ma
     /Moved 1 .*failed: do not stop node 2.*may not describe/s,
   );
   expect(await odradek(cluster, 'cluster drain 2')).toMatch(/^failed: .*may not describe/);
+  const described = await odradek(cluster, 'cluster describe');
+  expect(described).toMatch(/^ +2 .* draining /m);
+  expect(described).not.toContain('nothing is lost');
   // Nodes of release 1.0.0 do not count replicas.
   vi.spyOn(Admin.prototype, 'countReplicas').mockResolvedValue(new Map());
   expect(await odradek(cluster, 'cluster drain 2')).toContain('failed: do not stop node 2');

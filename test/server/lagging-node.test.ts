@@ -16,15 +16,20 @@ test('without a quorum, nothing is reported as missing over HTTP', async () => {
   await using cluster = await startCluster({ nodes: 3, topics: [{ name: 't', partitions: 1 }] });
   const topicId = (await cluster.client().admin().describeTopics(['t']))[0]?.topicId ?? '';
   const cursor = cursorText({ topicId, checkpoint: `0.${'a'.repeat(16)}`, positions: new Map() });
+  const positions = new Map([[0, { offset: 0, leaderEpoch: 0 }]]);
+  const ofNewerTopic = cursorText({ topicId: 'AQEBAQEBAQEBAQEBAQEBAQ', positions });
   const statuses = () =>
     Promise.all(
-      ['none/records?partition=0', 't/records?partition=1', `t/records?cursor=${cursor}`].map(
-        async (path) => (await fetch(`${originOf(cluster)}/v1/topics/${path}`)).status,
-      ),
+      [
+        'none/records?partition=0',
+        't/records?partition=1',
+        `t/records?cursor=${cursor}`,
+        `t/records?partition=0&cursor=${ofNewerTopic}`,
+      ].map(async (path) => (await fetch(`${originOf(cluster)}/v1/topics/${path}`)).status),
     );
-  expect(await statuses()).toEqual([404, 404, 410]);
+  expect(await statuses()).toEqual([404, 404, 410, 410]);
   await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
-  expect(await statuses()).toEqual([503, 503, 503]);
+  expect(await statuses()).toEqual([503, 503, 503, 503]);
 }, 30_000);
 
 /** Three nodes, of which one gets no metadata until `catchUpSoon`, and a client that can reach only that one. */
@@ -57,6 +62,13 @@ test('a lagging node describes a new topic', async () => {
   await run(current.admin().createTopic({ name: 't', replicationFactor: 1 }));
   catchUpSoon();
   expect(await run(client.admin().describeTopics(['t']))).toMatchObject([{ name: 't' }]);
+});
+
+test('a lagging node describes the configs of a new topic', async () => {
+  const { run, current, client, catchUpSoon } = await lagging();
+  await run(current.admin().createTopic({ name: 't', replicationFactor: 1 }));
+  catchUpSoon();
+  expect(await run(client.admin().describeConfigs({ topic: 't' }))).not.toEqual([]);
 });
 
 test('a lagging node describes a new user', async () => {

@@ -161,14 +161,22 @@ function brokerTable({ brokers, controllerId, partitions }: ClusterHealth, schem
     'version',
   ];
   const [head = '', ...lines] = table(titles, rows).split('\n');
-  const isBad = (i: number) => !['active', 'drained'].includes(String(rows[i]?.[3]));
+  const isBad = (i: number) => !['active', 'draining', 'drained'].includes(String(rows[i]?.[3]));
   return [bold(head), ...lines.map((line, i) => (isBad(i) ? red(line) : line))].join('\n');
 }
 
-function stateOf({ isFenced, logBytes, isDiskFull, isCordoned, degradation }: BrokerHealth): string {
+function stateOf({
+  isFenced,
+  logBytes,
+  isDiskFull,
+  isCordoned,
+  degradation,
+  replicaCount,
+}: BrokerHealth): string {
   if (isFenced) return 'fenced';
   if (logBytes === null) return 'silent';
   if (isDiskFull) return 'disk full';
   if (degradation) return 'degraded';
-  return isCordoned ? 'drained' : 'active';
+  if (!isCordoned) return 'active';
+  return replicaCount > 0 || logBytes > 0 ? 'draining' : 'drained';
 }

@@ -56,7 +56,7 @@ export interface BrokerHealth extends BrokerDescription {
   readonly version?: string;
   /** The number of partitions that the broker leads. */
   readonly leaderCount: number;
-  /** The number of replicas assigned to the broker. */
+  /** The number of replicas assigned to the broker. With `describe` on the cluster, it covers all topics. */
   readonly replicaCount: number;
   /** The total size of the broker's logs in bytes, or null if it did not respond. */
   readonly logBytes: number | null;

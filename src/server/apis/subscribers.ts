@@ -62,7 +62,7 @@ export interface SubscribersOptions {
   readonly statuses: EndUserStatuses;
   readonly quota: PushQuota;
   readonly endUsers: EndUserLimiter;
-  readonly catchUp: Pick<MetadataCatchUp, 'until' | 'confirm'>;
+  readonly catchUp: Pick<MetadataCatchUp, 'confirm'>;
   readonly limits: {
     readonly subscriptionEntriesMax: number;
     readonly subscriptionEntriesPerConnectionMax: number;
@@ -136,20 +136,16 @@ export class Subscribers {
 
   /** Opens a subscription, which lasts at most until the caller closes. @throws KafkaError */
   async open(from: RequestContext, request: OpenRequest, target: Target): Promise<OpenSubscription> {
-    const { catchUp, service, timers } = this.#shared;
+    const { catchUp, image, service, timers } = this.#shared;
     service.checkAvailable();
     // The subscriber is registered before the wait, so that the caller's next messages find it.
     const subscriber = new Subscriber(this.#shared, this.#sessionOf(from), from, request, target);
     try {
       subscriber.reserveRequested(request);
       // The end offsets decide where a reader starts and when a table is ready, so they must be current. A reader
-      // that lists its positions needs neither, and can start without a controller.
-      if (request.from !== FROM.listedOnly) await catchUp.confirm();
-      else
-        await catchUp.until((image) => {
-          const current = subscriber.continued(image, request);
-          return current instanceof KafkaError || !(requestedTopic(image, current) instanceof KafkaError);
-        });
+      // that lists its positions needs neither, and can start without a controller, unless it would be rejected.
+      if (request.from !== FROM.listedOnly || !knowsPositions(image(), subscriber, request))
+        await catchUp.confirm();
       if (request.keys.length + request.keyPrefixes.length > LARGE_FILTER_KEYS) {
         // All requests that have waited together resume together, before any of them has been charged.
         const { owner } = subscriber;
@@ -482,4 +478,15 @@ class Subscriber implements OpenSubscription, Outlet {
       this.#subscription?.resume();
     });
   }
+}
+
+/** True if the image has the topic, the partitions and the leader epochs that a request lists. */
+function knowsPositions(image: MetadataImage, subscriber: Subscriber, request: OpenRequest): boolean {
+  const current = subscriber.continued(image, request);
+  if (current instanceof KafkaError) return false;
+  const topic = requestedTopic(image, current);
+  if (topic instanceof KafkaError) return false;
+  return current.partitions.every(
+    ({ partition, leaderEpoch }) => leaderEpoch <= (image.partition(topic.id, partition)?.leaderEpoch ?? -1),
+  );
 }

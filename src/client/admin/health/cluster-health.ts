@@ -22,12 +22,13 @@ import {
 
 export async function describeHealth(admin: AdminRequests): Promise<ClusterHealth> {
   const cluster = await admin.describeCluster();
-  const [quorum = null, topics, logs, moving, configs] = await Promise.all([
+  const [quorum = null, topics, logs, moving, configs, counts] = await Promise.all([
     admin.bestEffort((quick) => quick.describeQuorum()),
     admin.listTopics().then((listed) => admin.describeTopics(listed.map(({ name }) => name))),
     fetchBrokerLogs(admin, cluster),
     fetchReassignments(admin),
     queryBrokers(admin, cluster, (quick, broker) => quick.describeConfigs({ broker })),
+    admin.bestEffort((quick) => quick.countReplicas()),
   ]);
   const replicaLogs = new ReplicaLogs(logs);
   const byTopic = await Promise.all(
@@ -49,8 +50,9 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
       ...broker,
       ...(version && { version }),
       leaderCount: partitions.filter(({ leader }) => leader === broker.id).length,
-      replicaCount: partitions.filter(({ replicas }) => replicas.some((each) => each.broker === broker.id))
-        .length,
+      replicaCount:
+        counts?.get(broker.id)?.total ??
+        partitions.filter(({ replicas }) => replicas.some((each) => each.broker === broker.id)).length,
       logBytes:
         dirs?.flatMap(({ replicas }) => replicas).reduce((sum, log) => sum + log.sizeBytes, 0) ?? null,
       isDiskFull: dirs?.some(({ isFull }) => isFull) ?? false,

@@ -38,10 +38,11 @@ async function readReport(
   cluster: Cluster,
   quorum: Parameters<typeof votersLost>[0],
 ): Promise<FailureReport> {
-  const [description, described, ongoing] = await Promise.all([
+  const [description, described, ongoing, counts] = await Promise.all([
     admin.describeCluster(),
     admin.describeTopics(),
     admin.listPartitionReassignments(),
+    admin.countReplicas(),
   ]);
   const { brokers } = description;
   const voters = quorum.currentVoters.map(({ replicaId }) => replicaId);
@@ -75,6 +76,10 @@ async function readReport(
   const offline = topics.flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === undefined));
   const advice = offline.length > 0 ? [`Partitions that are already offline: ${offline.length}.`] : [];
   advice.push(...staleConfigs);
+  if ([...counts.values()].some(({ hidden }) => hidden > 0))
+    advice.push(
+      'The impact of a node failure is unknown for the topics that this principal may not describe.',
+    );
   if (impacts.length === 0) return { impacts, advice };
   // More replicas help a topic with fewer than three, but "cluster scale" adds none beyond that.
   const strict = topics.find(({ name, partitions }) =>

@@ -53,10 +53,21 @@ type Result = DescribeConfigsResponse['results'][number];
 type Entry = Result['configs'][number];
 
 /** Describes every config of topics, of groups and of this broker, each with the source of its value. */
-export const describeConfigs = serves(DescribeConfigs, (context, request, from) => {
+export const describeConfigs = serves(DescribeConfigs, async (context, request, from) => {
   if (request.resources.filter(({ resourceType }) => resourceType === GROUP_RESOURCE).length > GROUPS_MAX)
     throw new KafkaError('INVALID_REQUEST', `one request may describe the configs of ${GROUPS_MAX} groups`);
-  const results = request.resources.map((resource) => describe(context, resource, request, from));
+  const describeAll = () => request.resources.map((resource) => describe(context, resource, request, from));
+  const isMissing = ({ errorCode }: Result) => errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION;
+  let results = describeAll();
+  // Admin clients take that error for final. The other resources are described even without a quorum.
+  if (results.some(isMissing))
+    results = await context.catchUp
+      .confirm()
+      .then(describeAll, ({ errorCode, message }: KafkaError) =>
+        results.map((result) =>
+          isMissing(result) ? { ...result, errorCode, errorMessage: message } : result,
+        ),
+      );
   return { throttleTimeMs: 0, results };
 });
 
