@@ -16,7 +16,6 @@ import { checkTrackedJobs, type JobHistory } from '../checker/tracked-jobs.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
-import { NodeClocks } from './queues/node-clocks.ts';
 import { persist, tolerate } from './queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
@@ -56,7 +55,6 @@ class TrackedJobs implements Workload {
   readonly #jobs = new Map<string, JobHistory>();
   readonly #loops: ActionLoop[] = [];
   readonly #backoffMs: number;
-  readonly #clocks: NodeClocks;
   #events = 0;
   #running = 0;
   #isStopped = false;
@@ -65,7 +63,6 @@ class TrackedJobs implements Workload {
     this.#context = context;
     this.#machine = context.machine('tracked-app');
     this.#queue = this.#open(this.#machine);
-    this.#clocks = new NodeClocks(context.cluster);
     context.cluster.onRecovered.push(() => {
       for (const job of this.#jobs.values()) if (!job.added && !job.isFollowUp) job.isResent = true;
     });
@@ -84,7 +81,6 @@ class TrackedJobs implements Workload {
 
   stop(): void {
     this.#isStopped = true;
-    this.#clocks.synchronize();
     for (const loop of this.#loops) loop.stop();
   }
 

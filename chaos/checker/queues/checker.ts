@@ -40,19 +40,14 @@ export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
   ];
 }
 
-/**
- * Returns the jobs that are in the queue twice for a valid reason. Either their add was resent after a quorum recovery,
- * or they are ticks that fired early, and again after a slower clock had rewound the schedule.
- */
+/** Returns the jobs that are in the queue twice because their add was resent after a quorum recovery. */
 function copiedJobs(history: QueueHistory): Set<string> {
   const resent = resentJobs(history);
-  const { fromMs = 0, toMs = -1 } = history.earlyTicks ?? {};
   const positions = new Map<string, string>();
   const copied = new Set<string>();
   for (const delivery of eventsOf(history, 'deliver')) {
-    const { job, tick, priorAttempts } = delivery;
-    const isEarly = tick && fromMs <= tick.dueMs && tick.dueMs <= toMs;
-    if (priorAttempts > 0 || !(isEarly || resent.includes(job))) continue;
+    const { job, priorAttempts } = delivery;
+    if (priorAttempts > 0 || !resent.includes(job)) continue;
     if ((positions.get(job) ?? positionOf(delivery)) !== positionOf(delivery)) copied.add(job);
     positions.set(job, positionOf(delivery));
   }

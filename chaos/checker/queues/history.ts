@@ -50,7 +50,7 @@ export interface Deliver extends AtLeader {
   readonly deliveryCount: number;
   /** The attempts that the job had used before a long backoff moved it to this offset. */
   readonly priorAttempts: number;
-  /** The time on the wall clock that is furthest ahead, since any node may have found the job due. */
+  /** The true time, plus the most by which a clock that agrees with another has drifted ahead. */
   readonly latestWallMs: number;
   /** For a job of the cron schedule, the time of its tick and the time at which it entered the queue. */
   readonly tick?: { readonly dueMs: number; readonly enteredMs: number };
@@ -60,7 +60,7 @@ export interface Deliver extends AtLeader {
 export interface Acknowledge extends AtLeader {
   readonly type: 'acknowledge';
   readonly kind: 'gap' | 'accept' | 'release' | 'reject' | 'renew' | 'unprocessed';
-  /** The leader's wall clock, without a jump that it may still ignore. */
+  /** The true time, minus the most by which a clock that agrees with another has drifted behind. */
   readonly wallMs: number;
   /** True if the leader responded that the acknowledgement took effect. */
   isConfirmed: boolean;
@@ -112,8 +112,6 @@ export interface QueueHistory {
   readonly keyConcurrency?: number;
   /** True if no fault keeps a living worker from the cluster for as long as a lock. */
   readonly isAlwaysReachable?: boolean;
-  /** The due times of the ticks that can have fired while they were a minute or more in the future for some node. */
-  readonly earlyTicks?: { readonly fromMs: number; readonly toMs: number } | undefined;
   /** The interval of the cron schedule. */
   readonly tickMs: number;
   readonly events: readonly QueueEvent[];

@@ -126,24 +126,11 @@ export function* prematureDeadLetters(history: QueueHistory): Iterable<QueueAnom
 /** Finds gaps in the cron schedule. */
 export function* skippedTicks(history: QueueHistory): Iterable<QueueAnomaly> {
   const ticks = eventsOf(history, 'deliver')
-    .flatMap(({ tick, priorAttempts }, order) => (tick && priorAttempts === 0 ? [{ ...tick, order }] : []))
+    .flatMap(({ tick, priorAttempts }) => (tick && priorAttempts === 0 ? tick : []))
     .sort((a, b) => a.dueMs - b.dueMs);
-  // After a slower clock has rewound the schedule, its ticks lie inside the gap that a faster one has left.
-  let latestMs = Number.NEGATIVE_INFINITY;
-  for (const [index, { dueMs, enteredMs, order }] of ticks.entries()) {
-    latestMs = Math.max(latestMs, enteredMs);
+  for (const [index, { dueMs, enteredMs }] of ticks.entries()) {
     const next = ticks[index + 1];
-    if (!next) return;
-    // Between these two ticks, the schedule can have been rewound, and then advanced past both by a faster clock.
-    const detours = ticks.filter(
-      (each) => each.dueMs < dueMs && order < each.order && each.order < next.order,
-    );
-    const skippedAtMs = Math.max(
-      enteredMs,
-      Math.min(latestMs, next.enteredMs),
-      ...detours.map((each) => each.enteredMs),
-    );
-    if (next.dueMs > Math.max(dueMs, skippedAtMs - TICK_LATENESS_MS_MAX) + history.tickMs)
+    if (next && next.dueMs > Math.max(dueMs, enteredMs - TICK_LATENESS_MS_MAX) + history.tickMs)
       yield { rule: 'tick skipped', message: `${next.dueMs} follows ${dueMs}, which fired at ${enteredMs}` };
   }
 }

@@ -121,7 +121,6 @@ class QueueWorkload implements Workload {
 
   stop(): void {
     this.#run.isDraining = true;
-    this.#run.clocks.synchronize();
     this.#adders.stop();
     this.#disturbances.stop();
     void this.#setUp.then(() => this.#drain());
@@ -150,7 +149,6 @@ class QueueWorkload implements Workload {
       isOrdered: settings.orderBy === 'key',
       keyConcurrency: settings.keyConcurrency ?? Number.POSITIVE_INFINITY,
       isAlwaysReachable: this.#run.checksLeases,
-      earlyTicks: this.#run.clocks.earlyTicks,
       tickMs: TICK_SECONDS * 1000,
       events,
     };

@@ -124,7 +124,7 @@ function recordAcknowledgements(
   member: string,
   { topics }: Pick<ShareAcknowledgeRequest, 'topics'>,
 ): Acknowledge[][] {
-  const wallMs = node.platform.clock.wallMs() - run.clocks.ignoredMs(node.config.nodeId);
+  const wallMs = run.clocks.trueMs - run.clocks.behindMs;
   return topics.flatMap(({ topicId, partitions }) =>
     partitions.map(({ partitionIndex, acknowledgementBatches }) => {
       const leader = leaderState(node, member, topicId, partitionIndex);

@@ -6,11 +6,11 @@ import {
   string,
 } from '../../../src/client/index.ts';
 import type { QueueEvent } from '../../checker/queues/history.ts';
+import type { NodeClocks } from '../../cluster/node-clocks.ts';
 import type { ClientMachine } from '../client-machine.ts';
 import { clientErrorOf } from '../member-history.ts';
 import type { WorkloadContext } from '../workload.ts';
 import { Calm } from './calm.ts';
-import { NodeClocks } from './node-clocks.ts';
 
 export type RunSettings = QueueSettings &
   Required<Pick<QueueSettings, 'attempts' | 'backoff' | 'orderBy' | 'rateLimit' | 'lockDurationMs'>>;
@@ -45,7 +45,7 @@ export class QueueRun {
     this.context = context;
     this.name = name;
     this.settings = settings;
-    this.clocks = new NodeClocks(context.cluster);
+    this.clocks = context.cluster.clocks;
     this.calm = new Calm(context);
     this.#partitions = context.random.between(1, 2);
   }

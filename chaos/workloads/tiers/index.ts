@@ -58,9 +58,7 @@ function tieredLogs(context: WorkloadContext): Part {
         const where = `${topic}-${log.partition} on node ${id}, up to ${log.highWatermark}`;
         if (endOffset < log.highWatermark)
           return [`records wait for their upload: ${where} from ${endOffset}`];
-        // After a clock has jumped back, segments do not age until it has caught up.
-        const expires = topic !== 'sized' && cluster.member(id).machine.wallOffsetMs >= 0;
-        const isKept = expires && log.localLogStartOffset < endOffset;
+        const isKept = topic !== 'sized' && log.localLogStartOffset < endOffset;
         return isKept
           ? [`uploaded records wait for local retention: ${where} from ${log.localLogStartOffset}`]
           : [];

@@ -235,46 +235,6 @@ test('reports more locks on a key than its concurrency limit allows', () => {
   expect(rulesOf(events, { isOrdered: false, keyConcurrency: 2 })).toEqual([]);
 });
 
-describe('after a clock jump', () => {
-  const jumped = { earlyTicks: { fromMs: 60_000, toMs: 90_000 } };
-  const firing = (dueMs: number) => ({ tick: { dueMs, enteredMs: dueMs }, latestWallMs: dueMs });
-  const early = firing(70_000);
-  const twice = (dueMs: number) => [run('a', firing(dueMs)), run('a', { ...firing(dueMs), offset: 7 })];
-
-  test('a rewound schedule need not fill the gap that the faster clock has left', () => {
-    const ticks = (nextMs: number) => [tick('a', 1000, 129_000), tick('b', 2000), tick('c', nextMs, 129_000)];
-    expect(rulesOf(ticks(70_000), jumped)).toEqual([]);
-    expect(rulesOf(ticks(71_000), jumped)).toEqual(['tick skipped']);
-    const rewound = [tick('a', 1000, 129_000), tick('b', 2000), tick('c', 5000)];
-    expect(rulesOf(rewound, jumped)).toEqual(['tick skipped']);
-  });
-
-  test('a faster clock can skip ticks from a point to which a slower one has rewound the schedule', () => {
-    const [before, after] = [tick('b', 2000), tick('c', 5000)];
-    expect(rulesOf([before, tick('a', 1000, 64_000), after], jumped)).toEqual([]);
-    expect(rulesOf([before, tick('a', 1000, 63_000), after], jumped)).toEqual(['tick skipped']);
-    expect(rulesOf([before, after, tick('a', 1000, 64_000)], jumped)).toEqual(['tick skipped']);
-  });
-
-  test('a tick that fired early may fire again', () => expect(rulesOf(twice(70_000), jumped)).toEqual([]));
-
-  test.each<[string, Cases[string], QueueAnomaly['rule']]>([
-    ['an earlier tick fires twice', twice(59_000), 'enqueued twice'],
-    ['a later tick fires twice', twice(91_000), 'enqueued twice'],
-    ['a copy is locked twice', [deliver('a', early), ...twice(70_000)], 'two locks'],
-    [
-      'a copy is early for every clock',
-      [run('a', { ...early, latestWallMs: 0 }), run('a', { ...early, offset: 7 })],
-      'delivered early',
-    ],
-    [
-      'a tick with one copy finishes twice',
-      [run('a', early), complete('a'), complete('a')],
-      'finished twice',
-    ],
-  ])('it is reported if %s', (_, events, rule) => expect(rulesOf(events, jumped)).toEqual([rule]));
-});
-
 describe('a job that was resent after a quorum recovery', () => {
   const resent = add('a', { isResent: true, dueMs: 10 });
   const [first, second] = [{ latestWallMs: 10 }, { latestWallMs: 10, offset: 7 }];

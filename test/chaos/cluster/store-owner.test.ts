@@ -27,10 +27,9 @@ test('orphans count after a lost disk, and are deleted once the operator has con
   // The nodes claim and sweep a store only once its first upload is committed.
   expect(await world.runUntil(() => image().remoteStoreId !== '', 20_000)).toBe(true);
 
-  // Two processes of a lost disk have left claims, on a machine whose clock was ahead.
+  // Two processes of a lost disk have left claims.
   const owners = `${segment()?.split('/', 2).join('/')}/owners`;
-  const claimedMs = world.startWallMs + 1_800_000;
-  cluster.member(1).machine.wallOffsetMs = 1_800_000;
+  const claimedMs = cluster.clocks.trueMs;
   for (const run of ['first', 'second'])
     objects.set(`${owners}/lost.${run}.1.${claimedMs}.store`, { bytes: new Uint8Array(), modifiedMs: 0 });
   await world.settle(client.admin().deleteTopics(['gone']));
