@@ -234,7 +234,8 @@ function haveRecovered(absent: ClusterNode, { cluster, image }: FaultContext): b
 export const twin = wrongNodeFault(
   'twin',
   fc.record({
-    target,
+    // The twin of a voter is not sent the metadata, so that of another node gets further.
+    target: fc.oneof(target, fc.constant<Target>({ who: 'node', id: 5 })),
     outage: anOutage,
     origin: fc.constantFrom('running', 'stopped', 'moved', 'moved'),
     runsMs: fc.constantFrom<number[]>(2000, 6000),

@@ -9,6 +9,7 @@ import { aPartialFault, oneFaultPlan } from './partial.ts';
 import { PLAN_MS, type Plan, planArbitrary, type Step } from './plan.ts';
 import { aRecovery, aStep } from './scenario-parts.ts';
 import { storeFault } from './tiers.ts';
+import { WRONG_NODE_COVERAGE, wrongNodes } from './wrong-node.ts';
 
 /** The workloads of each feature, of which a plan runs one, with their mean pauses. */
 const WORKLOADS_OF: Readonly<Record<string, readonly Plan['pausesMs'][]>> = {
@@ -95,9 +96,32 @@ const withStandby = (plan: Plan): Plan => ({
   ),
 });
 
+const hasFeatures = ({ forMs }: Plan): boolean => forMs === FEATURE_PLAN_MS;
+
+/** Inserts a step at a position that its duration selects. */
+function insert(steps: Step[], step: Step): void {
+  steps.splice(step.forMs % (steps.length + 1), 0, step);
+}
+
+/** These faults take time of their own, so the plan is as short as one with features. Only they make a clock wrong. */
+function withWrongNodes(
+  plan: Plan,
+  wrong: typeof wrongNodes extends fc.Arbitrary<infer T> ? T : never,
+): Plan {
+  const others = plan.steps.filter(({ fault }) => fault.kind !== 'clockJump');
+  const steps = hasFeatures(plan) ? others : merged(others, []);
+  for (const step of wrong.steps) insert(steps, step);
+  const pausesMs = { ...plan.pausesMs, ...wrong.pausesMs, ...(!hasFeatures(plan) && wrong.basicPausesMs) };
+  return { ...plan, forMs: FEATURE_PLAN_MS, pausesMs, steps };
+}
+
+/** The checks of features require a majority of right clocks. In other plans, any number of clocks may be wrong. */
+const withLastingJumps = (step: Step): Step =>
+  step.fault.kind === 'clockJump' ? { ...step, fault: { ...step.fault, keepsOthers: true } } : step;
+
 /**
  * Adds partial failures to some plans. One plan in ten has a single lasting one instead, under a liveness check, and
- * one in twenty has a standby.
+ * one in twenty has a standby. One in four has wrong nodes.
  */
 export const anyPlan: fc.Arbitrary<Plan> = fc
   .tuple(
@@ -106,13 +130,15 @@ export const anyPlan: fc.Arbitrary<Plan> = fc
     fc.noBias(fc.nat(19)),
     oneFaultPlan,
     planArbitrary,
+    wrongNodes,
   )
-  .map(([plan, partial, draw, oneFault, basic]) => {
+  .map(([plan, partial, draw, oneFault, basic, wrong]) => {
     if (draw < 2) return oneFault;
     if (draw === 2) return withStandby(basic);
     const steps = [...plan.steps];
-    for (const step of partial) steps.splice(step.forMs % (steps.length + 1), 0, step);
-    return { ...plan, steps };
+    for (const step of partial) insert(steps, step);
+    if (draw < 8) return withWrongNodes({ ...plan, steps }, wrong);
+    return { ...plan, steps: hasFeatures(plan) ? steps : steps.map(withLastingJumps) };
   });
 
 /** Shortens a schedule and inserts more steps. Drops upgrades, because the old release has none of the features. */
@@ -155,6 +181,7 @@ export const FEATURE_COVERAGE: readonly string[] = [
   ...PARTIAL_FAULTS.map(({ kind }) => `fault: ${kind}`),
   'workload: progress',
   'workload: standbys',
+  ...WRONG_NODE_COVERAGE,
   ...Object.values(EVIDENCE).flat(),
   ...TRACKED_JOB_SITUATIONS.map((name) => `situation: ${name}`),
   ...combinations(Object.keys(EVIDENCE)).map((name) => `feature: ${name}`),

@@ -61,6 +61,7 @@ export const WRONG_NODE_COVERAGE: readonly string[] = [
     `fault: ${kind}`,
     `situation: ${kind} across a stop of all nodes`,
   ]),
+  'situation: twin of a node without a vote',
   ...['retained', 'guarded', 'soleCopies', 'erasure'].map((name) => `workload: ${name}`),
 ];
 

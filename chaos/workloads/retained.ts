@@ -25,8 +25,8 @@ const RETENTION_MS: Record<Missing['what'], number> = {
 };
 /** The `erasureDeadlineMs` of the nodes, unless the run checks erasure. It shortens none of these defaults. */
 export const LONG_ERASURE_DEADLINE_MS = 7 * DAY_MS;
-/** The number of groups, of jobs and of producers. */
-const ITEMS_MAX = 4;
+/** The number of groups, of jobs and of producers at the start. */
+const FIRST_ITEMS = 3;
 const READ_BYTES = 1_000_000;
 
 export const retained: WorkloadKind = {
@@ -64,6 +64,12 @@ class Items {
 
   get names(): string[] {
     return [...this.#createdMs.keys()];
+  }
+
+  /** Further items are created while a clock is behind, because they would seem old if that clock dated them. */
+  get isComplete(): boolean {
+    const isBehind = this.#context.cluster.nodes.some(({ machine }) => machine.wallOffsetMs < 0);
+    return this.#createdMs.size >= FIRST_ITEMS && !isBehind;
   }
 
   add(name: string): void {
@@ -105,7 +111,7 @@ function tombstones(context: WorkloadContext): Part {
   let producer = client.producer();
   const writing = repeating(context, 'tombstones', async (count) => {
     // The earlier producers stay idle.
-    if (count > 0 && count < ITEMS_MAX) producer = client.producer();
+    if (count > 0 && count < FIRST_ITEMS) producer = client.producer();
     const key = `deleted-${count}`;
     // The large value fills the segment, so that compaction reaches the tombstones.
     await Promise.all([
@@ -161,7 +167,7 @@ function offsets(context: WorkloadContext): Part {
   const machine = context.machine(TOPIC);
   const admin = machine.client().admin({ timeoutMs: 5000 });
   const committing = repeating(context, 'offset commits', async (count) => {
-    if (items.names.length === ITEMS_MAX) return;
+    if (items.isComplete) return;
     await admin.alterOffsets(`idle-${count}`, [{ topic: TOPIC, partition: 0, offset: 0 }]);
     items.add(`idle-${count}`);
   });
@@ -180,16 +186,14 @@ function jobResults(context: WorkloadContext): Part {
   const queue = machine
     .client()
     .queue<string, string>('retained-jobs', { partitions: 1, replicationFactor: 3 });
-  const worker = queue.work(({ value }) => value);
+  queue.work(({ value }) => value);
   let pending: string | undefined;
   const adding = repeating(context, 'jobs', async (count) => {
-    if (items.names.length === ITEMS_MAX) return;
+    if (items.isComplete && pending === undefined) return;
     pending ??= (await queue.add('result', { jobId: `job-${count}` })).id;
     if ((await queue.getJob(pending))?.result === undefined) return;
     items.add(pending);
     pending = undefined;
-    // An idle worker would only cost CPU time.
-    if (items.names.length === ITEMS_MAX) await worker.close();
   });
   return {
     ...adding,
