@@ -124,7 +124,7 @@ groups:
         expr: odradek_clock_agreed == 0
         for: 15m
         annotations:
-          summary: 'No majority of the clocks confirms the time of {{ $labels.instance }}, so retention and erasure are delayed; check the time synchronization of all nodes'
+          summary: 'No majority of the clocks confirms the time of {{ $labels.instance }}, so retention, erasure and delayed jobs may wait; check the time synchronization of all nodes'
       - alert: OdradekReplicaForked
         expr: odradek_forked_replicas > 0
         for: 1m

@@ -582,8 +582,7 @@ export class OdradekNode {
       nodeId,
       voterIds: () => (this.raft.voters.length > 0 ? this.raft.voters : voters).map(({ id }) => id),
       image: () => this.store.image,
-      read: async (id, timeoutMs) =>
-        (await this.#peers.call('control', id, ReadClock, { nodeId }, timeoutMs)).wallMs,
+      read: (id, timeoutMs) => this.#peers.call('control', id, ReadClock, { nodeId }, timeoutMs),
       store: (wallMs) => storeTime(this.#platform.disk, dataDir, wallMs),
     });
   }

@@ -41,11 +41,11 @@ test.each([24, 25])('an end that level %i stored in the future counts from the c
   const alice = { type: 'User', name: 'alice' };
   const wrong = atLevel(25, ended(atLevel(level), 'User:alice', AHEAD_MS));
   const known = lastEndSequence(wrong, alice);
-  const image = correctSessionEnds(wrong, NOW_MS).image;
+  const image = correctSessionEnds(wrong, NOW_MS, true).image;
   expect(acceptsTokens(image, 'alice')).toEqual([false, true]);
   expect(endOf(image, alice, 0)).toBeDefined();
   expect(endOf(image, alice, known)).toBeUndefined();
-  expect(correctSessionEnds(image, NOW_MS).records).toEqual([]);
+  expect(correctSessionEnds(image, NOW_MS, true).records).toEqual([]);
 
   const copy = new Draft(image);
   copySessionEnd(copy, { key: sessionEndKey('User:alice'), atMs: NOW_MS + 1 }, NOW_MS);
@@ -69,5 +69,12 @@ test.each([24, 25])(
 );
 
 test('a clock in 1970 does not make revoked tokens valid again', () => {
-  expect(correctSessionEnds(ended(atLevel(25), 'User:alice', NOW_MS), 5_000).records).toEqual([]);
+  expect(correctSessionEnds(ended(atLevel(25), 'User:alice', NOW_MS), 5_000, true).records).toEqual([]);
+});
+
+test('an end that a slow clock has moved into the past gets its time back', () => {
+  const moved = correctSessionEnds(ended(atLevel(25), 'User:alice', NOW_MS), NOW_MS - 86_400_000, true).image;
+  const restored = correctSessionEnds(moved, NOW_MS + 60_000, false).image;
+  expect(acceptsTokens(restored, 'alice')).toEqual([false, true]);
+  expect(correctSessionEnds(restored, NOW_MS + 60_000, true).records).toEqual([]);
 });

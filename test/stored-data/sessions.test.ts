@@ -37,8 +37,8 @@ test('the records have a fixed encoding, and are part of a snapshot', () => {
 });
 
 test('an end with a sequence number has a fixed encoding, and is part of a snapshot', () => {
-  const end = { ...END, sequence: 9 };
-  const stored = '9192ccdc93a6557365723a2a0809';
+  const end = { ...END, sequence: 9, futureMs: 10 };
+  const stored = '9192ccdc94a6557365723a2a08090a';
   expect(Buffer.from(encodeRecords([end], 25)).toString('hex')).toBe(stored);
   const image = EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(stored, 'hex'))), 2);
   expect([...sessionEnds.recordsOf(image)]).toEqual([end]);

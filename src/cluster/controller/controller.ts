@@ -273,10 +273,9 @@ export class Controller {
     pending.expire(nowMs);
     this.#act(({ speculative }) => core.tick(speculative, nowMs));
     if (nowMs >= this.#nextMinIsrReviewMs) this.#reviewMinIsr(nowMs);
-    if (isTimeAgreed(this.#options.clock)) {
-      if (nowMs >= this.#nextSessionsReviewMs) this.#reviewSessions(nowMs);
-      if (term.speculative.offsetTombstones.size > 0) this.#reviewOffsetTombstones();
-    }
+    if (nowMs >= this.#nextSessionsReviewMs) this.#reviewSessions(nowMs);
+    if (term.speculative.offsetTombstones.size > 0 && isTimeAgreed(this.#options.clock))
+      this.#reviewOffsetTombstones();
     if (!this.#leadership.isCurrent(term)) return;
     const reason = core.reasonToResign(term.applied);
     if (reason !== undefined) this.#options.resign?.(reason);
@@ -289,13 +288,19 @@ export class Controller {
     const { clock, logger, isSessionRevoked } = this.#options;
     this.#nextSessionsReviewMs = nowMs + SESSIONS_REVIEW_MS;
     const wallMs = clock.wallMs();
-    this.#act(({ speculative, dates }) =>
-      removeEndedSessions(speculative, wallMs, isSessionRevoked, dates.at(wallMs)),
-    );
+    const isAgreed = isTimeAgreed(clock);
+    if (isAgreed)
+      this.#act(({ speculative, dates }) =>
+        removeEndedSessions(speculative, wallMs, isSessionRevoked, dates.at(wallMs)),
+      );
     this.#act(({ speculative }) => {
-      const draft = correctSessionEnds(speculative, wallMs);
+      const draft = correctSessionEnds(speculative, wallMs, isAgreed);
       const ends = draft.records.length;
-      if (ends > 0) logger.warn({ ends }, 'Ends of sessions are dated in the future; they count from now');
+      if (ends > 0)
+        logger.warn(
+          { ends },
+          'Moved ends of sessions between the future and the present, because a clock was wrong',
+        );
       return draft;
     });
   }

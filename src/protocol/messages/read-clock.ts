@@ -12,5 +12,10 @@ export const ReadClock = api({
   maxVersion: 0,
   access: NODES_ONLY,
   request: struct({ nodeId: int32() }),
-  response: struct({ errorCode: int16(), wallMs: int64() }),
+  response: struct({
+    errorCode: int16(),
+    wallMs: int64(),
+    /** The node's agreed time, or -1 if it has none. */
+    agreedMs: int64().default(-1),
+  }),
 });

@@ -80,8 +80,8 @@ export interface BrokerContext {
   readonly keyLookups: Pick<KeyLookups, 'serve'>;
   /** Records another node's probe, and returns true if this node cannot reach that node. */
   readonly prober: { onProbe(nodeId: number): boolean };
-  /** Returns the time on this machine's own clock, for another node. */
-  readonly clocks: { onRead(nodeId: number): number };
+  /** Returns the time on this machine's own clock and the agreed time, for another node. */
+  readonly clocks: { onRead(nodeId: number): { readonly wallMs: number; readonly agreedMs: number } };
   readonly slabs: Slabs;
   /** The topics that the broker generates instead of storing, by topic id. */
   readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;

@@ -18,6 +18,18 @@ const STORE_INTERVAL_MS = 3_600_000;
 /** Nodes start at different times, so a missing agreement is no fault at first. */
 const UNAGREED_WARNING_MS = 30_000;
 
+/** A node's own clock, and its agreed time or -1. */
+interface Times {
+  readonly wallMs: number;
+  readonly agreedMs: number;
+}
+
+interface Reading {
+  readonly offsetMs: number;
+  readonly agreedOffsetMs: number | undefined;
+  readonly atMs: number;
+}
+
 export interface ClockExchangeOptions {
   readonly nodeId: number;
   readonly clock: ClusterClock;
@@ -25,16 +37,18 @@ export interface ClockExchangeOptions {
   readonly logger: Logger;
   voterIds(): readonly number[];
   image(): MetadataImage;
-  /** Returns the time on another node's machine. @throws RpcError `unsupported-version` if the node is too old */
-  read(nodeId: number, timeoutMs: number): Promise<number>;
+  /** Reads another node's clock. @throws RpcError `unsupported-version` if the node is too old */
+  read(nodeId: number, timeoutMs: number): Promise<Times>;
   store(wallMs: number): Promise<void>;
 }
 
 export class ClockExchange implements NodeService {
   readonly #options: ClockExchangeOptions;
-  readonly #readings = new Map<number, { readonly offsetMs: number; readonly atMs: number }>();
+  readonly #readings = new Map<number, Reading>();
   /** Nodes of an older release cannot report their clock. They do not count, or retention would wait for them. */
   readonly #abstaining = new Set<number>();
+  /** The nodes whose last reading failed. */
+  readonly #silent = new Set<number>();
   readonly #inFlight = new Set<number>();
   #timer: Timer | undefined;
   #startedAtMs = 0;
@@ -64,10 +78,14 @@ export class ClockExchange implements NodeService {
   }
 
   /** Serves another node. Its request shows that it runs, so a missing reading need not wait for the timer. */
-  onRead(nodeId: number): number {
+  onRead(nodeId: number): Times {
     if (this.#timer && !this.#readings.has(nodeId) && this.#sources().includes(nodeId))
       void this.#read(nodeId);
-    return Math.floor(this.#options.clock.machine.wallMs());
+    const { clock } = this.#options;
+    return {
+      wallMs: Math.floor(clock.machine.wallMs()),
+      agreedMs: clock.isAgreed ? Math.floor(clock.wallMs()) : -1,
+    };
   }
 
   /** A new controller dates and expires things at once, so it needs the time before the next interval. */
@@ -112,14 +130,18 @@ export class ClockExchange implements NodeService {
     const sentAtMs = clock.monotonicMs();
     this.#inFlight.add(nodeId);
     try {
-      const wallMs = await read(nodeId, ROUND_TRIP_MS_MAX);
+      const { wallMs, agreedMs } = await read(nodeId, ROUND_TRIP_MS_MAX);
       const atMs = clock.monotonicMs();
+      const readAtMs = (sentAtMs + atMs) / 2;
+      const agreedOffsetMs = agreedMs < 0 ? undefined : agreedMs - readAtMs;
       this.#abstaining.delete(nodeId);
+      this.#silent.delete(nodeId);
       // A process that was paused gets the response before the timeout.
       if (atMs - sentAtMs <= ROUND_TRIP_MS_MAX)
-        this.#readings.set(nodeId, { offsetMs: wallMs - (sentAtMs + atMs) / 2, atMs });
+        this.#readings.set(nodeId, { offsetMs: wallMs - readAtMs, agreedOffsetMs, atMs });
     } catch (error) {
       if (error instanceof RpcError && error.code === 'unsupported-version') this.#abstaining.add(nodeId);
+      else this.#silent.add(nodeId);
     }
     this.#inFlight.delete(nodeId);
     if (this.#timer) this.#conclude();
@@ -132,10 +154,13 @@ export class ClockExchange implements NodeService {
       if (nowMs - atMs > READING_AGE_MS_MAX) this.#readings.delete(id);
     const sources = this.#sources();
     if (sources.length === 0) return;
-    const able = sources.filter((id) => !this.#abstaining.has(id));
+    // The quorum may consist of this node and an older one, so a node that is down cannot count then.
+    const isMixed = sources.some((id) => this.#abstaining.has(id));
+    const able = sources.filter((id) => !this.#abstaining.has(id) && !(isMixed && this.#silent.has(id)));
     const ids = able.length > 0 ? able : [nodeId];
     const offsetsMs = ids.flatMap((id) => this.#readings.get(id)?.offsetMs ?? []);
-    clock.update({ size: ids.length, includesSelf: ids.includes(nodeId), offsetsMs });
+    const [agreedOffsetMs] = ids.flatMap((id) => this.#readings.get(id)?.agreedOffsetMs ?? []);
+    clock.update({ size: ids.length, includesSelf: ids.includes(nodeId), offsetsMs, agreedOffsetMs });
     this.#report(nowMs);
     if (sources.length === 1 && clock.isAgreed && nowMs - this.#storedAtMs >= STORE_INTERVAL_MS)
       this.#store(nowMs);

@@ -4,8 +4,8 @@
  *
  * Every time is kept as an offset from the monotonic clock, which does not jump. The states are:
  *
- * 1. `unknown`: too few clocks were read since the start, or they are too far apart. The machine's clock is used, and
- *    nothing expires.
+ * 1. `unknown`: too few clocks were read since the start, or they are too far apart and none of their nodes has an
+ *    agreed time. The machine's clock is used, and nothing expires.
  * 2. `agreed`: a majority supports the time. If the other nodes become unreachable, the monotonic clock carries it on.
  * 3. `jumped`: the majority itself has jumped, as a single node can. Until the jump has lasted, the later of the two
  *    times is used, and nothing expires. A date that is too late only delays an expiry.
@@ -14,11 +14,15 @@
 import type { Clock, TimeAdvance, TimeAgreement } from '../../platform/ports.ts';
 
 /** Clocks that differ by less than this agree. */
-export const TOLERANCE_MS = 5_000;
+const TOLERANCE_MS = 5_000;
 /** A first agreement between two clocks accepts this difference, so that a little drift does not stop retention. */
 const FIRST_SPREAD_MS_MAX = 60_000;
 /** A jump counts after a thousandth of its size, because a larger one destroys more. NTP corrects a clock sooner. */
 const CONFIRMATION = { share: 1 / 1000, msMin: 10_000, msMax: 600_000 };
+/** Jobs wait for a jump at most this long, which is below a producer's delivery timeout. So does a jump back. */
+const WAIT_MS_MAX = 90_000;
+/** If the clocks are too far apart, requests that store a date wait this long for a further clock. */
+const GUESS_MS_MAX = 10_000;
 /** After a restart, a longer gap since the stored time counts as a jump. */
 const DOWNTIME_MS_MAX = 2 * 3_600_000;
 
@@ -27,13 +31,15 @@ export interface Electorate {
   readonly size: number;
   readonly includesSelf: boolean;
   readonly offsetsMs: readonly number[];
+  /** The agreed time of one of those nodes, which a majority supported when more clocks could be read. */
+  readonly agreedOffsetMs?: number | undefined;
 }
 
 interface Jump {
   readonly offsetMs: number;
   readonly confirmedAtMs: number;
-  /** True for the gap across a restart, which more likely is downtime. Delayed jobs do not wait for it. */
-  readonly isDowntime: boolean;
+  /** Until then, delayed jobs follow the earlier time. */
+  readonly delaysJobsUntilMs: number;
 }
 
 type State =
@@ -52,6 +58,7 @@ export class ClusterClock implements Clock, TimeAgreement {
   #state: State = { name: 'unknown' };
   #electorate: Electorate | undefined;
   #machineOffsetMs: number;
+  #guessesUntilMs = Number.POSITIVE_INFINITY;
 
   constructor(machine: Clock, storedMs?: number) {
     this.machine = machine;
@@ -79,7 +86,8 @@ export class ClusterClock implements Clock, TimeAgreement {
   }
 
   get isGuessed(): boolean {
-    return this.state === 'unknown';
+    // A cluster with one wrong clock and one node down must still serve, although it expires nothing.
+    return this.state === 'unknown' && this.machine.monotonicMs() < this.#guessesUntilMs;
   }
 
   get skewMs(): number {
@@ -88,9 +96,10 @@ export class ClusterClock implements Clock, TimeAgreement {
   }
 
   get unconfirmedMs(): number {
-    this.#observe();
+    const nowMs = this.#observe();
     const state = this.#state;
-    if (state.name === 'agreed' || (state.name === 'jumped' && state.jump.isDowntime)) return 0;
+    if (state.name === 'agreed' || (state.name === 'jumped' && nowMs >= state.jump.delaysJobsUntilMs))
+      return 0;
     const earliestMs =
       state.name === 'jumped'
         ? Math.min(state.offsetMs, state.jump.offsetMs)
@@ -103,6 +112,8 @@ export class ClusterClock implements Clock, TimeAgreement {
     this.#electorate = electorate;
     const nowMs = this.machine.monotonicMs();
     this.#machineOffsetMs = this.machine.wallMs() - nowMs;
+    if (electorate.offsetsMs.length > 0)
+      this.#guessesUntilMs = Math.min(this.#guessesUntilMs, nowMs + GUESS_MS_MAX);
     this.#review(nowMs);
   }
 
@@ -129,12 +140,14 @@ export class ClusterClock implements Clock, TimeAgreement {
 
   #review(nowMs: number): void {
     if (!this.#electorate) return;
-    const { size, includesSelf, offsetsMs } = this.#electorate;
+    const { size, includesSelf, offsetsMs, agreedOffsetMs } = this.#electorate;
     const range = supportedRange(includesSelf ? [this.#machineOffsetMs, ...offsetsMs] : offsetsMs, size);
     const state = this.#state;
     if (state.name !== 'unknown') this.#state = follow(state, range, nowMs);
     else if (range && range.latestMs - range.earliestMs <= FIRST_SPREAD_MS_MAX)
       this.#state = firstAgreement(range.earliestMs, size === 1 ? this.#storedMs : undefined, nowMs);
+    else if (range && agreedOffsetMs !== undefined)
+      this.#state = follow({ name: 'agreed', offsetMs: agreedOffsetMs, sinceMs: nowMs }, range, nowMs);
   }
 }
 
@@ -160,7 +173,9 @@ function supportedRange(offsetsMs: readonly number[], size: number): Range | und
 function firstAgreement(offsetMs: number, storedMs: number | undefined, nowMs: number): State {
   const gapMs = storedMs === undefined ? 0 : nowMs + offsetMs - storedMs;
   if (gapMs > -TOLERANCE_MS && gapMs < DOWNTIME_MS_MAX) return { name: 'agreed', offsetMs, sinceMs: nowMs };
-  const jump = { offsetMs, confirmedAtMs: nowMs + confirmationMs(gapMs), isDowntime: true };
+  const confirmedAtMs = nowMs + confirmationMs(gapMs);
+  // A gap forward is more likely downtime, after which the jobs that have become due should run.
+  const jump = { offsetMs, confirmedAtMs, delaysJobsUntilMs: gapMs > 0 ? nowMs : confirmedAtMs };
   return { name: 'jumped', offsetMs: offsetMs - gapMs, sinceMs: Number.NEGATIVE_INFINITY, jump };
 }
 
@@ -180,10 +195,14 @@ function follow(state: Exclude<State, { name: 'unknown' }>, range: Range | undef
   // A jump back may be the correction of a wrong time, which is not worth holding for longer than it has lasted.
   const heldMs = jumpMs < 0 ? Math.max(nowMs - sinceMs, CONFIRMATION.msMin) : Number.POSITIVE_INFINITY;
   const confirmedAtMs = nowMs + Math.min(confirmationMs(jumpMs), heldMs);
-  return { ...state, name: 'jumped', jump: { offsetMs, confirmedAtMs, isDowntime: false } };
+  return {
+    ...state,
+    name: 'jumped',
+    jump: { offsetMs, confirmedAtMs, delaysJobsUntilMs: nowMs + WAIT_MS_MAX },
+  };
 }
 
 function confirmationMs(jumpMs: number): number {
   const { share, msMin, msMax } = CONFIRMATION;
-  return Math.min(Math.max(Math.abs(jumpMs) * share, msMin), msMax);
+  return Math.min(Math.max(Math.abs(jumpMs) * share, msMin), jumpMs < 0 ? WAIT_MS_MAX : msMax);
 }

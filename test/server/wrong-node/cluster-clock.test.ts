@@ -71,7 +71,7 @@ test.each([8 * DAY_MS, -8 * DAY_MS])(
     machine.nowMs += DAY_MS;
     machine.errorMs = jumpMs;
     expect(view()).toEqual({ errorMs: Math.max(0, jumpMs), state: 'jumped' });
-    machine.nowMs += 599_000;
+    machine.nowMs += jumpMs > 0 ? 599_000 : 89_000;
     expect(view().state).toBe('jumped');
     machine.errorMs = 0;
     expect(view()).toEqual({ errorMs: 0, state: 'agreed' });
@@ -115,4 +115,27 @@ test('a single node that boots in 1970 continues from its stored time', () => {
   const { read, view } = node({ size: 1, errorMs: -TRUE_MS, storedMs: TRUE_MS - 1_000 });
   read();
   expect(view()).toEqual({ errorMs: -1_000, state: 'jumped' });
+});
+
+test('jobs wait for a jump for at most 90 seconds, as after the sleep of a laptop', () => {
+  const { machine, clock, read } = node({ size: 1 });
+  read();
+  machine.errorMs = 3 * DAY_MS;
+  expect(clock.unconfirmedMs).toBe(3 * DAY_MS);
+  machine.nowMs += 90_000;
+  expect([clock.unconfirmedMs, clock.isAgreed]).toEqual([0, false]);
+});
+
+test('jobs do not follow a stored time that is ahead of the clock', () => {
+  const { clock, read } = node({ size: 1, storedMs: TRUE_MS + 8 * DAY_MS });
+  read();
+  expect(clock.wallMs() - clock.unconfirmedMs).toBe(TRUE_MS);
+});
+
+test('two clocks that are far apart delay requests for only ten seconds', () => {
+  const { machine, clock, read } = node();
+  read(DAY_MS);
+  expect(clock.isGuessed).toBe(true);
+  machine.nowMs += 10_000;
+  expect([clock.isGuessed, clock.isAgreed]).toEqual([false, false]);
 });

@@ -71,3 +71,24 @@ test('a producer that a node recovers under a clock that is behind is still know
   await scene.start(1);
   expect(scene.logOf(member)?.producers()).toHaveLength(1);
 });
+
+test('an upgraded node has a time although one node is down and the other runs 1.0.0', async () => {
+  const scene = await startScene({ config: { catalogueVersion: 24 } });
+  await scene.stop(3, 1);
+  scene.cluster.member(1).config = { catalogueVersion: 25 };
+  await scene.start(1);
+  expect(scene.cluster.member(1).node?.platform.clock.agreement?.isAgreed).toBe(true);
+});
+
+test.each([1, 2])(
+  'with one node down and a wrong clock on node 1, node %i learns the time from the other',
+  async (id) => {
+    const scene = await startScene();
+    await scene.stop(3, id);
+    scene.cluster.member(1).machine.wallOffsetMs = 8 * DAY_MS;
+    await scene.start(id);
+    const clock = scene.cluster.member(id).node?.platform.clock;
+    expect(clock?.agreement?.isAgreed).toBe(true);
+    expect(clock?.wallMs()).toBeCloseTo(scene.cluster.member(2).machine.platform.clock.wallMs(), -3);
+  },
+);

@@ -58,7 +58,7 @@ export function disagreementsOf({
   if (unagreed.length > 0)
     found.push({
       what: `No majority of the clocks confirms the time, according to ${nodesText(unagreed)}`,
-      next: 'Retention, expiry and erasure are delayed. Start the nodes that are down, and check the time synchronization (NTP) of all.',
+      next: 'Retention, expiry, erasure and delayed jobs may wait. Start the nodes that are down, and check the time synchronization (NTP) of all.',
     });
   // Of three different clocks, the nodes follow the middle one.
   else if (2 * brokers.filter(({ clockSkewMs }) => clockSkewMs).length > brokers.length)

@@ -48,15 +48,21 @@ export function copySessionEnd(draft: Draft, end: SessionEnd, wallMs: number): v
 }
 
 /**
- * Moves the ends that a wrong clock has dated in the future to the present, so that new tokens are accepted again. Each
- * still rejects every token from before it was stored. It keeps its sequence number, so it ends no further session.
+ * Moves the ends that a wrong clock has dated in the future to the present, so that new tokens are accepted again. The
+ * present may be the wrong time instead, so an end gets its original time back once that has come. It keeps its
+ * sequence number, so it ends no further session.
  */
-export function correctSessionEnds(image: MetadataImage, wallMs: number): Draft {
+export function correctSessionEnds(image: MetadataImage, wallMs: number, isTimeAgreed: boolean): Draft {
   const draft = new Draft(image);
   if (!hasSequences(image)) return draft;
-  const keys = [...image.sessionEnds].flatMap(([key, atMs]) => (isInFuture(atMs, wallMs) ? key : []));
-  for (const key of keys.sort().slice(0, CORRECTIONS_MAX))
-    draft.push({ type: 'SessionEnd', key, atMs: Math.floor(wallMs), sequence: endSequenceOf(image, key) });
+  const changes = [...image.sessionEnds].flatMap(([key, atMs]) => {
+    const futureMs = image.futureSessionEnds.get(key) ?? 0;
+    if (isTimeAgreed && isInFuture(atMs, wallMs))
+      return { key, atMs: Math.floor(wallMs), futureMs: Math.max(atMs, futureMs) };
+    return futureMs > 0 && futureMs <= wallMs ? { key, atMs: Math.max(atMs, futureMs), futureMs: 0 } : [];
+  });
+  for (const change of changes.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, CORRECTIONS_MAX))
+    draft.push({ type: 'SessionEnd', ...change, sequence: endSequenceOf(image, change.key) });
   return draft;
 }
 
@@ -84,9 +90,11 @@ function orderingTime({ sessionEnds }: MetadataImage, principal: string, wallMs:
 
 function pushEnd(draft: Draft, end: SessionEnd): void {
   const { image } = draft;
+  const futureMs = image.futureSessionEnds.get(end.key);
   draft.push({
     type: 'SessionEnd',
     ...end,
+    ...(futureMs !== undefined && { futureMs }),
     ...(hasSequences(image) && { sequence: image.lastEndSequence + 1 }),
   });
 }

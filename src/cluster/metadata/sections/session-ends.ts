@@ -16,6 +16,8 @@ export const sessionEnds = section({
     sessionEnds: persistentMap() as PersistentMap<string, number>,
     /** Below feature level 25, ends had no sequence number. Read it with `endSequenceOf`. */
     sessionEndSequences: persistentMap() as PersistentMap<string, number>,
+    /** The `futureMs` of the ends that have one. */
+    futureSessionEnds: persistentMap() as PersistentMap<string, number>,
     /** The highest sequence number. A snapshot need not store it, because an end is removed only for a newer one. */
     lastEndSequence: 0,
   },
@@ -27,25 +29,39 @@ export const sessionEnds = section({
         key: string(),
         atMs: int64(),
         sequence: int64().optional().sinceProtocol(FEATURE_LEVEL.agreedTime),
+        /** The original time of an end that was moved to the present. It applies again once it has come. */
+        futureMs: int64().optional().sinceProtocol(FEATURE_LEVEL.agreedTime),
       }),
     },
     RemoveSessionEnd: { id: 221, since, fields: struct({ key: string() }) },
   },
   apply: {
-    SessionEnd: ({ sessionEnds, sessionEndSequences, lastEndSequence }, { key, atMs, sequence }) => ({
+    SessionEnd: (
+      { sessionEnds, sessionEndSequences, futureSessionEnds, lastEndSequence },
+      { key, atMs, sequence, futureMs },
+    ) => ({
+      futureSessionEnds: futureMs ? futureSessionEnds.set(key, futureMs) : futureSessionEnds.delete(key),
       lastEndSequence: Math.max(lastEndSequence, sequence || atMs),
       sessionEnds: sessionEnds.set(key, atMs),
       sessionEndSequences: sequence ? sessionEndSequences.set(key, sequence) : sessionEndSequences,
     }),
-    RemoveSessionEnd: ({ sessionEnds, sessionEndSequences }, { key }) => ({
+    RemoveSessionEnd: ({ sessionEnds, sessionEndSequences, futureSessionEnds }, { key }) => ({
+      futureSessionEnds: futureSessionEnds.delete(key),
       sessionEnds: sessionEnds.delete(key),
       sessionEndSequences: sessionEndSequences.delete(key),
     }),
   },
-  *recordsOf({ sessionEnds, sessionEndSequences }) {
+  *recordsOf({ sessionEnds, sessionEndSequences, futureSessionEnds }) {
     for (const [key, atMs] of inOrder(sessionEnds)) {
       const sequence = sessionEndSequences.get(key);
-      yield { type: 'SessionEnd', key, atMs, ...(sequence !== undefined && { sequence }) };
+      const futureMs = futureSessionEnds.get(key);
+      yield {
+        type: 'SessionEnd',
+        key,
+        atMs,
+        ...(sequence !== undefined && { sequence }),
+        ...(futureMs !== undefined && { futureMs }),
+      };
     }
   },
 });

@@ -3,5 +3,5 @@ import { serves } from '../serves.ts';
 
 export const readClock = serves(ReadClock, ({ clocks }, { nodeId }) => ({
   errorCode: 0,
-  wallMs: clocks.onRead(nodeId),
+  ...clocks.onRead(nodeId),
 }));

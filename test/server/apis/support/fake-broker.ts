@@ -154,7 +154,7 @@ export function resetWorld(): void {
       send: () => Promise.reject(new Error('the fake broker has no peers')),
     },
     nodeId: NODE,
-    clocks: { onRead: () => 0 },
+    clocks: { onRead: () => ({ wallMs: 0, agreedMs: -1 }) },
     prober: { onProbe: () => false },
     get config() {
       const shown = [
