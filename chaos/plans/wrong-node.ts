@@ -120,6 +120,21 @@ export const WRONG_NODE = {
   ),
   /** One node returns from an older snapshot of its disk. */
   oldDisks: planOf(twice(faultOf(oldDisk)), {}, [3, 3, 4]),
+  /** All nodes crash at once under load, and one returns from a snapshot of the same run, which it cannot notice. */
+  undetectedOldDisk: planOf(
+    twice(
+      faultOf(oldDisk, {
+        taken: kind('running'),
+        directory: kind('data/log'),
+        ageMs: kind(300),
+        outage: fc.constant({
+          how: 'power',
+          all: { stops: 'any', starts: 'first', stopGapMs: 0, startGapMs: 0 },
+        }),
+      }),
+    ),
+    { producers: 300 },
+  ),
   /** A second process runs with the id of a node that has the only copy of a partition. */
   twins: planOf(twice(faultOf(twin)), { soleCopies: 200 }, [3, 4, 4]),
   /** All kinds of wrong nodes in turn, with retention, compaction and an erasure deadline. */

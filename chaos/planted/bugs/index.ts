@@ -26,6 +26,7 @@ import { TRACKED_JOB_BUGS } from './tracked-jobs.ts';
 import { TRANSACTION_BUGS } from './transactions.ts';
 import { UPGRADE_BUGS } from './upgrades.ts';
 import { VOTER_BUGS } from './voters.ts';
+import { WRONG_NODE_BUGS } from './wrong-node.ts';
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...QUORUM_BUGS,
@@ -55,4 +56,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CLAIMABLE_JOB_BUGS,
   ...LIMIT_BUGS,
   ...APPLICATION_BUGS,
+  ...WRONG_NODE_BUGS,
 ];
