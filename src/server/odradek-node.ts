@@ -773,7 +773,8 @@ export class OdradekNode {
           : null,
       degradationOf: (brokerId) => this.store.image.broker(brokerId)?.degradation,
       copyBytesPerSecMax: () => copyRateOf(this.store.image, nodeId),
-      knowsUncleanElections: () => this.store.featureLevel() >= FEATURE_LEVEL.outdatedReplicas,
+      isFirstRun: this.#runs.isFirst,
+      recordsUncleanElections: () => this.store.featureLevel() >= FEATURE_LEVEL.outdatedReplicas,
       onOutdatedLeader: () => this.#lifecycle.poke(),
       onCorruptionChanged: () => this.#lifecycle.poke(),
     });

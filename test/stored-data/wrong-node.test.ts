@@ -71,7 +71,8 @@ test('a node continues the list in `runs`', async () => {
 
 test('a corrupt `runs` does not make the logs count as outdated', async () => {
   const { world, disk, random } = await directoryWith('runs', RUNS.replace('AQ', 'AR'));
-  expect((await world.settle(LogRuns.begin(disk, random, 'data'))).reported).toBeNull();
+  for (const _start of [1, 2])
+    expect((await world.settle(LogRuns.begin(disk, random, 'data'))).reported).toBeNull();
 });
 
 test.each([

@@ -14,11 +14,14 @@ import { readChecked, unlessFull, writeAtomically } from '../../storage/log/file
 const RUNS_FILE = 'runs';
 /** The line that follows the last run once the controller has stored it. */
 const MARK = 'stored';
+/** The line that stands for the runs of a corrupt file, until the controller has stored a new one. */
+const UNKNOWN = 'unknown';
 /** A quorum that has lost its last entries may know an earlier run than the last one. */
 const RUNS_MAX = 8;
 
 export class LogRuns {
-  readonly #wasCorrupt: boolean;
+  /** True if the controller has stored no earlier run, as before an upgrade to feature level 25. */
+  readonly isFirst: boolean;
   readonly #disk: Disk;
   readonly #dir: string;
   #ids: string[];
@@ -27,8 +30,8 @@ export class LogRuns {
   private constructor(disk: Disk, dir: string, lines: readonly string[] | undefined) {
     this.#disk = disk;
     this.#dir = dir;
-    this.#ids = lines?.filter((line) => line !== MARK) ?? [];
-    this.#wasCorrupt = lines === undefined;
+    this.#ids = lines?.filter((line) => line !== MARK) ?? [UNKNOWN];
+    this.isFirst = lines !== undefined && lines.length <= 1;
   }
 
   /** Records a new run. On a full disk, the last one continues instead. */
@@ -43,18 +46,18 @@ export class LogRuns {
 
   /** This run. It is null if the disk has never had room to record one. */
   get id(): string | null {
-    return this.#ids.at(-1) ?? null;
+    return this.#ids.findLast((id) => id !== UNKNOWN) ?? null;
   }
 
   /** The runs to report in a registration. Null if the file was corrupt, which says nothing about the logs. */
   get reported(): string[] | null {
-    return this.#wasCorrupt ? null : this.#ids;
+    return this.#ids.includes(UNKNOWN) ? null : this.#ids;
   }
 
   /** Marks this run as stored by the controller. If that fails, the next start merely continues it. */
   onStored(logger: Logger): void {
-    this.#marking ??= this.#write([...this.#ids, MARK]).catch((error: unknown) =>
-      logger.debug({ error }, 'Could not mark the run as stored'),
+    this.#marking ??= this.#write([...this.#ids.filter((id) => id !== UNKNOWN), MARK]).catch(
+      (error: unknown) => logger.debug({ error }, 'Could not mark the run as stored'),
     );
   }
 

@@ -58,8 +58,10 @@ export interface FollowerHost {
   readonly limits: ReplicationLimits;
   /** The throttle shared by all partitions being reassigned to this broker. */
   readonly copies: CopyThrottle;
-  /** False while the metadata may not record unclean elections, so that any leader's log must be accepted. */
-  knowsUncleanElections(): boolean;
+  /** False if the log may have missed an unclean election that the metadata lacks, and must accept any leader. */
+  knowsUncleanElections(log: ReplicaLog): boolean;
+  /** Called once a log is known to agree with that of the current leader. */
+  onMatched(log: ReplicaLog): void;
   /** Called when a follower has found that its leader lacks committed records. */
   onOutdatedLeader(): void;
 }
@@ -147,7 +149,7 @@ export class PartitionFollower {
     // corrupt part, and the log would then look valid although it lacks records that this replica
     // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
-    const uncleanEpoch = this.#host.knowsUncleanElections() ? this.#uncleanEpoch : undefined;
+    const uncleanEpoch = this.#host.knowsUncleanElections(this.#log) ? this.#uncleanEpoch : undefined;
     const action = this.core.onResponse(sentPosition, response, uncleanEpoch);
     if (action.kind !== 'drop' && action.kind !== 'backOff' && action.kind !== 'keep')
       this.conflict = undefined;
@@ -212,6 +214,7 @@ export class PartitionFollower {
     }
     if (!this.#hasCaughtUp && this.#log.logEndOffset >= response.highWatermark) {
       this.#hasCaughtUp = true;
+      this.#host.onMatched(this.#log);
       this.#host.copies.end(this);
     }
     const { highWatermark, logStartOffset } = this.core.progressAfterAppend(response);

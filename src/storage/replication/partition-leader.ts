@@ -261,7 +261,12 @@ export class PartitionLeader implements ChangingPartition {
     const { logStartOffset, logEndOffset } = this.#log;
     if (diverging || entry.fetchOffset > logEndOffset) {
       const lacking = diverging ? reader.diverging(diverging) : reader.reject('OFFSET_OUT_OF_RANGE');
-      return isFollower ? lacking : reader.unlessReplaced(lacking, reader.reject('NOT_LEADER_OR_FOLLOWER'));
+      if (!isFollower) return reader.unlessReplaced(lacking, reader.reject('NOT_LEADER_OR_FOLLOWER'));
+      // A follower decides by this whether its log may replace this one. A new leader's high watermark lags, so all
+      // records that it has inherited count as committed (KIP-207).
+      return diverging
+        ? { ...lacking, highWatermark: Math.max(lacking.highWatermark, core.epochStartOffset) }
+        : lacking;
     }
     if (isFollower && mustStartOver(this.#log, entry.fetchOffset, entry.lastFetchedEpoch))
       return () => reader.startOver(entry);

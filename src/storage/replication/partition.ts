@@ -266,6 +266,7 @@ export class Partition implements PartitionOwner {
 
   #becomeLeader(log: ReplicaLog): void {
     this.#led = new PartitionLeader(this.#host, this, log);
+    this.#host.onMatched(log);
     const { topicId, partition } = this;
     const { leaderEpoch, isr, partitionEpoch } = this.#assignment;
     const { logEndOffset, highWatermark } = log;

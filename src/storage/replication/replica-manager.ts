@@ -46,6 +46,7 @@ import {
   type DegradationOf,
   type PartitionAssignment,
   type PartitionId,
+  type ReplicaLog,
   type ReplicaLogDescription,
   type ReplicaLogs,
   type ReplicationLimits,
@@ -84,7 +85,9 @@ export interface ReplicaManagerOptions extends ReplicationPeers {
   /** Called when the set of corrupt replicas changes, so that it can be reported to the controller promptly. */
   readonly onCorruptionChanged?: () => void;
   /** Returns true if the metadata records unclean elections. Only then do followers keep their committed records. */
-  readonly knowsUncleanElections?: () => boolean;
+  readonly recordsUncleanElections?: () => boolean;
+  /** True if the node has not run since they are recorded, so that its logs may have missed one before. */
+  readonly isFirstRun?: boolean;
   /** Called when `logEnds` has a new entry for a leader that lacks committed records. */
   readonly onOutdatedLeader?: () => void;
   /** Returns a broker's rack for fetching from followers (KIP-392). By default brokers have no rack. */
@@ -109,6 +112,7 @@ export class ReplicaManager {
   readonly #host: PartitionHost;
   readonly #events: ReplicationEvents;
   readonly #corruptReplicas = new Set<PartitionId>();
+  readonly #matchedLogs = new WeakSet<ReplicaLog>();
   readonly #laggedAtMs = new Map<number, number>();
   #brokerEpoch = -1;
   #fenced = false;
@@ -141,7 +145,9 @@ export class ReplicaManager {
       crash,
       limits: this.#limits,
       copies: new CopyThrottle(options.copyBytesPerSecMax ?? (() => Number.POSITIVE_INFINITY)),
-      knowsUncleanElections: options.knowsUncleanElections ?? (() => false),
+      knowsUncleanElections: (log) =>
+        options.recordsUncleanElections?.() === true && (!options.isFirstRun || this.#matchedLogs.has(log)),
+      onMatched: (log) => this.#matchedLogs.add(log),
       onOutdatedLeader: options.onOutdatedLeader ?? (() => {}),
       isRegistered: () => this.#brokerEpoch >= 0 && !this.#closed,
       isFenced: () => this.#fenced,

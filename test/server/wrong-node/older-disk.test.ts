@@ -125,3 +125,31 @@ test('a node that restarts many times without a controller is not taken for an o
   await scene.start(1, 2);
   expect(scene.partition().leader).toBe(1);
 });
+
+test('a forked follower does not depose a leader whose high watermark lags after a crash', async () => {
+  const scene = await withLateWitness();
+  await scene.write(2);
+  for (const id of [1, 2]) scene.cluster.kill(scene.cluster.member(id), 'process');
+  for (const id of [3, 1]) scene.cluster.start(scene.cluster.member(id));
+  await scene.run(300);
+  await scene.start(2);
+  expect(scene.ranges()).toEqual(['0-5', '0-5', '0-6']);
+  expect(scene.partition().isr.toSorted()).toEqual([1, 2]);
+});
+
+test('a replica that missed an unclean election before the upgrade truncates, as it did then', async () => {
+  const scene = await startScene({ nodes: 5, replicas: [4, 5], config: { catalogueVersion: 24 } });
+  await scene.write(2);
+  await scene.stop(5);
+  await scene.write(4);
+  await scene.stop(4);
+  await scene.start(5);
+  await scene.world.settle(scene.admin.electLeaders([{ topic: 't', partition: 0 }], { unclean: true }));
+  await scene.write(1);
+  for (const id of [1, 2, 3, 5, 4]) {
+    if (id !== 4) await scene.stop(id);
+    scene.cluster.member(id).config = { catalogueVersion: 25 };
+    await scene.start(id);
+  }
+  expect(scene.ranges()).toEqual(['0-3', '0-3']);
+});

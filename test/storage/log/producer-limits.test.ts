@@ -212,3 +212,10 @@ test('the filter of dropped producers misses no id, and rarely has a false one',
   expect(found(ids.slice(10_000), 600)).toBeLessThan(100);
   expect(found(ids, 601)).toBe(0);
 });
+
+test('the backlog of one partition does not keep new producers out of the others', async () => {
+  const { logs } = await start({ producerStatesMax: 10 }, 2);
+  const [copied, other] = logs as [PartitionLog, PartitionLog];
+  for (const id of range(0, 3000)) replicate(copied, id, { timestamp: 1000 });
+  expect(countStored(range(5000, 5005).map((id) => write(other, id)))).toBe(5);
+});

@@ -60,7 +60,9 @@ function rewind(
   isCopied: boolean,
 ): MetadataRecord[] {
   const { topicId, partition } = before;
-  const fenced = fenceFetches(before);
+  // The rewind voids committed records, which a follower would otherwise keep.
+  const uncleanEpoch = image.featureLevel >= FEATURE_LEVEL.outdatedReplicas ? before.leaderEpoch + 1 : -1;
+  const fenced = { ...fenceFetches(before), uncleanEpoch };
   const earlier = (image.rewinds.get(topicId)?.get(partition) ?? []).filter((each) => each.offset < offset);
   const rewinds = [...earlier, { offset, leaderEpoch: fenced.leaderEpoch, isCopied }].slice(-REWINDS_MAX);
   const records: MetadataRecord[] = [{ type: 'PartitionRewinds', topicId, partition, rewinds }, fenced];

@@ -99,7 +99,7 @@ const records = {
       reassignment: struct({ original: array(int32()), target: array(int32()) })
         .nullable()
         .sinceProtocol(FEATURE_LEVEL.reassignment),
-      /** The leader epoch of the last unclean election, which may have discarded committed records of earlier epochs. */
+      /** The leader epoch of the last unclean election or rewind, which may have discarded committed records of earlier epochs. */
       uncleanEpoch: int32().default(-1).sinceProtocol(FEATURE_LEVEL.outdatedReplicas).optional(),
     }),
   },

@@ -146,7 +146,7 @@ export class ProducerPool {
       reason = this.#shortageOf(table, producerId, room, guest);
       if (reason) this.#failedTrim = { atS: nowS, totalMax };
     }
-    if (!reason && this.#dropped.mayHave(producerId, nowS))
+    if (!reason && table.hasDropped && this.#dropped.mayHave(producerId, nowS))
       reason = 'the node may have dropped the state of this producer, so it cannot recognize a retry';
     if (!reason) {
       if (guest !== undefined && this.#admitted.total++ < room) increment(this.#admitted.byUser, guest);
@@ -185,8 +185,10 @@ export class ProducerPool {
   /** Trims to the limits, and reports what has happened since the last call. The first call follows the recovery. */
   trimAndReport(): void {
     const { logger, meter, tables } = this.#options;
-    if (!this.#isLoaded && sizeOf(tables(this.#kind)) >= this.#statesMax * NEAR_CEILING_FACTOR)
+    if (!this.#isLoaded && sizeOf(tables(this.#kind)) >= this.#statesMax * NEAR_CEILING_FACTOR) {
       this.#dropped.addAll(this.nowS);
+      for (const table of tables(this.#kind)) table.hasDropped = true;
+    }
     this.#isLoaded = true;
     this.#trim(this.#statesMax);
     const { limit, metric } = KINDS[this.#kind];

@@ -124,7 +124,10 @@ export class ProducerStates {
 
   /** Returns a new instance with the given entries and the same limits. */
   replacedBy(entries: readonly ProducerEntry[]): ProducerStates {
-    return new ProducerStates(this.#limiter, entries);
+    const states = new ProducerStates(this.#limiter, entries);
+    states.#tables.services.hasDropped ||= this.#tables.services.hasDropped;
+    states.#tables.endUsers.hasDropped ||= this.#tables.endUsers.hasDropped;
+    return states;
   }
 
   table(kind: ProducerKind): ProducerTable {

@@ -18,6 +18,8 @@ export class ProducerTable<Entry extends State = State> {
   readonly #slots = new Map<number, Slot<Entry>>();
   #historicSize = 0;
   #newestId = -1;
+  /** True once the table may have lost a state that was within the retry window. */
+  hasDropped = false;
 
   get size(): number {
     return this.#slots.size;
@@ -88,6 +90,7 @@ export class ProducerTable<Entry extends State = State> {
       this.delete(producerId);
       evicted.push(producerId);
     }
+    if (evicted.length > 0 && beforeS === Number.POSITIVE_INFINITY) this.hasDropped = true;
     return evicted;
   }
 }
