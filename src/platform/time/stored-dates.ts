@@ -41,7 +41,10 @@ export class StoredDates {
       if (nowMs - guessMs > CLOCK_TOLERANCE_MS) this.#guessedUntilMs = guessMs;
       this.#guessedOffsetMs = undefined;
     }
-    const doubtfulUntilMs = Math.max(this.#guessedUntilMs, nowMs < PLAUSIBLE_MS_MIN ? -1 : PLAUSIBLE_MS_MIN);
+    const doubtfulUntilMs = Math.max(
+      this.#guessedUntilMs,
+      nowMs < PLAUSIBLE_MS_MIN ? Number.NEGATIVE_INFINITY : PLAUSIBLE_MS_MIN,
+    );
     return (owner, dateMs) => {
       const isEarly = dateMs <= doubtfulUntilMs;
       let seen = this.#seen.get(owner);

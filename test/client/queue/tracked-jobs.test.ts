@@ -172,7 +172,7 @@ describe('a jobId', () => {
     // Waiting and finished jobs need no memory.
     await run(addAll('a'));
     const w = work();
-    await until(() => w.completed.length > 4);
+    await until(() => w.completed.length === 40);
     for (const each of range(40)) await run(queue.request(each, { jobId: `b${each}` }));
     expect(await run(queue.getJob('a0'))).toMatchObject({ state: 'completed' });
   });

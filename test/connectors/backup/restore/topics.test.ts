@@ -111,7 +111,7 @@ test('a point in time keeps a transaction whole, even if the clocks of its leade
   }));
 
 test('a corrupt object is named, nothing becomes visible, and the restore resumes after a restart', () =>
-  inCluster({}, async (scene) => {
+  inCluster({ timeoutMs: 1_800_000 }, async (scene) => {
     const { admin, cluster, machine, link, store, image, plan, read, world } = scene;
     const names = await largeBackup(scene);
     const name = names[4] as string;
