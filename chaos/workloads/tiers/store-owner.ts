@@ -1,6 +1,7 @@
 /**
- * A disk that was lost before its node had removed an earlier claim looks like a copy of the cluster, which suspends
- * deletion. The operator then confirms the owner, as `docs/operations/tiered-storage.md` describes.
+ * A disk that was lost before its node had removed an earlier claim looks like a copy of the cluster, and so does a
+ * disk from a snapshot. That suspends deletion. The operator then confirms the owner, as
+ * `docs/operations/tiered-storage.md` describes.
  */
 
 import { STORE_CONFIRMED } from '../../../src/cluster/metadata/broker-configs.ts';
@@ -11,7 +12,7 @@ const POLL_MS = 1000;
 
 type Context = Pick<WorkloadContext, 'world' | 'cluster' | 'image' | 'machine' | 'recorder' | 'coverage'>;
 
-/** Acts once the faults are over, and only in this case. Any other suspension leaves orphans, which fail the run. */
+/** Acts once the faults are over, and only in these two cases. Any other suspension leaves orphans, which fail the run. */
 export function storeOwner(context: Context): Part {
   const { world, cluster, recorder, coverage } = context;
   const confirm = async () => {
@@ -22,7 +23,8 @@ export function storeOwner(context: Context): Part {
     coverage.note('situation', 'owner of the store confirmed');
   };
   const watch = () => {
-    if (hasLostDiskWithTwoClaims(context)) confirm().catch((error: Error) => recorder.unexpected.push(error));
+    if (coverage.counts['fault: oldDisk'] || hasLostDiskWithTwoClaims(context))
+      confirm().catch((error: Error) => recorder.unexpected.push(error));
     else world.schedule(POLL_MS, 'operator', watch);
   };
   return { stop: watch, waitingFor: () => [] };
