@@ -130,6 +130,8 @@ export const Fetch = api({
               .sinceProtocol(13, { ignorable: true })
               .optional(),
             gaps: offsetGaps(),
+            /** For a follower, the offset below which compaction has removed tombstones. */
+            purgedOffset: int64().notInKafka().sinceProtocol(25, { ignorable: true }).optional(),
           }),
         ),
       }),

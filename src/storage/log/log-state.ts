@@ -92,6 +92,11 @@ export class LogState {
   validOffset = 0;
   /** If recovery found the corruption, the checkpoint that the log should have reached. */
   missed: { readonly recoveryPoint: number; readonly highWatermark: number } | undefined;
+  /**
+   * Compaction, here or on a leader, has removed tombstones or transaction markers below this offset. It does that only
+   * once all replicas have them, so a replica that ends earlier has returned with an older disk and cannot catch up.
+   */
+  purgedOffset = 0;
   /** The gaps that were recorded when the log was opened. */
   gapFiles: GapFiles = NO_GAPS;
   /**
@@ -182,6 +187,7 @@ export class LogState {
     this.highWatermark = offset;
     this.cleanedOffset = offset;
     this.cleaningOffset = offset;
+    this.purgedOffset = 0;
     this.erasure = NOTHING_PENDING;
   }
 
@@ -320,6 +326,7 @@ export class LogState {
     const before = this.truncation;
     const epochs = before?.epochs ?? this.epochs.entries;
     this.#shrinkTo(end);
+    this.purgedOffset = Math.min(this.purgedOffset, end);
     this.truncation = {
       kind: before?.kind ?? 'truncate',
       offset: end,

@@ -80,6 +80,7 @@ export class PartitionLog {
   /** Returns whether enough other in-sync replicas have room to accept writes. Set by the replication layer. */
   isDispensable: () => boolean = () => false;
   readonly #state: LogState;
+  readonly #files: LogFiles;
   readonly #context: LogContext;
   readonly #reader: LogReader;
   readonly #trimmer: SegmentTrimmer;
@@ -100,6 +101,7 @@ export class PartitionLog {
     this.directory = o.files.directory;
     this.name = `${o.topicId}-${o.partition}`;
     this.#state = o.state;
+    this.#files = o.files;
     this.#context = o.context;
     this.#recoveredStart = o.state.logStartOffset;
     const onCorruption = (cause: unknown, validOffset: number) => this.#fail(cause, validOffset);
@@ -195,6 +197,11 @@ export class PartitionLog {
   get compactedOffset(): number {
     const { cleanedOffset, cleaningOffset, highWatermark } = this.#state;
     return Math.min(Math.max(cleanedOffset, cleaningOffset), highWatermark);
+  }
+
+  /** Tombstones below this offset may be gone. See `LogState.purgedOffset`. */
+  get purgedOffset(): number {
+    return this.#state.purgedOffset;
   }
 
   /** The newest leader epoch in the log; -1 if it has none. */
@@ -519,6 +526,23 @@ export class PartitionLog {
     this.keys.onChange();
     if (remoteEpochs.length > 0) this.#state.epochs = new LeaderEpochs(remoteEpochs);
     return this.flusher.truncation();
+  }
+
+  /**
+   * Adopts the leader's `purgedOffset`, which this log needs if it leads later. If storing it fails, the next start
+   * adopts it again.
+   */
+  async adoptPurgedOffset(offset: number): Promise<void> {
+    this.#state.purgedOffset = offset;
+    await this.writer.exclusively(async () => {
+      if (this.#isClosed || this.#state.purgedOffset !== offset) return;
+      await this.#files.writePurgedOffset(offset).catch((error: unknown) => {
+        this.#context.logger.debug(
+          { name: this.name, error },
+          'Could not store the offset of removed tombstones',
+        );
+      });
+    });
   }
 
   /** Moves the high watermark forward, at most to the log's end; a lower one is ignored. */

@@ -96,6 +96,13 @@ export class PartitionFollowerCore {
         return { kind: 'keep', offset, isForked: response.highWatermark > offset };
       return offset < this.#log.localLogStartOffset ? startOver(response) : { kind: 'truncate', offset };
     }
+    if (this.#hasMissedTombstones(response))
+      return {
+        kind: 'reset',
+        offset: this.#log.localLogStartOffset,
+        epochBefore: -1,
+        producerSnapshot: undefined,
+      };
     return { kind: 'append', records: response.records };
   }
 
@@ -113,6 +120,15 @@ export class PartitionFollowerCore {
       Math.min(response.logStartOffset, highWatermark),
     );
     return { highWatermark, logStartOffset };
+  }
+
+  /**
+   * True if the leader has removed tombstones beyond this log's end, so that catching up would keep deleted keys. A
+   * log that was copied after that removal has adopted the leader's offset, and never had those keys.
+   */
+  #hasMissedTombstones({ purgedOffset = 0 }: FetchedPartition): boolean {
+    const { logEndOffset, localLogStartOffset, purgedOffset: ownOffset = 0 } = this.#log;
+    return purgedOffset > ownOffset && purgedOffset > logEndOffset && logEndOffset > localLogStartOffset;
   }
 
   #isCurrentPosition(sentPosition: FetchPosition): boolean {

@@ -200,6 +200,8 @@ export class PartitionFollower {
   }
 
   #append(records: readonly Uint8Array[], response: FetchedPartition): Applied {
+    const { purgedOffset = 0 } = response;
+    if (purgedOffset > (this.#log.purgedOffset ?? 0)) void this.#log.adoptPurgedOffset(purgedOffset);
     try {
       for (const run of records) this.#log.appendAsFollower(run);
     } catch (error) {

@@ -4,7 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
+import { andThen, isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { readInt64 } from '../../protocol/bytes/bytes.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { FetchRequest } from '../../protocol/messages/fetch.ts';
@@ -104,7 +104,9 @@ export class PartitionReader {
     const endOffset = this.#endFor(reader);
     const response = (found: FetchedRecords): FetchedPartition | Promise<FetchedPartition> => {
       if (reader === 'follower')
-        return this.#responseFor(reader, entry, fetchOffset, beginningAt(fetchOffset, found));
+        return this.#withPurgedOffset(
+          this.#responseFor(reader, entry, fetchOffset, beginningAt(fetchOffset, found)),
+        );
       if (!isSkipped(found, entry, endOffset)) return this.#responseFor(reader, entry, fetchOffset, found);
       if (found.nextOffset < endOffset) return this.#readFrom(found.nextOffset, entry, reader, bytesMax);
       const records = [fillerMarker(endOffset - 1, this.#log.epochAt(endOffset - 1))];
@@ -117,6 +119,11 @@ export class PartitionReader {
     // validated. The follower must then restart its log at the new log start.
     if (reader === 'follower' && fetchOffset < this.#log.localLogStartOffset) return this.startOver(entry);
     return this.#read(fetchOffset, bytesMax, endOffset, response);
+  }
+
+  #withPurgedOffset(response: MaybePromise<FetchedPartition>): MaybePromise<FetchedPartition> {
+    const { purgedOffset } = this.#log;
+    return purgedOffset ? andThen(response, (fetched) => ({ ...fetched, purgedOffset })) : response;
   }
 
   /**

@@ -78,6 +78,8 @@ export interface LogView {
   /** Records below this offset are as durable as the topic's `flush` config requires. */
   readonly syncedOffset: number;
   readonly highWatermark: number;
+  /** Compaction has removed tombstones below this offset, which every replica had by then. Defaults to 0. */
+  readonly purgedOffset?: number;
   /** The leader epoch of the last record; -1 when the log is empty. */
   readonly latestEpoch: number;
   /**
@@ -178,6 +180,7 @@ export interface ReplicaLog extends LogView {
   offsetForTimestamp(timestamp: number): Promise<TimestampedOffset | undefined>;
   offsetOfLargestTimestamp(endOffset: number): Promise<TimestampedOffset | undefined>;
   setHighWatermark(offset: number): void;
+  adoptPurgedOffset(offset: number): Promise<void>;
   setConfig(config: LogConfig): void;
   /**
    * Records whether all replicas are in sync, which compaction requires to remove tombstones, and whether

@@ -74,6 +74,8 @@ export class Compactor {
   readonly #aborted: AbortedBatches;
   /** The offsets of the transaction markers that were removed. */
   readonly removedMarkers = new Set<number>();
+  /** The end of the last batch whose tombstones or marker have expired, or 0. */
+  purgedOffset = 0;
   recordsRead = 0;
   recordsKept = 0;
   keylessRecords = 0;
@@ -191,7 +193,7 @@ export class Compactor {
     const { header } = cursor;
     if (this.#isSuperseded(cursor)) return false;
     if (!cursor.hasValue) {
-      if (!this.#rules.keepsTombstones && this.#isPastDeleteHorizon(header)) return false;
+      if (!this.#rules.keepsTombstones && this.#expires(header)) return false;
       const horizonMs = this.#horizonOf(header);
       if (!hasHorizon(header) || horizonMs !== header.baseTimestamp) this.changes++;
       this.deleteHorizonMs = Math.max(this.deleteHorizonMs, horizonMs);
@@ -205,10 +207,7 @@ export class Compactor {
     const { producerId, producerEpoch, baseOffset, attributes } = header;
     const producer = this.#rules.producer(producerId);
     const holdsProducerEpoch = producer?.epoch === producerEpoch && producer.batches.length === 0;
-    if (
-      this.#rules.commits?.isSuperseded(header) ||
-      (!holdsProducerEpoch && this.#isPastDeleteHorizon(header))
-    ) {
+    if (this.#rules.commits?.isSuperseded(header) || (!holdsProducerEpoch && this.#expires(header))) {
       this.removedMarkers.add(baseOffset);
       return;
     }
@@ -233,6 +232,13 @@ export class Compactor {
     return isHorizonTooDistant(header.baseTimestamp, nowWallMs, deleteRetentionMs)
       ? latestMs
       : header.baseTimestamp;
+  }
+
+  /** Returns whether a batch's tombstones or marker go, and notes that in `purgedOffset`. */
+  #expires(header: RecordBatchHeader): boolean {
+    if (!this.#isPastDeleteHorizon(header)) return false;
+    this.purgedOffset = lastOffsetOf(header) + 1;
+    return true;
   }
 
   #isPastDeleteHorizon(header: RecordBatchHeader): boolean {

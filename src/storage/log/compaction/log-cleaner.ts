@@ -445,7 +445,7 @@ export class LogCleaner {
 
   async #replace(
     group: readonly Segment[],
-    { sizeBytes, maxTimestamp, index, removedMarkers }: WrittenSegment,
+    { sizeBytes, maxTimestamp, index, removedMarkers, purgedOffset }: WrittenSegment,
     keys: SegmentKeys | undefined,
     swap: SegmentSwap,
     walk: Walk,
@@ -458,6 +458,11 @@ export class LogCleaner {
     if (group.length > 1 || removedMarkers.size > 0)
       await this.#keepTransactions(first, last, removedMarkers);
     walk.check(group);
+    if (purgedOffset > state.purgedOffset) {
+      await this.#files.writePurgedOffset(purgedOffset);
+      walk.check(group);
+      state.purgedOffset = Math.max(state.purgedOffset, purgedOffset);
+    }
     const cleaned = Segment.ofFile(first.baseOffset, last.endOffset, sizeBytes, last.appendedWallMs);
     cleaned.maxTimestamp = maxTimestamp;
     // The new segment is visible from here on. Reads from disk wait until its file is in place.

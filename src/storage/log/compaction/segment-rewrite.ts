@@ -29,6 +29,8 @@ export interface WrittenSegment {
   /** From `Compactor.deleteHorizonMs`. */
   readonly deleteHorizonMs: number;
   readonly firstHorizonMs: number;
+  /** From `Compactor.purgedOffset`. */
+  readonly purgedOffset: number;
 }
 
 export class SegmentRewrite {
@@ -77,8 +79,8 @@ export class SegmentRewrite {
     const { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs } =
       this.#compactor;
     const counts = { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs };
-    const { firstHorizonMs } = this.#compactor;
-    return { sizeBytes, maxTimestamp, firstHorizonMs, index: this.#index.encode(), ...counts };
+    const { firstHorizonMs, purgedOffset } = this.#compactor;
+    return { sizeBytes, maxTimestamp, firstHorizonMs, purgedOffset, index: this.#index.encode(), ...counts };
   }
 
   async close(): Promise<void> {

@@ -20,6 +20,8 @@ const EPOCHS_FILE = 'leader-epoch-checkpoint';
 const CHECKPOINT_FILE = 'segment-checkpoint';
 const OFFSET_DIGITS = 20;
 
+const PURGED_SUFFIX = '.purged';
+
 /**
  * The ways to write batches to a segment: without fsync (`unsynced`), with fsync (`synced`), or `direct`,
  * which is fsynced, bypasses the page cache and leaves padding after the last batch.
@@ -35,6 +37,8 @@ export interface DirectoryListing {
   readonly hasCheckpoint: boolean;
   readonly hasKeyFiles: boolean;
   readonly gaps: GapFiles;
+  /** See `LogState.purgedOffset`. */
+  readonly purgedOffset: number;
   /** True if a crash left temporary files or an unfinished segment swap or shift. */
   readonly isUnfinished: boolean;
 }
@@ -71,6 +75,7 @@ export class LogFiles {
       hasCheckpoint: names.includes(CHECKPOINT_FILE),
       hasKeyFiles: names.some((name) => name.endsWith('.keys')),
       gaps: gapsIn(names),
+      purgedOffset: offsetsIn(names, PURGED_SUFFIX).at(-1) ?? 0,
       isUnfinished: names.some((name) => /\.(tmp|swap|shift)$/.test(name)),
     };
   }
@@ -220,6 +225,15 @@ export class LogFiles {
   async removeCheckpoint(): Promise<void> {
     await this.#disk.remove(`${this.directory}/${CHECKPOINT_FILE}`);
     await this.syncDirectory();
+  }
+
+  /** Durably stores `LogState.purgedOffset` as the name of an empty file. */
+  async writePurgedOffset(offset: number): Promise<void> {
+    const earlier = offsetsIn(await this.#disk.readDir(this.directory), PURGED_SUFFIX);
+    await (await this.#disk.open(pathOf(this.directory, offset, PURGED_SUFFIX), { create: true })).close();
+    await this.syncDirectory();
+    for (const other of earlier)
+      if (other !== offset) await this.#disk.remove(pathOf(this.directory, other, PURGED_SUFFIX));
   }
 
   #overlayOf(baseOffset: number): SegmentOverlay | undefined {

@@ -72,6 +72,7 @@ class Recovery {
   readonly #nowWallMs: number;
   #bases: number[] = [];
   #snapshots: number[] = [];
+  #purgedOffset = 0;
   #hasEpochs = false;
   #isResumed = false;
 
@@ -135,6 +136,7 @@ class Recovery {
     this.#state.hasCheckpoint = listing.hasCheckpoint;
     this.#state.hasKeyFiles = listing.hasKeyFiles;
     this.#state.gapFiles = listing.gaps;
+    this.#purgedOffset = listing.purgedOffset;
   }
 
   /**
@@ -452,6 +454,7 @@ class Recovery {
       state.logEndOffset,
     );
     state.cleanedOffset = Math.min(this.#options.checkpoint?.cleanedOffset ?? 0, state.logEndOffset);
+    state.purgedOffset = this.#purgedOffset;
     state.erasure = this.#options.checkpoint?.erasure ?? state.erasure;
     state.producers.settle(state.highWatermark);
     state.epochs.truncateFromEnd(state.logEndOffset);
