@@ -1,4 +1,12 @@
-import type { SimCluster } from './sim-cluster.ts';
+import type { SimNode } from '../sim/node.ts';
+import type { SimWorld } from '../sim/world.ts';
+
+/** The part of `SimCluster` whose clocks are tracked. */
+interface Machines {
+  readonly world: SimWorld;
+  readonly nodes: readonly { readonly machine: SimNode }[];
+  member(id: number): { readonly machine: SimNode };
+}
 
 /** Clocks that differ by no more than this agree. */
 const TOLERANCE_MS = 5000;
@@ -9,11 +17,11 @@ const TOLERANCE_MS = 5000;
  * clock widens nothing.
  */
 export class NodeClocks {
-  readonly #cluster: SimCluster;
+  readonly #cluster: Machines;
   #aheadMs = 0;
   #behindMs = 0;
 
-  constructor(cluster: SimCluster) {
+  constructor(cluster: Machines) {
     this.#cluster = cluster;
   }
 

@@ -24,10 +24,12 @@ test('the client reference is up to date (run "make docs")', () => {
   for (const page of pagesIn(fresh)) expect(read(CLIENT_REFERENCE, page), page).toBe(read(fresh, page));
 });
 
+const INTERNAL_METHODS = ['constructor', 'bestEffort', 'countReplicas', 'admitBroker'];
+
 test('the generator reaches all admin methods, and options that are inherited through mapped types', () => {
   const page = read(fresh, 'odradek/classes/Admin.md');
   const methods = Object.entries(Object.getOwnPropertyDescriptors(Admin.prototype))
-    .filter(([name, { value }]) => !['constructor', 'bestEffort'].includes(name) && value?.name === name)
+    .filter(([name, { value }]) => !INTERNAL_METHODS.includes(name) && value?.name === name)
     .map(([name]) => name);
   expect(methods).toContain('createTopic');
   expect(methods.filter((name) => !page.includes(`# ${name}()`))).toEqual([]);

@@ -62,9 +62,12 @@ test.for(['stays cut off', 'learns of its successor'])(
 test(
   'a leader does not trust the read index of a controller that cannot confirm it',
   simulated(
-    async ({ world, cluster, leaderId, send, sleep }) => {
-      await send('k');
+    async ({ world, cluster, admin, leaderId, send, sleep }) => {
       const controller = cluster.controller?.node as OdradekNode;
+      // Node 5 is no voter, so it and the controller are no majority.
+      await admin.alterPartitionReassignments([{ topic: TOPIC, partition: 0, replicas: [5, 4, 3, 2, 1] }]);
+      await admin.electLeaders();
+      await send('k');
       const { machine } = cluster.member(controller.config.nodeId);
       const { machine: leader, node } = cluster.member(leaderId());
       expect(leader).not.toBe(machine);

@@ -9,6 +9,8 @@ import { removedBrokers } from '../../src/cluster/metadata/sections/removed-brok
 import { LogRuns } from '../../src/server/membership/log-runs.ts';
 import { readStoredTime } from '../../src/server/time/stored-time.ts';
 import { writeAtomically } from '../../src/storage/log/files/file-helpers.ts';
+import { FilePool } from '../../src/storage/log/files/file-pool.ts';
+import { LogFiles } from '../../src/storage/log/files/log-files.ts';
 
 const ID = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const RUN = { type: 'BrokerRun', brokerId: 1, brokerEpoch: 1, runId: ID } as const;
@@ -81,4 +83,10 @@ test.each([
 ])('the file `time` with %j gives %s', async (text, timeMs) => {
   const { world, disk } = await directoryWith('time', text);
   expect(await world.settle(readStoredTime(disk, 'data'))).toBe(timeMs);
+});
+
+test('the name of a `.purged` file is the offset below which tombstones are gone', async () => {
+  const { world, disk } = await directoryWith('00000000000000000043.purged', '');
+  const files = new LogFiles(disk, new FilePool(disk, 4, () => {}), 'data');
+  expect((await world.settle(files.list())).purgedOffset).toBe(43);
 });

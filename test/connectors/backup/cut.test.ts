@@ -45,6 +45,8 @@ test('the status topic of a queue ends before the topics to which its jobs write
   await t.settle(
     t.admin.createTopic({ name: 'q.status', partitions: 1, configs: queueTopicConfigs('q', 'status') }),
   );
+  // The leader creates the log after the response.
+  await t.settle(t.admin.listOffsets([{ topic: 'q.status', partition: 0 }], 'latest'));
   const cut = await cutWith(t, () => t.client.producer().send({ topic: 't', value: 'new result' }));
   expect(cut.topics.at(-1)).toMatchObject({ name: 't', partitions: [{ endOffset: 2 }] });
 });

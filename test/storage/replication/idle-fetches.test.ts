@@ -17,6 +17,8 @@ test.each([
   [false, 120],
 ])('with idle fetches %s, two followers send %i fetches per minute', async (hasIdleFetches, count) => {
   const cluster = await idleCluster(hasIdleFetches);
+  // The first retention check deletes the old record, and the followers fetch the new log start.
+  await cluster.run(90_000);
   cluster.fetches.length = 0;
   await cluster.run(60_120);
   expect(cluster.fetches).toHaveLength(count);
