@@ -1,4 +1,4 @@
-import { votersLost } from '../client/admin/health/cluster-health.ts';
+import { votersDuplicated, votersLost } from '../client/admin/health/cluster-health.ts';
 import type { QuorumDescription } from '../client/node.ts';
 import { table } from './output.ts';
 import { bold, red } from './style.ts';
@@ -25,6 +25,11 @@ export function quorumText(quorum: QuorumDescription, { directories = false } = 
     `metadata quorum: leader ${leaderId}, epoch ${leaderEpoch}, committed ${highWatermark}`,
     bold(head),
     ...lines,
+    ...votersDuplicated(quorum).map((id) =>
+      red(
+        `a second process has used the node id ${id} with another data directory: stop it, or correct its nodeId`,
+      ),
+    ),
     ...votersLost(quorum).map((id) =>
       red(`node ${id} restarted with a different disk and is not voting: the quorum is missing a voter`),
     ),

@@ -26,6 +26,8 @@ export interface Clock {
 export interface TimeAgreement {
   /** False until a majority of the nodes has agreed on the time, and while a sudden jump is unconfirmed. */
   readonly isAgreed: boolean;
+  /** True while the clocks that can be read are far apart, and none has a majority. `wallMs` is the latest of them. */
+  readonly isDisputed?: boolean;
   /** True until the first agreement, while `wallMs` is only this machine's clock. */
   readonly isGuessed: boolean;
   /** The amount by which `wallMs` may be ahead of the true time while it is not agreed. Never negative. */

@@ -3,6 +3,7 @@
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import { truncated } from '../platform/logging/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
+import { TIME_NOT_AGREED } from '../platform/time/agreed-time.ts';
 import { fromBase64, textOf } from '../protocol/access/scram.ts';
 import { KafkaError } from '../protocol/errors/errors.ts';
 import { claimOf, claimsOf } from './claims.ts';
@@ -33,7 +34,7 @@ export interface TokenCheck {
   readonly clock: Clock;
 }
 
-/** A token may be valid, but the issuer's keys are not available to check it. The client should try again. */
+/** A token may be valid, but the issuer's keys or the time are not available to check it. The client should try again. */
 export class TokenUncheckedError extends KafkaError {
   constructor(reason: string) {
     super('REQUEST_TIMED_OUT', `the token cannot be checked now: ${truncated(reason)}`);
@@ -176,6 +177,9 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
     return { principal: tokenPrincipal(issuer, payload), untilMs };
   } catch (error) {
     if (error instanceof TokenUncheckedError) throw error;
+    // The token may have expired only by the later of two possible times.
+    if (clock.agreement?.isDisputed && (error as { code?: unknown }).code === 'ERR_JWT_EXPIRED')
+      throw new TokenUncheckedError(TIME_NOT_AGREED);
     throw new AuthenticationError(
       claimed(() => nameIn(decodeJwt(token), issuer?.subClaimName ?? 'sub')),
       reasonOf(error),

@@ -5,7 +5,7 @@
  * Every time is kept as an offset from the monotonic clock, which does not jump. The states are:
  *
  * 1. `unknown`: too few clocks were read since the start, or they are too far apart and none of their nodes has an
- *    agreed time. The machine's clock is used, and nothing expires.
+ *    agreed time. Nothing expires, and the latest of those clocks dates new data.
  * 2. `agreed`: a majority supports the time. If the other nodes become unreachable, the monotonic clock carries it on.
  * 3. `jumped`: the majority itself has jumped, as a single node can. Until the jump has lasted, the later of the two
  *    times is used, and nothing expires. A date that is too late only delays an expiry.
@@ -86,8 +86,12 @@ export class ClusterClock implements Clock, TimeAgreement {
   }
 
   get isGuessed(): boolean {
-    // A cluster with one wrong clock and one node down must still serve, although it expires nothing.
+    // A cluster with one wrong clock and one node down must still serve. The later of two clocks is not behind.
     return this.state === 'unknown' && this.machine.monotonicMs() < this.#guessesUntilMs;
+  }
+
+  get isDisputed(): boolean {
+    return this.state === 'unknown' && this.unconfirmedMs > 0;
   }
 
   get skewMs(): number {
@@ -112,14 +116,17 @@ export class ClusterClock implements Clock, TimeAgreement {
     this.#electorate = electorate;
     const nowMs = this.machine.monotonicMs();
     this.#machineOffsetMs = this.machine.wallMs() - nowMs;
-    if (electorate.offsetsMs.length > 0)
-      this.#guessesUntilMs = Math.min(this.#guessesUntilMs, nowMs + GUESS_MS_MAX);
+    const isAlone = electorate.offsetsMs.length === 0;
+    this.#guessesUntilMs = isAlone
+      ? Number.POSITIVE_INFINITY
+      : Math.min(this.#guessesUntilMs, nowMs + GUESS_MS_MAX);
     this.#review(nowMs);
   }
 
   get #offsetMs(): number {
     const state = this.#state;
-    if (state.name === 'unknown') return this.#machineOffsetMs;
+    if (state.name === 'unknown')
+      return Math.max(this.#machineOffsetMs, ...(this.#electorate?.offsetsMs ?? []));
     return state.name === 'agreed' ? state.offsetMs : Math.max(state.offsetMs, state.jump.offsetMs);
   }
 

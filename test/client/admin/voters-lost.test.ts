@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { votersLost } from '../../../src/client/admin/health/cluster-health.ts';
+import { votersDuplicated, votersLost } from '../../../src/client/admin/health/cluster-health.ts';
 
 const replica = (replicaId: number, directoryId: string) => ({
   replicaId,
@@ -9,7 +9,12 @@ const replica = (replicaId: number, directoryId: string) => ({
 });
 
 test('detects a voter that restarted with a different disk', () => {
-  const currentVoters = [replica(1, 'a'), replica(2, 'b'), replica(3, 'c')];
+  const currentVoters = [replica(1, 'a'), replica(2, 'b'), { ...replica(3, 'c'), lastResponseMsAgo: 5_000 }];
   expect(votersLost({ currentVoters, observers: [replica(4, 'd')] })).toEqual([]);
   expect(votersLost({ currentVoters, observers: [replica(4, 'd'), replica(3, 'e')] })).toEqual([3]);
+});
+
+test('a second process with the id of a responding voter does not make that voter lost', () => {
+  const quorum = { currentVoters: [replica(1, 'a'), replica(2, 'b')], observers: [replica(2, 'c')] };
+  expect([votersLost(quorum), votersDuplicated(quorum)]).toEqual([[], [2]]);
 });

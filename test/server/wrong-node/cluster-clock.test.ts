@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { mayStartDelay } from '../../../src/platform/time/job-time.ts';
 import { ClusterClock } from '../../../src/server/time/cluster-clock.ts';
 import { DAY_MS } from './scene.ts';
 
@@ -130,6 +131,16 @@ test('jobs do not follow a stored time that is ahead of the clock', () => {
   const { clock, read } = node({ size: 1, storedMs: TRUE_MS + 8 * DAY_MS });
   read();
   expect(clock.wallMs() - clock.unconfirmedMs).toBe(TRUE_MS);
+});
+
+test('of two clocks that are far apart, the slow one dates nothing and starts no delay', () => {
+  const { machine, clock, read, view } = node({ errorMs: -30 * DAY_MS });
+  read(0);
+  machine.nowMs += 60_000;
+  expect(view()).toEqual({ errorMs: 0, state: 'unknown' });
+  expect(mayStartDelay(clock)).toBe(false);
+  read();
+  expect(clock.isGuessed).toBe(true);
 });
 
 test('two clocks that are far apart delay requests for only ten seconds', () => {

@@ -117,14 +117,21 @@ async function minInSyncReplicas(admin: AdminRequests, topic: string): Promise<n
   return Number(configs?.find(({ name }) => name === 'min.insync.replicas')?.value ?? 1);
 }
 
-/**
- * Returns the voters that lost their disk. The only sign of this is that the same node id also appears as an
- * observer, with a different directory id.
- */
-export function votersLost({
-  currentVoters,
-  observers,
-}: Pick<QuorumDescription, 'currentVoters' | 'observers'>): number[] {
+/** The leader contacts every voter several times in this time. */
+const VOTER_SILENCE_MS = 1_500;
+
+type Replicas = Pick<QuorumDescription, 'currentVoters' | 'observers'>;
+
+/** Returns the voters whose node id also appears as an observer, with a different directory id. */
+function votersWithObserver({ currentVoters, observers }: Replicas, isResponding: boolean): number[] {
   const ids = new Set(observers.map(({ replicaId }) => replicaId));
-  return currentVoters.map(({ replicaId }) => replicaId).filter((id) => ids.has(id));
+  return currentVoters.flatMap(({ replicaId, lastResponseMsAgo: ms }) =>
+    ids.has(replicaId) && (ms >= 0 && ms < VOTER_SILENCE_MS) === isResponding ? replicaId : [],
+  );
 }
+
+/** Returns the voters that lost their disk: they are silent, and their node has appeared with another directory. */
+export const votersLost = (quorum: Replicas): number[] => votersWithObserver(quorum, false);
+
+/** Returns the voters that respond although another process has appeared with their node id. */
+export const votersDuplicated = (quorum: Replicas): number[] => votersWithObserver(quorum, true);

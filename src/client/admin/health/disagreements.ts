@@ -55,7 +55,12 @@ export function disagreementsOf({
 }): Disagreement[] {
   const unagreed = brokers.filter(({ isTimeAgreed }) => isTimeAgreed === false).map(({ id }) => id);
   const found: Disagreement[] = [];
-  if (unagreed.length > 0)
+  if (unagreed.length > 0 && brokers.length === 1)
+    found.push({
+      what: 'The time has jumped, or the node was off for hours',
+      next: 'Retention, expiry and erasure wait for up to 10 minutes. Correct the clock if it is wrong.',
+    });
+  else if (unagreed.length > 0)
     found.push({
       what: `No majority of the clocks confirms the time, according to ${nodesText(unagreed)}`,
       next: 'Retention, expiry, erasure and delayed jobs may wait. Start the nodes that are down, and check the time synchronization (NTP) of all.',
@@ -70,7 +75,9 @@ export function disagreementsOf({
     if (clockSkewMs)
       found.push({
         what: `The clock of node ${id} is ${skewText(clockSkewMs)}`,
-        next: "The node uses the cluster's time instead. Check its time synchronization (NTP).",
+        next: unagreed.includes(id)
+          ? 'The time with which it is compared is unconfirmed, and may be the wrong one.'
+          : "The node uses the cluster's time instead. Check its time synchronization (NTP).",
       });
   for (const { setting, values } of differingSettings)
     found.push({
