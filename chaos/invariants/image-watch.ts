@@ -8,12 +8,17 @@ import {
 } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords } from '../../src/cluster/metadata/records.ts';
 import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { concatenate } from '../sim/trace.ts';
 import { checkGroup } from './group-image.ts';
 import { InvariantViolation } from './violation.ts';
 
+type LogEndOf = (nodeId: number, partition: PartitionImage) => number;
+
 /** Checks the committed metadata after each entry, and each step from one image to the next. */
 export class ImageWatch {
+  /** Returns where a replica's log ended when it was last seen. */
+  logEndOf: LogEndOf = () => 0;
   #image = MetadataImage.EMPTY;
   /** All images by log index. They share most of their structure, so keeping them is cheap. */
   readonly #images = new Map([[0, MetadataImage.EMPTY]]);
@@ -62,17 +67,22 @@ export class ImageWatch {
     for (const topic of brokersChanged
       ? after.topics.values()
       : deltaOf(before.topics, after.topics).changed) {
-      checkTopic(before, after, topic);
+      checkTopic(before, after, topic, this.logEndOf);
     }
     for (const group of deltaOf(before.groups, after.groups).changed) checkGroup(before, group);
   }
 }
 
-function checkTopic(before: MetadataImage, after: MetadataImage, topic: TopicImage): void {
+function checkTopic(
+  before: MetadataImage,
+  after: MetadataImage,
+  topic: TopicImage,
+  logEndOf: LogEndOf,
+): void {
   for (const partition of topic.partitions) {
     const broken =
       brokenState(after, topic, partition) ??
-      brokenStep(after, topic, before.partition(topic.id, partition.partition), partition);
+      brokenStep(after, topic, before.partition(topic.id, partition.partition), partition, logEndOf);
     if (broken === undefined) continue;
     const was = JSON.stringify(before.partition(topic.id, partition.partition));
     fail(broken, `entry ${after.index}: ${was} became ${JSON.stringify(partition)}`);
@@ -95,6 +105,7 @@ function brokenStep(
   topic: TopicImage,
   before: PartitionImage | undefined,
   after: PartitionImage,
+  logEndOf: LogEndOf,
 ): string | undefined {
   if (before === undefined || before === after) return undefined;
   if (after.partitionEpoch <= before.partitionEpoch) return 'partition changed without a new partition epoch';
@@ -107,6 +118,14 @@ function brokenStep(
   // The last target replica of a reassignment joins the ISR and may lead in one step.
   const hasMoved = before.reassignment !== null && after.reassignment === null;
   if (after.leader === NO_LEADER || topic.config.uncleanLeaderElection || trusted || hasMoved)
+    return undefined;
+  // A replica whose log is longer than an eligible one may lead too. `ReplicaWatch` checks that it has every committed record.
+  const isLonger = complete.some((id) => logEndOf(after.leader, after) > logEndOf(id, after));
+  if (
+    isLonger &&
+    image.featureLevel >= FEATURE_LEVEL.outdatedReplicas &&
+    after.uncleanEpoch !== after.leaderEpoch
+  )
     return undefined;
   return 'leader elected that may miss records';
 }

@@ -55,6 +55,7 @@ export class ClusterWatch {
     this.copies = new UnsyncedCopies(cluster, image);
     this.#time = new RunningTime(cluster);
     const replicas = new ReplicaWatch(image, this.copies, new RecoveryPoints(cluster));
+    this.images.logEndOf = (nodeId, partition) => replicas.logEndOf(nodeId, partition);
     this.#all = [
       this.quorum,
       new VotersWatch((check) => this.guarded(check)),

@@ -161,6 +161,17 @@ export class ReplicaWatch implements Invariant {
     if (replica.lostEpoch >= 0 && replica.lostEpoch === this.#brokerEpoch(id)) replica.isLost = true;
   }
 
+  logEndOf(nodeId: number, { topicId, partition }: PartitionImage): number {
+    return this.#replicas.get(nodeId)?.get(`${topicId}-${partition}`)?.log?.logEndOffset ?? 0;
+  }
+
+  /** True if a compacted log was emptied because it was behind tombstones that another replica has removed. */
+  #hasMissedTombstones(replica: Replica, log: PartitionLog): boolean {
+    const others = [...this.#replicas.values()].flatMap((ofNode) => ofNode.get(log.name)?.log ?? []);
+    const isEmptied = log.config.isCompacted && log.logEndOffset === log.localLogStartOffset;
+    return isEmptied && others.some(({ purgedOffset }) => purgedOffset > replica.highWatermark);
+  }
+
   /** Rechecks the ISR and ELR members after a change to a partition. */
   #changed(image: PartitionImage): void {
     const name = `${image.topicId}-${image.partition}`;
@@ -182,7 +193,9 @@ export class ReplicaWatch implements Invariant {
       const change = `${replica.highWatermark} to ${highWatermark}`;
       // The high watermark may decrease only if flush=os data was lost and an incomplete replica became
       // leader.
-      const lowest = this.#validEnd(log, replica.latestEpoch, replica.highWatermark);
+      const lowest = this.#hasMissedTombstones(replica, log)
+        ? highWatermark
+        : this.#validEnd(log, replica.latestEpoch, replica.highWatermark);
       if (highWatermark < lowest && !this.#copies.mayLack(log.name, member.id))
         this.#fail('high watermark goes back', replica, change);
       // The reader has passed records that are now truncated.
