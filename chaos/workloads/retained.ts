@@ -145,20 +145,21 @@ async function keysIn(log: PartitionLog): Promise<Set<string>> {
 /** A restart can rebuild a producer's state from the log, so the replicas are checked throughout the run. */
 function producers(context: WorkloadContext): Part {
   const items = new Items(context, 'producer');
-  /** The offset of a committed batch of each producer. */
+  /** The offset of each producer's last committed batch. Compaction may remove the earlier ones before a replica copies them. */
   const written = new Map<string, number>();
   return repeating(context, 'producers', async () => {
-    for (const { id, log } of replicas(context)) {
-      const known = new Map(log.producers().map(({ producerId, batches }) => [`${producerId}`, batches[0]]));
-      for (const [name, batch] of known) {
-        if (!batch || batch.lastOffset >= log.highWatermark || written.has(name)) continue;
-        written.set(name, batch.lastOffset);
-        items.add(name);
+    for (const { log } of replicas(context))
+      for (const { producerId, batches } of log.producers()) {
+        const batch = batches.findLast(({ lastOffset }) => lastOffset < log.highWatermark);
+        if (!batch) continue;
+        const name = `${producerId}`;
+        if (!written.has(name)) items.add(name);
+        written.set(name, Math.max(batch.lastOffset, written.get(name) ?? 0));
       }
+    for (const { id, log } of replicas(context))
       for (const name of items.names)
-        if (!known.has(name) && (written.get(name) ?? 0) < log.highWatermark)
+        if (!log.producer(Number(name)) && (written.get(name) ?? 0) < log.highWatermark)
           items.onMissing(name, ` on node ${id}`);
-    }
   });
 }
 
