@@ -110,7 +110,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     by: 'log.sizeBytes',
     scenario: 'tierRetention',
     seedsMax: 60,
-    trips: 'retention deleted too much',
+    trips: 'records deleted that are to be kept',
   },
   {
     name: 'tiers: search by time ignores the log start',
