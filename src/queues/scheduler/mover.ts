@@ -143,7 +143,9 @@ export class Mover {
   get idleUntilMs(): number {
     const { index, isBehind } = this.#log;
     const { job, schedule } = index.tables;
-    const isBusy = isBehind || this.#isMoving || index.hasOpenMove || this.#rewindAfter;
+    // A rewind waits for the agreed time, and nothing wakes an idle topic when that comes.
+    const mustRewind = index.scheduleWrittenMs > this.#nowMs + CATCH_UP_MS;
+    const isBusy = isBehind || this.#isMoving || index.hasOpenMove || this.#rewindAfter || mustRewind;
     return isBusy || job.blocked + schedule.blocked > 0
       ? Number.NEGATIVE_INFINITY
       : index.nextWorkMs - IDLE_MS;
