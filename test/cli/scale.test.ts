@@ -76,6 +76,7 @@ test('the report is green only if the cluster tolerates a failure', async () => 
   const quorum = await admin.describeQuorum();
   vi.spyOn(admin, 'bestEffort').mockResolvedValueOnce({
     ...quorum,
+    currentVoters: quorum.currentVoters.with(2, { ...quorum.currentVoters[2], lastResponseMsAgo: 5_000 }),
     observers: quorum.currentVoters.slice(2),
   });
   expect(await advice()).toContain('lost its disk');

@@ -107,7 +107,7 @@ test('voters that are silent, lag, or lost their disk', () => {
     'Voter 2 of the metadata quorum has not responded for 9 s',
   ]);
   expect(found(quorum({}))).toEqual(['Voter 2 of the metadata quorum lags by 49,900 entries']);
-  expect(found(quorum(level, [voter(2)]))).toEqual([
+  expect(found(quorum({ ...level, lastResponseMsAgo: 2_000 }, [voter(2)]))).toEqual([
     'Node 2 restarted with a different disk and is not voting',
   ]);
 });
