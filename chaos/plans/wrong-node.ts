@@ -32,16 +32,36 @@ const anyOf = (kinds: readonly WrongKind[]) => fc.oneof(...kinds.map((each) => f
 
 const WITNESSES = { retained: 1000 };
 
+/** Generates two or three steps, but shrinks to none. With `minLength`, a shrunk plan would keep innocent steps. */
+class TwoOrThreeSteps extends fc.Arbitrary<Step[]> {
+  readonly #generated: fc.Arbitrary<Step[]>;
+  readonly #shrunk: fc.Arbitrary<Step[]>;
+
+  constructor(step: fc.Arbitrary<Step>) {
+    super();
+    this.#generated = fc.array(step, { minLength: 2, maxLength: 3 });
+    this.#shrunk = fc.array(step, { maxLength: 3 });
+  }
+
+  generate(random: fc.Random, biasFactor: number | undefined): fc.Value<Step[]> {
+    return this.#generated.generate(random, biasFactor);
+  }
+
+  canShrinkWithoutContext(value: unknown): value is Step[] {
+    return this.#shrunk.canShrinkWithoutContext(value);
+  }
+
+  shrink(value: Step[], context: unknown): fc.Stream<fc.Value<Step[]>> {
+    return this.#shrunk.shrink(value, context);
+  }
+}
+
 /** What a random plan gains. The only copy of a partition cannot survive its disk, so such a plan keeps all disks. */
 export const wrongNodes = fc.noBias(
   fc.constantFrom(false, false, false, true).chain((hasSoleCopies) =>
     fc.record({
-      steps: fc.array(
+      steps: new TwoOrThreeSteps(
         wrongStep(anyOf(hasSoleCopies ? [twin, twin, wrongClock, wrongConfig] : WRONG_NODE_FAULTS)),
-        {
-          minLength: 2,
-          maxLength: 3,
-        },
       ),
       pausesMs: fc.constant({ ...WITNESSES, ...(hasSoleCopies && { soleCopies: 500 }) }),
       /** The workloads that a plan without features gains and loses. */
