@@ -97,15 +97,21 @@ test.each(CODES)('a record is not sent after %s, and the next ones are stored in
   expect(await stored()).toEqual(['first', 'second', 'third']);
 });
 
-test('a record whose send is aborted at once is stored, as in earlier releases', async () => {
-  const { run, client, stored, fails } = await start();
+test('an aborted record leaves the batch that is being filled, and its neighbors stay', async () => {
+  const { run, client, stored } = await start();
   const producer = client.producer({ value: string });
   await run(producer.send({ ...AT, value: 'first' }));
   const controller = new AbortController();
-  const sent = producer.send({ ...AT, value: 'aborted' }, { signal: controller.signal });
+  const sends = [
+    producer.send({ ...AT, value: 'before' }),
+    producer.send({ ...AT, value: 'aborted' }, { signal: controller.signal }),
+    producer.send({ ...AT, value: 'after' }),
+  ];
   controller.abort();
-  await fails(sent, 'ABORTED');
-  expect(await stored()).toEqual(['first', 'aborted']);
+  const [, aborted] = await run(Promise.allSettled(sends));
+  expect(aborted).toMatchObject({ reason: { code: 'ABORTED', maybeWritten: false } });
+  expect(await stored()).toEqual(['first', 'before', 'after']);
+  expect(producer.bufferedBytes).toBe(0);
 });
 
 test.each(CODES)('a tracked job is not added after %s, but one that shares its request is', async (code) => {

@@ -114,9 +114,10 @@ export class ManyDelivery implements Delivery {
   }
 }
 
-/** The deadline of a send, and the parts of the producer that enforce it. */
+/** What can interrupt a send, and the parts of the producer that enforce it. */
 export interface SendLimit {
-  readonly deadline: WriteDeadline;
+  readonly signal: AbortSignal | undefined;
+  readonly deadline: WriteDeadline | undefined;
   /** Takes back a record that is in this batch, or in none yet. Returns false if it is too late for that. */
   withdraw(batch: ProducerBatch | undefined): boolean;
   /** Called once every record has its outcome. */
@@ -124,31 +125,25 @@ export interface SendLimit {
 }
 
 /**
- * Fails the pending records when the signal fires or the deadline expires. Records that are not yet in a batch are
- * then never written. The deadline also removes records from batches that have not reached a broker.
+ * Fails the pending records when the signal fires or the deadline expires. Records that have not reached a broker
+ * are then never written.
  */
 export class InterruptibleDelivery implements Delivery {
   readonly #inner: Delivery;
-  readonly #signal: AbortSignal | undefined;
   readonly #stopListening: (() => void) | undefined;
-  readonly #limit: SendLimit | undefined;
+  readonly #limit: SendLimit;
   /** The topic of each record that has no outcome yet, by tag. */
   readonly #pending: Map<number, string>;
   readonly #batches = new Map<number, ProducerBatch>();
   readonly #withdrawn = new Set<number>();
 
-  constructor(
-    inner: Delivery,
-    records: readonly { readonly topic: string }[],
-    signal: AbortSignal | undefined,
-    limit: SendLimit | undefined,
-  ) {
+  constructor(inner: Delivery, records: readonly { readonly topic: string }[], limit: SendLimit) {
+    const { signal, deadline } = limit;
     this.#inner = inner;
-    this.#signal = signal;
     this.#limit = limit;
     this.#pending = new Map(records.map((record, tag) => [tag, record?.topic ?? '']));
-    this.#stopListening = signal && onAbort(signal, this.#onAbort);
-    limit?.deadline.onExpiry(() => this.#onExpiry(limit));
+    this.#stopListening = signal && onAbort(signal, () => this.#interrupt(abortedSend.bind(null, signal)));
+    deadline?.onExpiry(() => this.#interrupt(deadline.error.bind(deadline)));
   }
 
   begin(tag: number): boolean {
@@ -171,7 +166,7 @@ export class InterruptibleDelivery implements Delivery {
     appendTimeMs: number,
     ignored?: true,
   ): void {
-    if (this.#limit) this.#limit.deadline.maybeWritten = true;
+    if (this.#limit.deadline) this.#limit.deadline.maybeWritten = true;
     if (this.#settles(tag)) this.#inner.delivered(tag, topic, partition, offset, appendTimeMs, ignored);
   }
 
@@ -183,34 +178,27 @@ export class InterruptibleDelivery implements Delivery {
     const isPending = this.#pending.delete(tag);
     if (isPending && this.#pending.size === 0) {
       this.#stopListening?.();
-      this.#limit?.done();
+      this.#limit.done();
     }
     return isPending;
   }
 
-  #onExpiry({ deadline, withdraw }: SendLimit): void {
+  #interrupt(errorOf: (topic: string, maybeWritten: boolean) => Error): void {
+    const { deadline, withdraw } = this.#limit;
     for (const [tag, topic] of this.#pending) {
       const isWithdrawn = withdraw(this.#batches.get(tag));
       this.#withdrawn.add(tag);
-      if (!isWithdrawn) deadline.maybeWritten = true;
-      this.failed(tag, deadline.error(topic, !isWithdrawn));
+      if (deadline && !isWithdrawn) deadline.maybeWritten = true;
+      this.failed(tag, errorOf(topic, !isWithdrawn));
     }
   }
-
-  readonly #onAbort = (): void => {
-    for (const [tag, topic] of this.#pending) {
-      // An abort has never stopped a batch that is still being filled, and programs rely on that.
-      if (this.#batches.get(tag)?.state !== 'waiting') this.#withdrawn.add(tag);
-      this.failed(
-        tag,
-        new DeliveryError('ABORTED', 'the send was aborted', {
-          topic,
-          partition: -1,
-          maybeWritten: this.#batches.has(tag),
-          retriable: false,
-          cause: this.#signal?.reason,
-        }),
-      );
-    }
-  };
 }
+
+const abortedSend = (signal: AbortSignal, topic: string, maybeWritten: boolean): DeliveryError =>
+  new DeliveryError('ABORTED', 'the send was aborted', {
+    topic,
+    partition: -1,
+    maybeWritten,
+    retriable: false,
+    cause: signal.reason,
+  });

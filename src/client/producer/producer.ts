@@ -164,7 +164,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   /**
    * Sends a record, and resolves with its partition and offset once it is acknowledged according to `acks`.
    *
-   * Aborting `signal` rejects the promise with `ABORTED`. The record is dropped if it is not yet in a batch;
+   * Aborting `signal` rejects the promise with `ABORTED`. The record is dropped if it has not reached a broker;
    * otherwise the error's `maybeWritten` is true.
    *
    * @throws DeliveryError after a non-retriable broker error, `deliveryTimeoutMs` or `timeoutMs`
@@ -219,25 +219,21 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       for (const problem of unknownOptions('send', SEND_RULES, options)) this.#cluster.warnOnce(problem);
     if ((signal ?? timeoutMs ?? shared) === undefined || records.length === 0) return delivery;
     const deadline = shared ?? (timeoutMs ? new WriteDeadline(this.#cluster, timeoutMs) : undefined);
-    return new InterruptibleDelivery(
-      delivery,
-      records,
+    return new InterruptibleDelivery(delivery, records, {
       signal,
-      deadline && {
-        deadline,
-        withdraw: (batch) => {
-          deadline.cause = batch ? this.#sender.delayCauseOf(batch) : this.#router.delayCause;
-          return !batch || this.#sender.core.withdrawFrom(batch);
-        },
-        done: () => {
-          if (!shared) deadline.clear();
-          if (!deadline.isExpired) return;
-          // Free the buffer, so that neither `flush` nor `close` waits for these records.
-          this.#router.dropWithdrawn();
-          this.#sender.wake();
-        },
+      deadline,
+      withdraw: (batch) => {
+        if (deadline) deadline.cause = batch ? this.#sender.delayCauseOf(batch) : this.#router.delayCause;
+        return !batch || this.#sender.core.withdrawFrom(batch);
       },
-    );
+      done: () => {
+        if (!shared) deadline?.clear();
+        if (!deadline?.isExpired && !signal?.aborted) return;
+        // Free the buffer, so that neither `flush` nor `close` waits for these records.
+        this.#router.dropWithdrawn();
+        this.#sender.wake();
+      },
+    });
   }
 
   /**
