@@ -94,7 +94,7 @@ export class RetentionWarnings {
     groups: readonly string[],
   ): Promise<void> {
     const { clock, image } = this.#options;
-    const endOffset = await log.expiringOffset(clock.wallMs(), WARNING_FRACTION);
+    const endOffset = await log.retention.expiringOffset(clock.wallMs(), WARNING_FRACTION);
     for (const group of groups) {
       const state = sharePartitionOf(image(), group, topic.id, log.partition) ?? {
         startOffset: 0,

@@ -501,7 +501,7 @@ export class LogDirectory {
       for (const log of [...this.#logs.values()]) {
         if (this.#isClosing) return;
         try {
-          await log.applyRetention(nowWallMs, () => this.#isClosing, isAgreed);
+          await log.retention.apply(nowWallMs, () => this.#isClosing, isAgreed);
         } catch (error) {
           if (!(error instanceof KafkaError)) throw error;
           // Remember the first error and throw it at the end. If the disk is full, applying retention to the
@@ -522,7 +522,7 @@ export class LogDirectory {
   *overdueErasures(nowWallMs: number): Generator<{ readonly log: PartitionLog; readonly reason: string }> {
     const { policy, clock } = this.#options;
     for (const log of this.#logs.values()) {
-      const reason = log.overdueErasure(nowWallMs, () => ({
+      const reason = log.retention.overdueErasure(nowWallMs, () => ({
         lacksSpace: !log.hasRoom || this.#cleaner.isPaused,
         isHeldForBackup: policy.isHeld(log.topicId),
         uncompactedSinceMs: policy.uncompactedSinceMs?.(log.topicId, nowWallMs),
@@ -539,9 +539,11 @@ export class LogDirectory {
       after: (bytes: number) => sleep(timers, (1000 * bytes) / this.#rewriteBytesPerSecondMax),
     };
     const nowWallMs = clock.wallMs();
-    for (const log of [...this.#logs.values()].filter((each) => each.dueDeletedOffset(nowWallMs) > 0)) {
+    for (const log of [...this.#logs.values()].filter(
+      (each) => each.retention.dueDeletedOffset(nowWallMs) > 0,
+    )) {
       if (this.#isClosing || !isTimeAgreed(clock)) return;
-      await log
+      await log.retention
         .eraseDeleted(clock.wallMs(), () => this.#isClosing, throttle)
         .catch((error: unknown) => {
           // The log is corrupt or its disk is full, which it reports itself.
@@ -679,7 +681,7 @@ export class LogDirectory {
       jobs.every(erasure.checkMs, 'erasure dates', async () => {
         if (!isTimeAgreed(clock)) return;
         const nowWallMs = clock.wallMs();
-        for (const log of this.#logs.values()) log.observeErasure(nowWallMs);
+        for (const log of this.#logs.values()) log.retention.observeErasure(nowWallMs);
       });
       jobs.every(erasure.checkMs, 'erasure', () => this.#change('erasure', () => this.#eraseDeleted()));
     }

@@ -28,16 +28,7 @@ import type { AbortedTransaction } from './producers/transactions.ts';
 import { LogReader } from './reading/log-reader.ts';
 import { type TimestampedOffset, TimestampSearch } from './reading/timestamp-search.ts';
 import { NOTHING_PENDING } from './retention/erasure-backlog.ts';
-import {
-  dueDeletedOffset,
-  mustRollToErase,
-  type Obstacles,
-  observeErasure,
-  overdueReason,
-} from './retention/log-erasure.ts';
-import { expiredSegments } from './retention/retention.ts';
-import { SegmentTrimmer } from './retention/segment-trimmer.ts';
-import type { Throttle } from './segments/segment-walk.ts';
+import { LogRetention } from './retention/log-retention.ts';
 import { LogTiers } from './tiers/log-tiers.ts';
 import { type GroupCommit, LogFlusher } from './writing/group-commit.ts';
 import {
@@ -62,6 +53,8 @@ export class PartitionLog {
   readonly cleaner: LogCleaner;
   /** @internal Checks this log for corruption. For use by `LogDirectory` only. */
   readonly scrub: LogScrub;
+  /** Deletes the records that retention or the erasure deadline no longer allows. */
+  readonly retention: LogRetention;
   /** The index from keys to offsets, if the topic has one. */
   readonly keys: KeyIndex;
   /** Joins this log with its remote tier, if it has one. */
@@ -83,7 +76,6 @@ export class PartitionLog {
   readonly #files: LogFiles;
   readonly #context: LogContext;
   readonly #reader: LogReader;
-  readonly #trimmer: SegmentTrimmer;
   /** The local log start after recovery, until the topic's config shows whether older epochs are needed. */
   #recoveredStart: number | undefined;
   #isClosed = false;
@@ -147,13 +139,7 @@ export class PartitionLog {
       () => this.#isClosed || this.gaps.local.length > 0,
       () => o.context.holdsState(o.topicId),
     );
-    const trimmed = {
-      name: this.name,
-      isClosed,
-      retention: () => this.#localRetention(),
-      requestFlush: () => this.flusher.request(),
-    };
-    this.#trimmer = new SegmentTrimmer(trimmed, o.state, o.files, this.#reader, this.writer, o.context);
+    this.retention = new LogRetention(this, o.state, o.files, this.#reader, o.context, isClosed);
     this.scrub = new LogScrub(this.#ids, o.state, o.files, o.context, isClosed, onCorruption);
   }
 
@@ -597,7 +583,7 @@ export class PartitionLog {
     if (offset <= this.#state.logStartOffset) return;
     this.#state.advanceStart(offset);
     this.#state.dropBelowStart();
-    await this.#deleteDropped();
+    await this.retention.deleteDropped();
   }
 
   /** @internal Rolls a compacted log after `segment.ms`, or if much of it may be dead. For use by the cleaner only. */
@@ -613,131 +599,6 @@ export class PartitionLog {
     this.keys.onChange();
     // Only a finished segment is compacted, so any other waits for the cleaner's next run.
     if (isWanted) await this.writer.finishRolled();
-  }
-
-  /**
-   * Applies time-based and size-based retention once. `isStopping` cancels the copy of a segment's tail. Unless
-   * `nowWallMs` is an agreed time, nothing expires by age.
-   */
-  async applyRetention(
-    nowWallMs: number,
-    isStopping: () => boolean = () => false,
-    isAgreed = isTimeAgreed(this.#context.clock),
-  ): Promise<void> {
-    const state = this.#state;
-    const dateOf = isAgreed ? this.#context.dates.at(nowWallMs) : undefined;
-    if (dateOf) state.producers.expire(nowWallMs - this.#context.limits.producerExpirationMs, dateOf);
-    if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
-    const rules = this.tiers.localRetention().config;
-    if (rules.retentionMs >= 0) {
-      await this.#reader.loadCreationTime();
-      await this.#reader.loadTimestamps(nowWallMs, rules);
-    }
-    if (this.isTruncating || this.#isClosed) return;
-    if (state.rollIfPartlyDeleted(nowWallMs)) this.flusher.request();
-    if (this.tiers.rollIfPastLocalRetention(nowWallMs)) this.flusher.request();
-    this.tiers.followRemoteStart();
-    const { config, endOffset } = this.#localRetention();
-    const segments = state.expire(
-      nowWallMs,
-      isAgreed ? config : { ...config, retentionMs: -1 },
-      endOffset,
-      dateOf,
-    );
-    if (segments > 0) {
-      const { logStartOffset: offset } = state;
-      this.#context.logger.info({ name: this.name, offset, segments }, 'Deleting segments past retention');
-      this.#context.events.deletedSegments.add(segments);
-      this.flusher.request();
-    }
-    state.dropBelowStart();
-    if (state.dropped.length > 0) await this.#deleteDropped();
-    else if (this.keys.isEnabled) await this.keys.removeStale();
-    if (await this.#trimmer.run(nowWallMs, isStopping)) {
-      this.keys.onChange();
-      await this.#deleteDropped();
-    }
-    if (this.gaps.affectsReads) await this.gaps.dropExpired(state.logStartOffset);
-  }
-
-  /** @internal Dates what waits for erasure, and closes the segment that compaction needs for it. */
-  observeErasure(nowWallMs: number): void {
-    const state = this.#state;
-    if (!state.config.erasure || this.isTruncating || this.#isClosed) return;
-    const { baseOffset } = state.dropped[0] ?? state.segments[0] ?? state.active;
-    const doneOffset = Math.min(
-      baseOffset,
-      this.tiers.remote?.storedOffset ?? baseOffset,
-      this.keys.firstRemoteOffset ?? baseOffset,
-      this.gaps.originalOffset ?? baseOffset,
-    );
-    observeErasure(state, { doneOffset, endOffset: this.logStartOffset }, nowWallMs);
-    if (state.failed !== undefined) return;
-    if (mustRollToErase(state, nowWallMs)) this.#roll(nowWallMs);
-    // Compaction waits for the snapshots that recovery has queued, and only a flush writes them.
-    else if (state.rolled.length > 0) this.flusher.request();
-  }
-
-  /** Returns the offset below which the erasure deadline requires deleted records to leave both tiers now. */
-  dueDeletedOffset(nowWallMs: number): number {
-    return dueDeletedOffset(this.#state, nowWallMs);
-  }
-
-  /** @internal Removes the records below the log start from the disk, if some of them are due. */
-  async eraseDeleted(nowWallMs: number, isStopping: () => boolean, throttle: Throttle): Promise<void> {
-    const state = this.#state;
-    if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
-    const dueOffset = this.dueDeletedOffset(nowWallMs);
-    if (state.active.baseOffset < dueOffset && state.active.sizeBytes > 0) this.#roll(nowWallMs);
-    state.dropBelowStart();
-    if (state.dropped.length > 0) await this.#deleteDropped();
-    const isDue = (state.segments[0] ?? state.active).baseOffset < dueOffset;
-    if (isDue && (await this.#trimmer.erase(nowWallMs, isStopping, throttle))) {
-      this.keys.onChange();
-      await this.#deleteDropped();
-    }
-    if (this.keys.isEnabled) await this.keys.removeStale(dueOffset);
-  }
-
-  /** @internal Returns why the log has missed the erasure deadline, if it has. */
-  overdueErasure(
-    nowWallMs: number,
-    others: () => Omit<Obstacles, 'hasGaps' | 'hasDeletedObjects'>,
-  ): string | undefined {
-    return overdueReason(this.#state, nowWallMs, () => {
-      const found = others();
-      return {
-        ...found,
-        lacksSpace: found.lacksSpace || this.#trimmer.lacksSpace,
-        hasGaps: this.gaps.salvaged.length > 0,
-        hasDeletedObjects: (this.tiers.remote?.storedOffset ?? this.logStartOffset) < this.logStartOffset,
-      };
-    });
-  }
-
-  #roll(nowWallMs: number): void {
-    this.#state.roll(nowWallMs);
-    this.flusher.request();
-    this.keys.onChange();
-  }
-
-  /** Returns the offset below which records would be deleted if retention were `fraction` of its configured value. */
-  async expiringOffset(nowWallMs: number, fraction: number): Promise<number> {
-    this.#checkOpen();
-    const { config } = this;
-    // A limit of -1 stays negative, which means unlimited.
-    const retentionMs = config.retentionMs * fraction;
-    const shortened = { ...config, retentionMs, retentionBytes: config.retentionBytes * fraction };
-    const { remote } = this.tiers;
-    if (remote) return this.tiers.expiringOffset(remote, shortened, nowWallMs);
-    if (retentionMs >= 0 && !this.isTruncating) await this.#reader.loadTimestamps(nowWallMs, shortened);
-    const { segments, gapFiles } = this.#state;
-    const expired = expiredSegments(segments, shortened, this.highWatermark, nowWallMs, gapFiles.gap);
-    const kept = segments.slice(expired.length);
-    const first = this.isTruncating
-      ? undefined
-      : await this.#trimmer.plan(kept, shortened, this.highWatermark);
-    return first?.offset ?? expired.at(-1)?.endOffset ?? this.logStartOffset;
   }
 
   /** @internal Returns the leader epochs if they have to be written before the next checkpoint. */
@@ -774,7 +635,7 @@ export class PartitionLog {
   /** @internal Waits for all file operations of a closed log, then frees its memory. */
   async idle(): Promise<void> {
     await this.cleaner.idle();
-    await this.#trimmer.idle();
+    await this.retention.idle();
     await this.keys.close();
     await this.writer.idle();
     // Drop the log's cached batches explicitly. Unwritten batches are never evicted and would block the
@@ -790,19 +651,6 @@ export class PartitionLog {
 
   get #ids(): { readonly topicId: string; readonly partition: number } {
     return { topicId: this.topicId, partition: this.partition };
-  }
-
-  #localRetention(): ReturnType<LogTiers['localRetention']> {
-    if (!this.decidesRetention()) return this.tiers.localRetention(this.localLogStartOffset);
-    return this.tiers.localRetention(
-      !this.overridesHolds && this.#context.isHeld(this.topicId) ? 0 : undefined,
-    );
-  }
-
-  async #deleteDropped(): Promise<void> {
-    // The key index goes first, to free the space that the next steps need on a full disk.
-    if (this.keys.isEnabled) await this.keys.removeStale();
-    await this.writer.deleteDropped();
   }
 
   #fail(cause: unknown, validOffset: number): void {

@@ -131,7 +131,7 @@ export class PartitionUploader {
   get #mustErase(): boolean {
     const { log, remote } = this.led;
     const { clock } = this.#context.host;
-    const dueOffset = Math.min(log.dueDeletedOffset(expiryTimeMs(clock)), remote.startOffset);
+    const dueOffset = Math.min(log.retention.dueDeletedOffset(expiryTimeMs(clock)), remote.startOffset);
     return (
       remote.storedOffset < dueOffset && clock.monotonicMs() >= this.#eraseAtMs && log.tiers.continuesRemote
     );

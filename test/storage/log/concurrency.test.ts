@@ -67,7 +67,7 @@ test('shutdown completes after an idle log requested a flush', async () => {
   other.setHighWatermark(3);
   other.setConfig({ ...node.config, retentionBytes: 100 });
   const stopped = truncation.truncateTo(1).then(() => {
-    other.applyRetention(0).catch(() => {});
+    other.retention.apply(0).catch(() => {});
     return directory.close();
   });
   await node.settle(stopped);

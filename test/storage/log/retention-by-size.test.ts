@@ -228,7 +228,7 @@ describe('an oversized segment', () => {
   test('counts for the warning to share groups before it is trimmed', async () => {
     const { node, log, retain } = await filled();
     await retain(80);
-    expect([log.logStartOffset, await node.settle(log.expiringOffset(0, 0.5))]).toEqual([0, 60]);
+    expect([log.logStartOffset, await node.settle(log.retention.expiringOffset(0, 0.5))]).toEqual([0, 60]);
   });
 });
 
@@ -312,7 +312,7 @@ test('in steady state, a partition stays within a quarter above retention.bytes 
     log.appendAsLeader(large.slice(), 1, 0);
     await node.sync(log);
     log.setHighWatermark(log.logEndOffset);
-    await node.settle(log.applyRetention(0));
+    await node.settle(log.retention.apply(0));
     expect(log.sizeBytes).toBeLessThanOrEqual(1.25 * retentionBytes);
     if (log.logStartOffset > 0) expect(log.sizeBytes).toBeGreaterThanOrEqual(retentionBytes);
     expect(log.segmentCount).toBeLessThanOrEqual(6);

@@ -50,9 +50,9 @@ describe('the log start', () => {
     await append(await node.openLog(), startMs);
     await node.world.run(node.world.nowMs + 4000);
     const log = await node.reopenLog('process');
-    await node.settle(log.applyRetention(startMs + 5000));
+    await node.settle(log.retention.apply(startMs + 5000));
     await append(log, startMs + 6000);
-    await node.settle(log.applyRetention(startMs + 11_000));
+    await node.settle(log.retention.apply(startMs + 11_000));
     expect(log.logStartOffset).toBe(1);
   });
 

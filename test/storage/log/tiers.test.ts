@@ -23,7 +23,7 @@ async function tiered(changes: Partial<LogConfig> = {}) {
       log.appendAsLeader(batch([`${log.logEndOffset}`], { timestamp }), epoch, nowMs);
     return commit();
   };
-  const retain = (afterMs = 1_000) => node.settle(log.applyRetention(nowMs + afterMs));
+  const retain = (afterMs = 1_000) => node.settle(log.retention.apply(nowMs + afterMs));
   const offload = async (endOffset?: number) => {
     await node.settle(remote.upload(log, endOffset));
     await retain();
@@ -214,7 +214,7 @@ test('share groups are warned about the total retention, not the local one', asy
   const { node, log, nowMs, append, offload } = await tiered({ retentionMs: 10 * HOUR_MS });
   await append([nowMs - 6 * HOUR_MS, nowMs - HOUR_MS, nowMs]);
   await offload();
-  expect(await node.settle(log.expiringOffset(nowMs, 0.5))).toBe(1);
+  expect(await node.settle(log.retention.expiringOffset(nowMs, 0.5))).toBe(1);
 });
 
 test('the epochs of remote records survive a power loss', async () => {

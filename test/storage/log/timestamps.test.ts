@@ -83,9 +83,9 @@ describe('a batch without a max timestamp', () => {
   test('expires by its record timestamps', async () => {
     const batches = [1, 2, 3].map((hours) => withoutMaxTimestamp([NOW_MS + hours * 1000, 0]));
     const { node, log } = await logWith(batches, { retentionMs: HOUR_MS });
-    await node.settle(log.applyRetention(NOW_MS + HOUR_MS + 1500));
+    await node.settle(log.retention.apply(NOW_MS + HOUR_MS + 1500));
     expect(log.logStartOffset).toBe(2);
-    await node.settle(log.applyRetention(NOW_MS + HOUR_MS + 4000));
+    await node.settle(log.retention.apply(NOW_MS + HOUR_MS + 4000));
     expect(log.logStartOffset).toBe(6);
   });
 
@@ -128,10 +128,10 @@ describe('a timestamp far in the future', () => {
     const values = ['x'.repeat(200)];
     const stored = [NOW_MS * 1000, NOW_MS, NOW_MS + HOUR_MS].map((timestamp) => batch(values, { timestamp }));
     const { node, log } = await logWith(stored, { timestampAfterMaxMs: 2 ** 63, retentionMs: HOUR_MS });
-    await node.settle(log.applyRetention(NOW_MS + HOUR_MS + 1));
+    await node.settle(log.retention.apply(NOW_MS + HOUR_MS + 1));
     expect(log.logStartOffset).toBe(0);
     log.setConfig({ ...log.config, timestampAfterMaxMs: HOUR_MS });
-    await node.settle(log.applyRetention(NOW_MS + HOUR_MS + 1));
+    await node.settle(log.retention.apply(NOW_MS + HOUR_MS + 1));
     expect(log.logStartOffset).toBe(2);
   });
 });

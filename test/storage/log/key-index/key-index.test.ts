@@ -241,7 +241,7 @@ describe('records that only tiered storage holds', () => {
       put(log, [[key, `${key} ${log.logEndOffset}`]]);
     await settleIndex(node, log);
     await node.settle(remote.upload(log, 4));
-    await node.settle(log.applyRetention(1e12));
+    await node.settle(log.retention.apply(1e12));
     expect(log.localLogStartOffset).toBe(4);
     await settleIndex(node, log);
     return { node, log, remote };
@@ -260,7 +260,7 @@ describe('records that only tiered storage holds', () => {
     ]);
     expect([log.keys.remoteLagBytes, isInFiles(node, 'old')]).toEqual([0, true]);
     remote.startOffset = 2;
-    await node.settle(log.applyRetention(1e12));
+    await node.settle(log.retention.apply(1e12));
     expect([await node.settle(get(log, 'old')), isInFiles(node, 'old')]).toEqual([undefined, false]);
   });
 

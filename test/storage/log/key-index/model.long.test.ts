@@ -85,7 +85,7 @@ class History {
     else if (choice < 70) await node.world.run(node.world.nowMs + this.pick([1, 101, 102, 105, 210, 1500]));
     else if (choice < 73) await this.#truncate();
     else if (choice < 77) await (this.#remote ? this.#offload(this.#remote) : this.#compact());
-    else if (choice < 79) await node.settle(log.applyRetention(1000));
+    else if (choice < 79) await node.settle(log.retention.apply(1000));
     else if (choice < 80) await node.settle(log.advanceLogStartOffset(this.below(log.highWatermark)));
     else if (choice < 83) await this.#restart();
     else if (choice < 86) this.#corrupt();
@@ -170,7 +170,7 @@ class History {
     if (node.config.flush === 'os') return;
     await this.#commit();
     await node.settle(remote.upload(log));
-    await node.settle(log.applyRetention(1e12));
+    await node.settle(log.retention.apply(1e12));
   }
 
   /** Compaction never changes the value of a key, so a lookup that runs beside it must not notice it. */
