@@ -9,20 +9,14 @@ import type { GroupCoordinator } from '../cluster/coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../cluster/coordinator/transactions/coordinator.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
-import { frozenAppendError } from '../cluster/metadata/sections/freezes.ts';
-import { tooOld } from '../cluster/raft/errors.ts';
 import { RaftNode } from '../cluster/raft/raft-node.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
-import type { Erasure, ErasureSchedule } from '../platform/erasure.ts';
+import type { Erasure } from '../platform/erasure.ts';
 import { type LoggerName, LogLevels } from '../platform/logging/log-levels.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/bytes/uuid.ts';
-import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
-import { AlterPartition } from '../protocol/messages/alter-partition.ts';
 import { ListBackupOffsets } from '../protocol/messages/backups.ts';
-import type { HealthReport } from '../protocol/messages/broker-heartbeat.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
-import { Fetch } from '../protocol/messages/fetch.ts';
 import { ListOffsets } from '../protocol/messages/list-offsets.ts';
 import { ReadClock } from '../protocol/messages/read-clock.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
@@ -30,7 +24,7 @@ import type { JobTracker } from '../queues/jobs/tracker.ts';
 import type { Scheduler } from '../queues/scheduler/scheduler.ts';
 import type { ShareService } from '../queues/share/service.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
-import { ReplicaManager } from '../storage/replication/replica-manager.ts';
+import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { Tiering } from '../storage/tiering/tiering.ts';
 import { HttpRouter } from '../transport/http/http-router.ts';
 import type { HttpListenOptions, RpcServer } from '../transport/rpc/rpc-server.ts';
@@ -54,21 +48,23 @@ import { httpHandler, type ListenerHttpHandler } from './listeners/http-api.ts';
 import { addressesIn, Listeners } from './listeners/listeners.ts';
 import { ActiveController } from './membership/active-controller.ts';
 import { AgreedSettings } from './membership/agreed-settings.ts';
-import { BrokerLifecycle } from './membership/broker-lifecycle.ts';
-import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './membership/identity.ts';
+import type { BrokerLifecycle } from './membership/broker-lifecycle.ts';
+import { createLifecycle } from './membership/broker-reports.ts';
+import { type Identity, loadIdentity, makeDataDirectory } from './membership/identity.ts';
 import { IsolationWatch } from './membership/isolation-watch.ts';
 import { LogRuns } from './membership/log-runs.ts';
 import { MetadataStore } from './membership/metadata-store.ts';
 import { quorumLimits } from './membership/quorum.ts';
-import { locate, StoredAddresses, type StoredLog } from './membership/relocation.ts';
+import { StoredAddresses } from './membership/relocation.ts';
+import { StoredIdentity } from './membership/stored-identity.ts';
 import { checkConfiguredVoters, VoterAddresses } from './membership/voter-addresses.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import type { NodeService } from './node-service.ts';
-import { assignmentDelta, copyRateOf, removeStrayLogs } from './partitions/assignments.ts';
 import { ErasureMonitor } from './partitions/erasure.ts';
 import { FullFollowers } from './partitions/full-followers.ts';
-import { isLeader, type LeadershipOptions } from './partitions/leadership.ts';
 import { cleanerTuningIn, openLogs, overduePartitions } from './partitions/logs.ts';
+import { ReplicaRoles } from './partitions/replica-roles.ts';
+import { createReplicas } from './partitions/replicas.ts';
 import { createTiering } from './partitions/tiering.ts';
 import { ControllerLink } from './peers/controller-link.ts';
 import { NodeSender } from './peers/node-sender.ts';
@@ -124,14 +120,11 @@ export class OdradekNode {
   readonly #logger: Logger;
   readonly #incarnationId: string;
   readonly #runs: LogRuns;
-  #identity: Identity;
-  /** True when the data directory belonged to a cluster before this start. */
-  readonly #wasMember: boolean;
+  readonly #identity: StoredIdentity;
   readonly #storedAddresses: StoredAddresses;
   readonly #peers: Peers;
   readonly #prober: PeerProber;
   readonly #clocks: ClockExchange;
-  readonly #diskHealth: DiskHealth;
   readonly #active: ActiveController;
   readonly #voterAddresses: VoterAddresses;
   readonly #link: ControllerLink;
@@ -139,8 +132,6 @@ export class OdradekNode {
   readonly #lifecycle: BrokerLifecycle;
   readonly #tiering: Tiering;
   readonly #erasureMonitor: ErasureMonitor;
-  /** The schedule with which the replicas were last configured. */
-  #assignedErasure: ErasureSchedule | undefined;
   readonly #services: readonly NodeService[];
   #isClosed = false;
   readonly #server: RpcServer;
@@ -193,21 +184,19 @@ export class OdradekNode {
     diskHealth: DiskHealth,
   ) {
     this.#runs = runs;
-    this.#diskHealth = diskHealth;
     this.config = config;
     this.logs = logs;
     this.store = store;
     this.#platform = platform;
     this.#logger = platform.logger;
-    this.#identity = identity;
     this.#incarnationId = uuidFrom(platform.random.bytes(UUID_BYTES));
-    this.#wasMember = identity.clusterId !== undefined;
     this.#storedAddresses = new StoredAddresses({
       nodeId: config.nodeId,
       incarnationId: this.#incarnationId,
       logger: platform.logger,
       image: () => this.store.image,
     });
+    this.#identity = new StoredIdentity(identity, config, platform, this.#storedAddresses);
     this.settings = new AgreedSettings({
       ...this.#ports(),
       config,
@@ -216,12 +205,11 @@ export class OdradekNode {
     });
     const erasureMonitor = new ErasureMonitor(config, this.settings, this.#ports('storage'));
     this.#erasureMonitor = erasureMonitor;
-    this.#assignedErasure = erasureMonitor.ofLogs;
     this.erasure = erasureMonitor.erasure;
     this.erasure?.watch((nowWallMs) => overduePartitions(logs, store.image, nowWallMs));
     this.placeholderSecret = this.#createPlaceholderSecret();
     this.#peers = this.#createPeers();
-    this.raft = this.#createRaft();
+    this.raft = this.#createRaft(diskHealth);
     const image = () => this.store.image;
     this.#prober = new PeerProber({
       ...this.#ports('network'),
@@ -264,14 +252,29 @@ export class OdradekNode {
       handle: (api, request) => this.#active.handle(api, request),
     });
     this.#catchUp = this.#createCatchUp();
-    this.#lifecycle = this.#createLifecycle();
-    this.replicas = this.#createReplicas();
+    this.#lifecycle = createLifecycle(this, {
+      ports: this.#ports(),
+      incarnationId: this.#incarnationId,
+      link: this.#link,
+      runs,
+      prober: this.#prober,
+      diskHealth,
+      listeners: () => this.#listeners.advertised(),
+    });
+    this.replicas = createReplicas(this, {
+      ports: this.#ports('replication'),
+      peers: this.#peers,
+      link: this.#link,
+      catchUp: this.#catchUp,
+      lifecycle: this.#lifecycle,
+      isFirstRun: runs.isFirst,
+    });
     this.#tiering = createTiering(
       this,
       erasureMonitor.own,
       platformFor(platform, 'tiering'),
       this.#link,
-      () => this.#identity,
+      () => this.#identity.current,
     );
     const queues = createQueues(this, {
       ports: this.#ports('queues'),
@@ -338,7 +341,22 @@ export class OdradekNode {
       context.audit,
       this.settings,
       this.#active,
-      { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
+      new ReplicaRoles({
+        nodeId: config.nodeId,
+        incarnationId: this.#incarnationId,
+        wasMember: identity.clusterId !== undefined,
+        logger: this.#logger,
+        logs,
+        runs,
+        replicas: this.replicas,
+        lifecycle: this.#lifecycle,
+        image,
+        erasure: () => erasureMonitor.ofLogs,
+        onAssigned: ({ changed, removed }) => {
+          this.scheduler.onAssignments(changed);
+          this.jobs.onAssignments([...changed, ...removed]);
+        },
+      }),
       // These use the replicas, which must have their new roles first.
       ...queues.services,
       new FullFollowers({
@@ -400,7 +418,7 @@ export class OdradekNode {
    * The id of the data directory. A wiped disk gets a new id, so the quorum treats it as a different replica.
    */
   get directoryId(): string {
-    return this.#identity.directoryId;
+    return this.#identity.current.directoryId;
   }
 
   /** Describes what the node is waiting for before it can serve requests. Undefined once the node is ready. */
@@ -424,7 +442,7 @@ export class OdradekNode {
    * @throws Error if a port cannot be bound
    */
   async start(): Promise<{ readonly joined: Promise<void> }> {
-    if (!this.placeholderSecret) await this.#requireVariables();
+    if (!this.placeholderSecret) await this.#identity.requireVariables();
     await this.#listeners.open({
       onHttp: this.#onHttp,
       clusterAddresses: () => addressesIn(this.store.image),
@@ -480,24 +498,11 @@ export class OdradekNode {
   async #join(): Promise<void> {
     await this.raft.start();
     const { clusterId } = this.raft;
-    if (clusterId !== undefined && this.#identity.clusterId === undefined) {
-      const location = locate(this.#identity.location, this.config.voters, undefined);
-      await this.#saveIdentity({ ...this.#identity, clusterId, location });
-    }
+    if (clusterId !== undefined && this.#identity.current.clusterId === undefined)
+      await this.#identity.join(clusterId);
     checkConfiguredVoters(this.config.voters, this.raft, this.#logger);
     // `stop` does not wait for the join, and nothing would close a service that started after it.
     if (!this.#isClosed) for (const service of this.#services) service.start?.();
-  }
-
-  /** Gives the replicas their roles. */
-  #assign(before: MetadataImage, after: MetadataImage): void {
-    const erasure = this.#erasureMonitor.ofLogs;
-    const delta = assignmentDelta(before, after, this.config.nodeId, erasure, this.#assignedErasure);
-    this.#assignedErasure = erasure;
-    void this.replicas.applyAssignments(delta);
-    this.#onBrokerEpoch();
-    this.scheduler.onAssignments(delta.changed);
-    this.jobs.onAssignments([...delta.changed, ...delta.removed]);
   }
 
   /** Applies changed broker configs and addresses. */
@@ -507,29 +512,6 @@ export class OdradekNode {
     if (before.brokers === after.brokers) return;
     this.#listeners.compare(before, after);
     void this.#voterAddresses.update();
-  }
-
-  /** Detects whether the cluster has moved or the data directory is a copy, and persists the result. */
-  async #locate(log: StoredLog): Promise<void> {
-    const before = this.#identity.location;
-    const location = locate(before, this.config.voters, log);
-    this.#storedAddresses.moveTo(location, before);
-    if (location !== before) await this.#saveIdentity({ ...this.#identity, location });
-  }
-
-  #saveIdentity(identity: Identity): Promise<void> {
-    this.#identity = identity;
-    return saveIdentity(this.#platform.disk, this.config.dataDir, identity);
-  }
-
-  /** Records which placeholders in the config file may no longer be taken literally. */
-  async #requireVariables(): Promise<void> {
-    const expandsVariables = this.config.placeholders?.settles;
-    if (!expandsVariables || this.#identity.expandsVariables === expandsVariables) return;
-    // A full disk must not keep the node from starting, and the next start tries again.
-    await this.#saveIdentity({ ...this.#identity, expandsVariables }).catch((error: unknown) =>
-      this.#logger.warn({ error }, 'Could not update node.json'),
-    );
   }
 
   #createPlaceholderSecret(): PlaceholderSecret | undefined {
@@ -544,7 +526,7 @@ export class OdradekNode {
       image: () => this.store.image,
       voterIds: () => this.raft.voters.map(({ id }) => id),
       connect: (id, login) => this.#peers.connectWith(id, login),
-      onRetired: () => this.#requireVariables(),
+      onRetired: () => this.#identity.requireVariables(),
     });
   }
 
@@ -587,25 +569,25 @@ export class OdradekNode {
     });
   }
 
-  #createRaft(): RaftNode {
+  #createRaft(diskHealth: DiskHealth): RaftNode {
     const { nodeId, dataDir, voters, bootstrapAlone, catalogueVersion } = this.config;
     return new RaftNode({
       nodeId,
-      directoryId: this.#identity.directoryId,
-      clusterId: this.#identity.clusterId,
+      directoryId: this.#identity.current.directoryId,
+      clusterId: this.#identity.current.clusterId,
       voters,
       bootstrapAlone,
       catalogueVersion,
       platform: {
         ...platformFor(this.#platform, 'quorum'),
-        disk: timedDisk(this.#platform, 'metadata', this.#diskHealth.metadata),
+        disk: timedDisk(this.#platform, 'metadata', diskHealth.metadata),
       },
       dir: `${dataDir}/raft`,
       limits: quorumLimits(this.config),
       erasure: this.#erasureMonitor.own,
       send: (toId, api, body) => this.#peers.call('control', toId, api, body, PEER_TIMEOUT_MS),
       endpoint: () => this.#listeners.endpoint,
-      onRecovered: (log) => this.#locate(log),
+      onRecovered: (log) => this.#identity.locate(log),
       onAnnounced: (id, endpoint) => this.#peers.announced(id, endpoint),
       onWrongAddress: (id) => this.#peers.skipAddress(id),
       onVotersReported: (voters) => this.#peers.reported(voters),
@@ -671,130 +653,6 @@ export class OdradekNode {
     });
     this.#probes.add(...healthRoutes(health));
     this.http.add(...healthRoutes(health), ...metricsRoutes(this.#platform.meter, this.httpAccess));
-  }
-
-  #createLifecycle(): BrokerLifecycle {
-    const { nodeId, limits, rack, machine, catalogueVersion } = this.config;
-    return new BrokerLifecycle({
-      ...this.#ports(),
-      brokerId: nodeId,
-      catalogueVersion,
-      controller: this.#link,
-      heartbeatMs: limits.brokerHeartbeatMs,
-      // A broker that cannot reach a controller for this long assumes that it has been fenced. No broker is
-      // fenced during a controller election, so the session timeout is extended by two elections, in case the
-      // first ends in a split vote.
-      isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
-      metadataIndex: () => this.store.image.index,
-      // Only share partitions depend on the session's age.
-      confirmOwnController: () =>
-        this.raft.role === 'leader' && this.store.image.sharePartitionCount > 0
-          ? this.raft.confirmLeadership()
-          : undefined,
-      corruptReplicas: () => this.replicas.corruptReplicas(),
-      runId: this.#runs.id,
-      logEnds: () => this.replicas.logEnds(),
-      health: () => this.#healthReport(),
-      unreportedSettings: () => this.settings.unreported,
-      machine: machine ?? null,
-      onFenced: (fenced) => this.replicas.setFenced(fenced),
-      onTooOld: () => this.#platform.crash(tooOld(catalogueVersion)),
-      registration: () => {
-        const clusterId = this.raft.quorumId;
-        if (clusterId === undefined) return undefined;
-        return {
-          brokerId: nodeId,
-          clusterId,
-          incarnationId: this.#incarnationId,
-          directoryId: this.#identity.directoryId,
-          listeners: this.#listeners.advertised(),
-          rack: rack ?? null,
-          settings: this.settings.own,
-          // Report an unclean shutdown only in this process's first registration. If the broker already has
-          // an epoch, it is re-registering without a restart, and the controller already knows of that
-          // shutdown.
-          cleanShutdown: this.logs.cleanShutdown || this.replicas.brokerEpoch >= 0,
-          lostJournal: this.logs.lostJournal && this.replicas.brokerEpoch < 0,
-          runIds: this.#runs.reported,
-          catalogueVersion,
-        };
-      },
-    });
-  }
-
-  #healthReport(): HealthReport {
-    const { syncMs, isBusy, isBulk } = this.#diskHealth.report();
-    const { isStarved, isContended } = this.#prober.timerDelays;
-    return {
-      unreachable: isStarved ? [] : this.#prober.unreachable(),
-      fencedButAlive: isStarved ? [] : this.#prober.fencedButAlive(),
-      // Without `acks=all`, a bulk load can outrun healthy followers.
-      lagging: isContended || isBulk ? [] : this.replicas.laggingBrokers(),
-      syncMs,
-      isBusy: isBusy || isStarved,
-      isDiskFull: this.logs.isDiskFull,
-    };
-  }
-
-  #createReplicas(): ReplicaManager {
-    const { nodeId, limits } = this.config;
-    const leadership: LeadershipOptions = {
-      nodeId,
-      brokerEpoch: () => this.replicas.brokerEpoch,
-      image: () => this.store.image,
-      confirmMetadata: () => this.#catchUp.confirm(),
-      alterPartition: (request) => this.#link.send(AlterPartition, request),
-    };
-    return new ReplicaManager({
-      ...this.#ports('replication'),
-      nodeId,
-      logs: this.logs,
-      limits: {
-        replicaLagTimeMaxMs: limits.replicaLagTimeMaxMs,
-        fetchBytesMax: limits.fetchBytesMax,
-        remoteFetchBytesMax: this.config.tieredStorage.cacheBytesMax,
-      },
-      alterPartition: leadership.alterPartition,
-      isLeader: (partition, leaderEpoch) => isLeader(leadership, partition, leaderEpoch),
-      fetchFrom: (brokerId, request, timeoutMs) =>
-        this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
-      onCannotLead: () => {
-        // The controller knows whether other disks have room. If none has, a new leader could not even serve reads.
-        const isReported = this.logs.isDiskFull && this.store.featureLevel() >= FEATURE_LEVEL.degradedBrokers;
-        if (!isReported) this.#lifecycle.goOffline();
-      },
-      frozenError: (topicId) => frozenAppendError(this.store.image, topicId),
-      hasIdleFetches: () => this.store.featureLevel() >= FEATURE_LEVEL.idleFetches,
-      canReportCorruption: () => this.store.featureLevel() >= FEATURE_LEVEL.offlineReplicas,
-      isCorruptionKnown: (partition) => this.store.image.isCorrupt(nodeId, partition),
-      rackOf: (brokerId) =>
-        this.store.featureLevel() >= FEATURE_LEVEL.fetchFromFollower
-          ? (this.store.image.brokers.get(brokerId)?.rack ?? null)
-          : null,
-      degradationOf: (brokerId) => this.store.image.broker(brokerId)?.degradation,
-      copyBytesPerSecMax: () => copyRateOf(this.store.image, nodeId),
-      isFirstRun: this.#runs.isFirst,
-      recordsUncleanElections: () => this.store.featureLevel() >= FEATURE_LEVEL.outdatedReplicas,
-      onOutdatedLeader: () => this.#lifecycle.poke(),
-      onCorruptionChanged: () => this.#lifecycle.poke(),
-    });
-  }
-
-  /**
-   * Lets replicas become leaders or followers once the local metadata shows that this process has registered
-   * with the controller. Until then, the metadata may still contain roles from before the restart.
-   */
-  #onBrokerEpoch(): void {
-    const registered = this.store.image.brokers.get(this.config.nodeId);
-    if (registered?.incarnationId !== this.#incarnationId) return;
-    if (registered.epoch !== this.replicas.brokerEpoch) {
-      this.replicas.setBrokerEpoch(registered.epoch);
-      if (this.#wasMember)
-        removeStrayLogs(this.store.image, this.config.nodeId, this.logs, this.replicas, this.#logger);
-      void this.logs.markLossReported();
-    }
-    if (registered.runId === this.#runs.id && !this.#isClosed) this.#runs.onStored(this.#logger);
-    if (this.#lifecycle.fenced) this.#lifecycle.poke();
   }
 
   #onQuorumChange(): void {

@@ -338,8 +338,8 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'roles taken by the registration of the process before',
     row: 'same-epoch partition leadership (KAFKA-10527)',
-    file: 'src/server/odradek-node.ts',
-    replace: 'if (registered?.incarnationId !== this.#incarnationId) return;',
+    file: 'src/server/partitions/replica-roles.ts',
+    replace: 'if (registered?.incarnationId !== incarnationId) return;',
     by: 'if (!registered) return;',
     scenario: 'stops',
     seedsMax: 50,

@@ -130,12 +130,12 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'logs removed by old metadata',
     row: 'orphan clean-up (NATS 7556)',
-    file: 'src/server/odradek-node.ts',
-    replace: 'if (registered?.incarnationId !== this.#incarnationId) return;',
+    file: 'src/server/partitions/replica-roles.ts',
+    replace: 'if (registered?.incarnationId !== incarnationId) return;',
     // It deletes the logs itself, because `ReplicaManager` also keeps them until the process has registered.
-    by: `if (registered?.incarnationId !== this.#incarnationId) {
-      for (const { topicId, partition } of [...this.logs.all()])
-        if (!this.store.image.partition(topicId, partition)) void this.logs.remove(topicId, partition);
+    by: `if (registered?.incarnationId !== incarnationId) {
+      for (const { topicId, partition } of [...logs.all()])
+        if (!image().partition(topicId, partition)) void logs.remove(topicId, partition);
       return;
     }`,
     scenario: 'stops',
