@@ -13,6 +13,7 @@ import { retention } from './retention.ts';
 import { rollingRestart, rollingUpgrade } from './rolling.ts';
 import { changedCompression, movedReplicas, newPartitions, recreation } from './topics.ts';
 import { tracing } from './tracing.ts';
+import { lostLogs, olderDisk } from './wrong-node.ts';
 
 /** The columns of the matrix. */
 export const EVENTS: Readonly<Record<string, Event>> = {
@@ -24,6 +25,8 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   restart: rollingRestart,
   upgrade: rollingUpgrade,
   degraded,
+  unmounted: lostLogs,
+  outdated: olderDisk,
   neighbour: fullNode,
   backlog: failoverWithBacklog,
   partitions: newPartitions,

@@ -11,8 +11,8 @@ export const IDS = [1, 2, 3];
 export async function processesOf(cell: Cell) {
   const basePort = await freeBasePort(IDS.length);
   const addressOf = (id: number) => `127.0.0.1:${basePort + id}`;
-  const statusOf = (id: number) =>
-    fetch(`http://${addressOf(id)}/insyncz`).then(({ status }) => status, String);
+  const statusOf = (id: number, probe: 'healthz' | 'readyz' | 'insyncz') =>
+    fetch(`http://${addressOf(id)}/${probe}`).then(({ status }) => status, String);
   return {
     bootstrap: IDS.map((id) => `ws://${addressOf(id)}`).join(','),
     startNode(nodeId: number, root?: string, env?: Record<string, string>) {
@@ -22,6 +22,8 @@ export async function processesOf(cell: Cell) {
       writeFileSync(file, JSON.stringify({ ...cell.feature.config, ...own }));
       return start(['start', '--config', file], root, env);
     },
-    untilInSync: () => expect.poll(() => Promise.all(IDS.map(statusOf))).toEqual(IDS.map(() => 200)),
+    statusOf,
+    untilInSync: () =>
+      expect.poll(() => Promise.all(IDS.map((id) => statusOf(id, 'insyncz')))).toEqual(IDS.map(() => 200)),
   };
 }
