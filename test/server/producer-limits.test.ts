@@ -13,12 +13,16 @@ import { KafkaPeer } from './support/kafka-peer.ts';
 const limits = { producerStatesMax: 1000 };
 
 /** Starts a node whose producer states are all recent. `age` lets their retry window pass. */
-async function startFull() {
+async function startFull(window: { producerRetryWindowMs?: number } = {}) {
   let aheadS = 0;
   const now = vi.spyOn(ProducerPool.prototype, 'nowS', 'get');
   now.mockImplementation(() => Math.floor(nodeClock.monotonicMs() / 1000) + aheadS);
   onTestFinished(() => now.mockRestore());
-  const cluster = await startCluster({ nodes: 1, topics: ['t'], config: { limits } });
+  const cluster = await startCluster({
+    nodes: 1,
+    topics: ['t'],
+    config: { limits: { ...limits, ...window } },
+  });
   onTestFinished(() => cluster.stop());
   const peer = new KafkaPeer(cluster.node(1).kafkaAddress);
   onTestFinished(() => peer.close());
@@ -35,6 +39,12 @@ async function startFull() {
   };
   return { cluster, send, age };
 }
+
+test('a longer limits.producerRetryWindowMs keeps a producer on a full node', async () => {
+  const { send, age } = await startFull({ producerRetryWindowMs: 86_400_000 });
+  age();
+  expect([await send(5000), await send(0)]).toEqual(['NOT_ENOUGH_REPLICAS', 0]);
+});
 
 test('a retry is stored once, and the batches of a new producer are retriable until the first is stored', async () => {
   const { cluster, send, age } = await startFull();

@@ -237,7 +237,7 @@ export const limits = z.strictObject({
   producerStatesMax: count(1000, 100_000_000)
     .default(DEFAULT_LOG_LIMITS.producerStatesMax)
     .describe(
-      'The maximum number of producer states on a node. An idempotent producer has one, of 300 to 600 bytes, in each partition that it writes to. At the limit, states that have been idle for 10 minutes are evicted. If there are none, new producers are rejected with a retriable error. After a restart, and as a follower, a node can hold twice as many.',
+      'The maximum number of producer states on a node. An idempotent producer has one, of 300 to 600 bytes, in each partition that it writes to. At the limit, states that have been idle for `limits.producerRetryWindowMs` are evicted. If there are none, new producers are rejected with a retriable error. After a restart, and as a follower, a node can hold twice as many.',
     ),
   tailCacheBytesMax: bytes(0)
     .default(8 * 1024 * 1024)
@@ -506,7 +506,12 @@ export const limits = z.strictObject({
   producerIdExpirationMs: ms(1, 400 * 24 * 3600 * 1000)
     .default(24 * 3600 * 1000)
     .describe(
-      "The time after which a partition forgets an idle producer that has no open transaction. It is checked every `limits.retentionCheckMs`. Keep it above the delivery timeout of all producers, or a retry can write duplicates. Equivalent to Kafka's `producer.id.expiration.ms`.",
+      "The time after which a partition forgets an idle producer that has no open transaction. It is checked every `limits.retentionCheckMs`. Keep it and `limits.producerRetryWindowMs` above the delivery timeout of all producers, or a retry can write duplicates. Equivalent to Kafka's `producer.id.expiration.ms`.",
+    ),
+  producerRetryWindowMs: ms(60_000, 400 * 24 * 3600 * 1000)
+    .default(DEFAULT_LOG_LIMITS.producerRetryWindowMs)
+    .describe(
+      'The time for which a node keeps an idle producer even at a limit on producer states, such as `limits.producerStatesMax`. Keep it above the delivery timeout of all producers, or a retry can write duplicates. If it equals `limits.producerIdExpirationMs`, a full node never evicts a producer, and only rejects new ones.',
     ),
   transactionalIdExpirationMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)

@@ -106,6 +106,11 @@ export function openLogs(
         const { isKnown, config: agreed } = owner.settings();
         return isKnown ? agreed.limits.producerIdExpirationMs : Number.POSITIVE_INFINITY;
       },
+      get producerRetryWindowMs() {
+        // Recovery reads the window too, while the image is still empty.
+        const isKnown = owner.image().brokers.size > 0 && owner.settings().isKnown;
+        return isKnown ? owner.settings().config.limits.producerRetryWindowMs : Number.POSITIVE_INFINITY;
+      },
       producerStatesMax: limits.producerStatesMax,
       endUsersProducersMax: limits.endUsersProducersMax,
       trashDelayMs: limits.trashDelayMs,

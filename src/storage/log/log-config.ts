@@ -119,7 +119,9 @@ export interface LogLimits {
   readonly trashDelayMs: number;
   /** `producer.id.expiration.ms`: how long the state of an idle producer is kept. */
   readonly producerExpirationMs: number;
-  /** Beyond this many producer states of one kind, a partition evicts those that have been idle for an hour. */
+  /** How long after a write its producer may still retry it. No limit evicts its state earlier. */
+  readonly producerRetryWindowMs: number;
+  /** Beyond this many producer states of one kind, a partition evicts those that have been idle for at least an hour. */
   readonly producersMax: number;
   /** The maximum number of producer states of services in all logs together. */
   readonly producerStatesMax: number;
@@ -152,6 +154,9 @@ export const DEFAULT_LOG_LIMITS: LogLimits = {
   scrubBytesPerSecondMax: 4 * 2 ** 20,
   trashDelayMs: 60_000,
   producerExpirationMs: 24 * 3_600_000,
+  // Twice the longest default delivery timeout: 300 s in librdkafka, 120 s in Java and in our client, which retries an
+  // expired batch while up to four later ones are pending.
+  producerRetryWindowMs: 600_000,
   producersMax: 10_000,
   producerStatesMax: 1_000_000,
   endUsersProducersMax: 100_000,

@@ -28,12 +28,12 @@ export const LOG_METRICS = {
   evictedProducers: {
     name: 'odradek_log_evicted_producers_total',
     type: 'counter',
-    help: 'Producer states that were evicted at limits.producerStatesMax after at least 10 idle minutes',
+    help: 'Producer states that were evicted at limits.producerStatesMax after they were idle for limits.producerRetryWindowMs',
   },
   evictedEndUserProducers: {
     name: 'odradek_log_evicted_end_user_producers_total',
     type: 'counter',
-    help: 'Producer states of writers with a key pattern that were evicted at limits.endUsersProducersMax after at least 10 idle minutes',
+    help: 'Producer states of writers with a key pattern that were evicted at limits.endUsersProducersMax after they were idle for limits.producerRetryWindowMs',
   },
   rejectedProducers: {
     name: 'odradek_log_rejected_producers_total',
@@ -46,7 +46,7 @@ export const LOG_METRICS = {
     name: 'odradek_log_dropped_producers_total',
     type: 'counter',
     labels: ['limit'],
-    help: 'Recent producer states that the node dropped at twice a limit. As a leader, it rejects these producers for at least 10 minutes',
+    help: 'Recent producer states that the node dropped at twice a limit. As a leader, it rejects these producers for at least limits.producerRetryWindowMs',
     worry: 'it grows while the node is not catching up: give it the limit of the other nodes',
   },
   tailCache: {

@@ -2,15 +2,15 @@ import { describe, expect, test, vi } from 'vitest';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
 import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
 import { storedProducerId } from '../../../src/security/producer-ids.ts';
-import type { LogLimits } from '../../../src/storage/log/log-config.ts';
+import { DEFAULT_LOG_LIMITS, type LogLimits } from '../../../src/storage/log/log-config.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { DroppedProducers } from '../../../src/storage/log/producers/dropped-producers.ts';
-import { RETRY_WINDOW_MS } from '../../../src/storage/log/producers/producer-limits.ts';
 import type { CheckOptions } from '../../../src/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const NOW = 1_800_000_000_000;
 const DAY_MS = 86_400_000;
+const RETRY_WINDOW_MS = DEFAULT_LOG_LIMITS.producerRetryWindowMs;
 
 async function start(limits: Partial<LogLimits>, count = 1) {
   const node = new TestNode(1, {}, limits);
@@ -130,6 +130,39 @@ test('a partition with many producers evicts only those that have been idle for 
   expect(idsIn(log)).toEqual([5, 6]);
 });
 
+describe('with a retry window of a day', () => {
+  const producerRetryWindowMs = DAY_MS;
+
+  test('a full node recognizes a retry until the window ends, and names it in its rejections and evictions', async () => {
+    const { node, log } = await start({ producerStatesMax: 2, producerRetryWindowMs });
+    for (const id of [0, 1]) write(log, id);
+    pass(node, DAY_MS - 1000);
+    expect(write(log, 2)).toMatch(/^NOT_ENOUGH_REPLICAS: .*limits\.producerRetryWindowMs \(86400000\)/);
+    expect(write(log, 0)).toBe('duplicate');
+    pass(node, 2000);
+    expect(write(log, 2)).toBe('stored');
+    await node.world.runUntil(() => false, 6000);
+    expect(JSON.stringify(node.world.log)).toMatch(
+      /Evicted producer states[^"]*limits.producerRetryWindowMs/,
+    );
+  });
+
+  test('a partition with many producers keeps them for longer than an hour', async () => {
+    const { node, log } = await start({ producersMax: 2, producerStatesMax: 20, producerRetryWindowMs });
+    for (const id of range(0, 5)) write(log, id);
+    pass(node, DAY_MS - 1000);
+    write(log, 5);
+    expect(write(log, 0)).toBe('duplicate');
+  });
+
+  test('a former follower rejects a producer that it has dropped for as long', async () => {
+    const { node, log } = await start({ producerStatesMax: 10, producerRetryWindowMs });
+    for (const id of range(0, 30)) replicate(log, id, { timestamp: 1000 });
+    pass(node, DAY_MS - 1000);
+    expect(write(log, 0)).toMatch(/may have dropped/);
+  });
+});
+
 describe('a follower with a lower limit than its leader', () => {
   test('keeps the states, and deduplicates as the next leader', async () => {
     const { log } = await start({ producerStatesMax: 10 });
@@ -204,7 +237,7 @@ describe('end users', () => {
 });
 
 test('the filter of dropped producers misses no id, and rarely has a false one', () => {
-  const dropped = new DroppedProducers(600, 1000);
+  const dropped = new DroppedProducers(() => 600, 1000);
   const ids = range(0, 20_000).map((serial) => 2 ** 52 + serial * 2 ** 19);
   dropped.add(ids.slice(0, 10_000), 0);
   const found = (some: number[], nowS: number) => some.filter((id) => dropped.mayHave(id, nowS)).length;

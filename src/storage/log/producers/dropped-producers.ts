@@ -26,12 +26,12 @@ const bitOf = (producerId: number, hash: number, bits: Uint8Array): number =>
 
 /** Times are seconds of the monotonic clock. An id stays for one to two windows. */
 export class DroppedProducers {
-  readonly #windowS: number;
+  readonly #windowS: () => number;
   readonly #bytes: number;
   /** Newest first. Each receives the ids of one window, so there are at most two. */
   #generations: Generation[] = [];
 
-  constructor(windowS: number, statesMax: number) {
+  constructor(windowS: () => number, statesMax: number) {
     this.#windowS = windowS;
     this.#bytes = Math.min(statesMax * BYTES_PER_STATE, BYTES_MAX);
   }
@@ -64,13 +64,13 @@ export class DroppedProducers {
 
   expire(nowS: number): void {
     if (this.#generations.length > 0)
-      this.#generations = this.#generations.filter(({ lastAddS }) => nowS - lastAddS <= this.#windowS);
+      this.#generations = this.#generations.filter(({ lastAddS }) => nowS - lastAddS <= this.#windowS());
   }
 
   #current(nowS: number): Generation {
     this.expire(nowS);
     let [current] = this.#generations;
-    if (!current || nowS - current.firstAddS > this.#windowS) {
+    if (!current || nowS - current.firstAddS > this.#windowS()) {
       current = { bits: new Uint8Array(this.#bytes), firstAddS: nowS, lastAddS: nowS };
       this.#generations.unshift(current);
     }

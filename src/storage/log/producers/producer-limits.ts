@@ -1,5 +1,6 @@
 /**
- * Bounds the producer states of a node, without ever storing a retry twice.
+ * Bounds the producer states of a node, without storing a retry twice within the retry window
+ * (`limits.producerRetryWindowMs`).
  *
  * 1. At a limit, only states that have been idle for the retry window are evicted. Their age is measured on the
  *    monotonic clock, from when this node stored or loaded them, so no wall clock or timestamp can shorten it.
@@ -30,12 +31,6 @@ const KINDS = {
 
 export type ProducerKind = keyof typeof KINDS;
 
-/**
- * How long after a write its producer may still retry it. This is twice the longest default delivery timeout: 300 s in
- * librdkafka, 120 s in Java and in our client, which retries an expired batch while up to four later ones are pending.
- */
-export const RETRY_WINDOW_MS = 600_000;
-const RETRY_WINDOW_S = RETRY_WINDOW_MS / 1000;
 /** Below the limits that reject, a state also outlives an HTTP `Idempotency-Key`, whose retry relies on it. */
 const IDEMPOTENCY_KEY_S = 3600;
 
@@ -110,11 +105,16 @@ export class ProducerPool {
     this.#options = options;
     this.#statesMax = options.limits[KINDS[kind].limit];
     this.#logStatesMax = Math.max(PER_LOG.statesMax, Math.floor(this.#statesMax * PER_LOG.share));
-    this.#dropped = new DroppedProducers(RETRY_WINDOW_S, this.#statesMax);
+    this.#dropped = new DroppedProducers(() => this.#windowS, this.#statesMax);
   }
 
   get nowS(): number {
     return Math.floor(this.#options.clock.monotonicMs() / 1000);
+  }
+
+  /** The window changes with the settings of other nodes. */
+  get #windowS(): number {
+    return Math.ceil(this.#options.limits.producerRetryWindowMs / 1000);
   }
 
   /** Counts a state against the room for new producers. */
@@ -138,7 +138,7 @@ export class ProducerPool {
     const guest = this.#kind === 'services' ? endUser : undefined;
     const room = guest === undefined ? this.#statesMax : Math.floor(this.#statesMax / 2);
     const totalMax = room - stepOf(room);
-    if (nowS - this.#admitted.sinceS > RETRY_WINDOW_S)
+    if (nowS - this.#admitted.sinceS > this.#windowS)
       this.#admitted = { sinceS: nowS, total: 0, byUser: new Map() };
     let reason = this.#shortageOf(table, producerId, room, guest);
     if (reason && (this.#failedTrim.atS !== nowS || totalMax < this.#failedTrim.totalMax)) {
@@ -155,10 +155,11 @@ export class ProducerPool {
     this.#unreported.rejected++;
     this.#unreported.reason = reason;
     const limit = `limits.${KINDS[this.#kind].limit} (${this.#statesMax})`;
+    const window = `limits.producerRetryWindowMs (${this.#options.limits.producerRetryWindowMs})`;
     // Every client retries this error with the same sequence numbers, and knows that nothing was written.
     return new KafkaError(
       'NOT_ENOUGH_REPLICAS',
-      `${reason}; retry later, reuse producers, or raise ${limit}`,
+      `${reason}; retry later, reuse producers, or raise ${limit}; an idle producer is kept for ${window}`,
     );
   }
 
@@ -184,7 +185,7 @@ export class ProducerPool {
 
   /** Trims to the limits, and reports what has happened since the last call. The first call follows the recovery. */
   trimAndReport(): void {
-    const { logger, meter, tables } = this.#options;
+    const { logger, meter, tables, limits } = this.#options;
     if (!this.#isLoaded && sizeOf(tables(this.#kind)) >= this.#statesMax * NEAR_CEILING_FACTOR) {
       this.#dropped.addAll(this.nowS);
       for (const table of tables(this.#kind)) table.hasDropped = true;
@@ -194,10 +195,13 @@ export class ProducerPool {
     const { limit, metric } = KINDS[this.#kind];
     const { evicted, dropped, rejected, reason } = this.#unreported;
     this.#unreported = { evicted: 0, dropped: 0, rejected: 0, reason: '' };
-    const fields = { [limit]: this.#statesMax };
+    const fields = { [limit]: this.#statesMax, producerRetryWindowMs: limits.producerRetryWindowMs };
     if (evicted > 0) {
       meter.counter(metric).add(evicted);
-      logger.info({ evicted, ...fields }, `Evicted producer states at limits.${limit}`);
+      logger.info(
+        { evicted, ...fields },
+        `Evicted producer states at limits.${limit} that were idle for limits.producerRetryWindowMs`,
+      );
     }
     if (dropped > 0) {
       meter.counter(LOG_METRICS.droppedProducers, limit).add(dropped);
@@ -212,10 +216,10 @@ export class ProducerPool {
   #trim(totalMax: number): void {
     const { nowS } = this;
     const tables = this.#options.tables(this.#kind);
-    const windowStartS = nowS - RETRY_WINDOW_S;
+    const windowStartS = nowS - this.#windowS;
     const size = sizeOf(tables);
     for (const table of tables) {
-      table.evict(this.#options.limits.producersMax, nowS - IDEMPOTENCY_KEY_S);
+      table.evict(this.#options.limits.producersMax, Math.min(nowS - IDEMPOTENCY_KEY_S, windowStartS));
       table.evict(Math.floor(this.#logStatesMax * (totalMax / this.#statesMax)), windowStartS);
     }
     trimTogether(tables, totalMax, windowStartS);

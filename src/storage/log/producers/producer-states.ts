@@ -11,7 +11,7 @@ import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { END_USER_IDS_START } from '../../../protocol/records/producer-id-ranges.ts';
 import { ATTRIBUTE, type RecordBatchHeader } from '../../../protocol/records/record-batch.ts';
 import { readMarker, type TransactionMarker } from '../../../protocol/records/transaction-marker.ts';
-import { type ProducerKind, type ProducerLimiter, RETRY_WINDOW_MS } from './producer-limits.ts';
+import type { ProducerKind, ProducerLimiter } from './producer-limits.ts';
 import { ProducerTable } from './producer-table.ts';
 import { type AbortedTransaction, UnstableTransactions } from './transactions.ts';
 
@@ -20,6 +20,8 @@ import { type AbortedTransaction, UnstableTransactions } from './transactions.ts
  * idempotent producer may have in flight.
  */
 const BATCHES_PER_PRODUCER = 5;
+/** An older batch is taken to be part of a backlog, so its state is historic (see `ProducerTable`). */
+const BACKLOG_AGE_MS = 600_000;
 const SEQUENCE_MAX = 0x7fffffff;
 const EPOCH_MAX = 0x7fff;
 
@@ -275,7 +277,7 @@ export class ProducerStates {
     const { coordinatorEpoch = -1, txnStartOffset = -1 } = entry ?? {};
     const batches = entry?.epoch === producerEpoch ? entry.batches : [];
     // The timestamp decides only whether the state counts against new producers, never how long it stays.
-    const isHistoric = header.maxTimestamp < nowWallMs - RETRY_WINDOW_MS;
+    const isHistoric = header.maxTimestamp < nowWallMs - BACKLOG_AGE_MS;
     // A snapshot keeps the date, and the next process cannot know that it was a guess that may have been behind.
     const datedMs = isTimeGuessed(this.#limiter.clock) ? Math.max(nowWallMs, header.maxTimestamp) : nowWallMs;
     if ((attributes & ATTRIBUTE.control) !== 0) {
