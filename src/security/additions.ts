@@ -46,13 +46,14 @@ const REPLACING = 'replace or reschedule a job';
 export function preparesQueue(api: string, request: Fields, image: MetadataImage): boolean {
   if (api === 'CreateTopics')
     return (request.topics as NewTopic[]).every((topic) => isStandard(topic) && followsLayout(topic, image));
-  return (
-    api === 'IncrementalAlterConfigs' &&
-    (request.resources as Configured[]).every(({ configs }) =>
-      configs.every(({ name, configOperation }) => name === JOB_TARGETS && configOperation === APPEND),
-    )
-  );
+  return api === 'IncrementalAlterConfigs' && linksQueues(request);
 }
+
+/** True if an IncrementalAlterConfigs request only appends to `job.targets`. */
+export const linksQueues = (request: Fields): boolean =>
+  (request.resources as Configured[]).every(({ configs }) =>
+    configs.every(({ name, configOperation }) => name === JOB_TARGETS && configOperation === APPEND),
+  );
 
 function isStandard({ name, configs }: NewTopic): boolean {
   const { queue, part } = parseQueueTopic(name);

@@ -28,6 +28,8 @@ export interface Principal {
   readonly groups?: readonly string[];
   /** True if the issuer is limited to end users, to whom only grants with a key pattern apply. */
   readonly isEndUser?: true;
+  /** True if a minority of other nodes would reject the caller's token, or limit it to an end user. */
+  readonly isDisputed?: true;
   readonly credential?: Credential;
 }
 

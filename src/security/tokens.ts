@@ -22,6 +22,8 @@ export interface TokenRules {
   readonly scopeClaimName: string;
   readonly requiredScope?: string | undefined;
   readonly subClaimName: string;
+  /** The rules with the checks that only a minority of other nodes has. */
+  readonly strictest?: TokenRules | undefined;
 }
 
 interface Issuer extends TokenRules {
@@ -122,10 +124,25 @@ export function tokenPrincipal(rules: TokenRules, payload: JWTPayload): Principa
     claims: claimsOf(payload),
     credential: { kind: 'token', ...(payload.iat !== undefined && { issuedAtMs: payload.iat * 1000 }) },
     ...(rules.endUsersOnly && { isEndUser: true }),
+    ...(isDisputed(rules, payload) && { isDisputed: true }),
   };
   if (rules.groupsClaimName === undefined) return principal;
   const groups = groupsOf(principal, rules.groupsClaimName);
   return { ...principal, groups: groups.map((group) => `${typeAt(GROUP, rules.name)}:${group}`) };
+}
+
+const hasScope = ({ scopeClaimName, requiredScope }: TokenRules, payload: JWTPayload): boolean =>
+  requiredScope === undefined ||
+  [payload[scopeClaimName]].flat().some((scope) => String(scope).split(' ').includes(requiredScope));
+
+/** True if another node would reject a token that this one accepts, or would limit it to an end user. */
+function isDisputed({ strictest, endUsersOnly }: TokenRules, payload: JWTPayload): boolean {
+  if (!strictest) return false;
+  const { expectedAudience, expectedIssuer = payload.iss } = strictest;
+  const hasAudience =
+    expectedAudience.length === 0 || expectedAudience.some((each) => [payload.aud].flat().includes(each));
+  const isLimited = strictest.endUsersOnly === true && !endUsersOnly;
+  return isLimited || !hasAudience || expectedIssuer !== payload.iss || !hasScope(strictest, payload);
 }
 
 /** Rejects a token whose groups are not all known, because a group that is left out could have a DENY entry. */
@@ -153,7 +170,6 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
       expectedAudience,
       expectedIssuer,
       subClaimName,
-      scopeClaimName,
       requiredScope,
     } = issuer;
     const { payload } = await jwtVerify(token, keys, {
@@ -171,9 +187,7 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
     // Such a token would outlive an end of its user's sessions.
     if (issuer.name !== undefined && (payload.iat ?? 0) > nowMs / 1000 + CLOCK_SKEW_SECONDS)
       throw new Error('its claim iat is in the future; check the clocks of the issuer and this node');
-    const scopes = [payload[scopeClaimName]].flat().flatMap((scope) => String(scope).split(' '));
-    if (requiredScope !== undefined && !scopes.includes(requiredScope))
-      throw new Error(`it lacks the scope ${requiredScope}`);
+    if (!hasScope(issuer, payload)) throw new Error(`it lacks the scope ${requiredScope}`);
     return { principal: tokenPrincipal(issuer, payload), untilMs };
   } catch (error) {
     if (error instanceof TokenUncheckedError) throw error;

@@ -155,6 +155,12 @@ test.each<[string, Overrides, Overrides, Overrides]>([
     { limits: { offsetsRetentionMs: 604_800_000 } },
   ],
   [
+    'producers on a full node',
+    { limits: { producerRetryWindowMs: 86_400_000 } },
+    {},
+    { limits: { producerRetryWindowMs: 86_400_000 } },
+  ],
+  [
     'a longer deadline',
     { erasureDeadlineMs: 1000 },
     { erasureDeadlineMs: 5000 },
@@ -208,8 +214,24 @@ test('one node can neither add a super user nor lock out the operator', () => {
 
 test('the first node of a cluster that enables ACLs step by step denies nothing', () => {
   const first = { security: { acls: true, allowEveryoneIfNoAclFound: true } };
-  expect(compared({}, {}, first).config.security).toMatchObject(first.security);
-  expect(compared(first, first, acls('User:a')).config.security.allowEveryoneIfNoAclFound).toBe(false);
+  expect(compared({}, {}, first).config.strictest?.security).toMatchObject(first.security);
+  expect(compared({}, first, first).config.security).toMatchObject(first.security);
+});
+
+test.each<[string, Overrides, Overrides]>([
+  ['acls', { security: { acls: false } }, acls('User:a')],
+  ['loginRequired', { security: { loginRequired: false } }, { security: { loginRequired: true } }],
+  [
+    'allowEveryoneIfNoAclFound',
+    { security: { ...acls('User:a').security, allowEveryoneIfNoAclFound: true } },
+    { security: { ...acls('User:a').security, allowEveryoneIfNoAclFound: false } },
+  ],
+])('%s denies by the own file or half of the nodes, and guards deletions by any node', (_, open, strict) => {
+  expect(compared(strict, open, open).config).toMatchObject(strict);
+  expect(compared(open, strict, strict).config).toMatchObject(strict);
+  expect(compared(open, open, strict, strict).config).toMatchObject(strict);
+  expect(compared(open, open, strict).config).toMatchObject({ ...open, strictest: strict });
+  expect(compared(open, strict, strict).config.strictest).toBeUndefined();
 });
 
 test('nodes must authenticate if one requires it and all can', () => {
@@ -219,7 +241,7 @@ test('nodes must authenticate if one requires it and all can', () => {
   expect(compared(lenient, lenient, {}).config.security.acceptUnprovenNodes).toBe(true);
 });
 
-test('a listener requires authentication if it does so on another node', () => {
+test('a listener requires authentication if it does so on half of the nodes', () => {
   const open = { kafka: { port: 9092, loginRequired: false }, security: { loginRequired: true } };
   const closed = { kafka: { port: 9092 }, security: { loginRequired: true } };
   const isRequired = (...nodes: Overrides[]) =>
@@ -228,7 +250,8 @@ test('a listener requires authentication if it does so on another node', () => {
     isRequired(open, open),
     isRequired(open, closed),
     isRequired({ kafka: { port: 1 } }, closed),
-  ]).toEqual([false, true, true]);
+    isRequired(open, open, closed),
+  ]).toEqual([false, true, true, false]);
 });
 
 test('a node that lacks a check of tokens, or the namespace of the edition, uses that of the others', () => {

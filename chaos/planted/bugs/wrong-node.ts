@@ -46,7 +46,7 @@ export const WRONG_NODE_BUGS: readonly PlantedBug[] = [
     name: 'wrong node: a node without ACLs allows everything',
     row: 'differing settings, in release 1.0.0',
     file: SETTINGS,
-    replace: "'security.acls': ON_IF_ANY,",
+    replace: "'security.acls': RESTRICTION,",
     by: "'security.acls': OWN,",
     scenario: 'wrongSettings',
     seedsMax: 6,

@@ -9,6 +9,7 @@ import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../../protocol/messages/sasl-handshake.ts';
 import { CLUSTER_SECRET } from '../../security/principal.ts';
 import { authenticated, guarded } from './auth/access-control.ts';
+import { destructiveRequestsOf } from './auth/destructive-requests.ts';
 import type { BrokerContext } from './context.ts';
 import * as apis from './handlers/index.ts';
 import { audited } from './logging/audited.ts';
@@ -25,10 +26,14 @@ const DIAGNOSTIC_APIS = ['Metadata', 'DescribeCluster', 'DescribeQuorum'];
 export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const misrouted = new MisroutedConnections(context);
+  const strictest: BrokerContext = Object.create(context, {
+    access: { get: () => context.access.strictest },
+  });
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isForwarded, authorizesItself }) => {
     const checked = authorizesItself ? handler : guarded(api, handler);
     const permitted = authenticated(api, redirected(api, deduplicated(api, audited(api, checked))));
+    const isDestructive = destructiveRequestsOf(api);
     const isDiagnostic = DIAGNOSTIC_APIS.includes(api.name);
     const isSasl = SASL_APIS.has(api.key);
     const reachesController = (isForwarded && !isDiagnostic) || api.key === InitProducerId.key;
@@ -64,7 +69,8 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
         try {
           // The controller trusts this node's authorization, and a starting node may not know that others have ACLs.
           if (reachesController && !isUpToDate() && !isPeer(from)) throw starting();
-          result = permitted(context, request, from);
+          const isStrict = context.access.strictest !== context.access && isDestructive(request as never);
+          result = permitted(isStrict ? strictest : context, request, from);
         } catch (thrown) {
           return failed(request, thrown, from);
         }

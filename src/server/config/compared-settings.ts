@@ -11,6 +11,12 @@ import { listenerConfigs } from './listener-config.ts';
 /** The values of one node, by config key. */
 export type NodeValues = ReadonlyMap<string, SettingValue>;
 
+/** The config that a node applies. */
+export type AppliedConfig = NodeConfig & {
+  /** Set while a minority of other nodes denies more access. It authorizes the requests that can destroy data. */
+  readonly strictest?: NodeConfig;
+};
+
 /** What a rule knows about a setting that differs. */
 interface Difference {
   readonly name: string;
@@ -19,6 +25,8 @@ interface Difference {
   readonly nodes: readonly NodeValues[];
   /** False while the values of other nodes may be from before this node's start. */
   readonly isCurrent: boolean;
+  /** True while the value is chosen for `AppliedConfig.strictest`. */
+  readonly isStrictest: boolean;
 }
 
 interface Rule {
@@ -37,10 +45,21 @@ const hasAcls = (node: NodeValues): boolean => isOn(node, 'security.acls');
 const numbersOf = ({ name, nodes }: Pick<Difference, 'name' | 'nodes'>): number[] =>
   nodes.flatMap((node) => node.get(name) ?? []).map(Number);
 
+/**
+ * A restriction of access applies if this node or at least half of the nodes have it, so that one wrong file can neither
+ * open a node nor lock clients out of the others. One node is enough to protect data from deletion.
+ */
+function applies({ own, nodes, isStrictest }: Difference, restricts: (node: NodeValues) => boolean): boolean {
+  const { length } = nodes.filter(restricts);
+  return restricts(own) || (isStrictest ? length > 0 : 2 * length >= nodes.length);
+}
+
 const OWN: Rule = {};
 /** For secrets, and for keys and files that may differ. Only whether the key has a value is reported. */
 const PRESENCE: Rule = { reported: (value) => (value === undefined ? undefined : 'set') };
-const ON_IF_ANY: Rule = { choose: ({ name, nodes }) => nodes.some((node) => isOn(node, name)) };
+const RESTRICTION: Rule = {
+  choose: (difference) => applies(difference, (node) => isOn(node, difference.name)),
+};
 const ON_IF_ALL: Rule = { choose: ({ name, nodes }) => nodes.every((node) => isOn(node, name)) };
 const HIGHEST: Rule = { choose: (difference) => Math.max(...numbersOf(difference)) };
 const LOWEST: Rule = { choose: (difference) => Math.min(...numbersOf(difference)) };
@@ -72,10 +91,12 @@ const MIN_ISR: Rule = {
   },
 };
 
-/** For a check of tokens. A node that lacks the check uses that of another node. */
-const ownOrAny = (isList: boolean): Rule => ({
-  choose({ name, own, nodes }) {
-    const value = [own, ...nodes].find((node) => isSet(node, name))?.get(name);
+/** A node that lacks a check of tokens uses the value of another node, if the check applies. */
+const tokenCheck = (isList: boolean): Rule => ({
+  choose(difference) {
+    const { name, own, nodes } = difference;
+    const hasCheck = (node: NodeValues) => isSet(node, name);
+    const value = (applies(difference, hasCheck) ? [own, ...nodes].find(hasCheck) : own)?.get(name);
     return isList ? value : value?.[0];
   },
 });
@@ -93,8 +114,8 @@ const SUPER_USERS: Rule = {
 };
 
 /** A node without ACLs allows everything, whatever this key says. */
-const ON_IF_ALL_WITH_ACLS: Rule = {
-  choose: ({ name, nodes }) => nodes.filter(hasAcls).every((node) => isOn(node, name)),
+const ALLOW_EVERYONE: Rule = {
+  choose: (difference) => !applies(difference, (node) => hasAcls(node) && !isOn(node, difference.name)),
 };
 
 /** Off if any node has it off, but only while all nodes can authenticate. Otherwise they would reject each other. */
@@ -113,7 +134,7 @@ const under = (section: string, rules: Readonly<Record<string, Rule>>): Record<s
 
 /** Compared among the nodes that have the listener. */
 const LISTENER = {
-  loginRequired: ON_IF_ANY,
+  loginRequired: RESTRICTION,
   tls: OWN,
   clientCertificates: OWN,
   allowPlaintextCredentials: OWN,
@@ -124,9 +145,9 @@ const ISSUER = {
   jwksEndpointUrl: PRESENCE,
   publicKey: PRESENCE,
   secret: PRESENCE,
-  expectedAudience: ownOrAny(true),
-  expectedIssuer: ownOrAny(false),
-  requiredScope: ownOrAny(false),
+  expectedAudience: tokenCheck(true),
+  expectedIssuer: tokenCheck(false),
+  requiredScope: tokenCheck(false),
   scopeClaimName: OWN,
   subClaimName: OWN,
 };
@@ -136,14 +157,14 @@ export const COMPARED_SETTINGS: Readonly<Record<string, Rule>> = {
   edition: HIGHEST,
 
   // Authorization
-  'security.acls': ON_IF_ANY,
+  'security.acls': RESTRICTION,
   'security.superUsers': SUPER_USERS,
-  'security.allowEveryoneIfNoAclFound': ON_IF_ALL_WITH_ACLS,
+  'security.allowEveryoneIfNoAclFound': ALLOW_EVERYONE,
   jobErrorsForEndUsers: { choose: () => 'public', reported: (errors) => errors ?? 'all' },
   auditLog: OWN,
 
   // Authentication. A node cannot adopt the certificates, keys and secrets of another.
-  'security.loginRequired': ON_IF_ANY,
+  'security.loginRequired': RESTRICTION,
   'security.acceptUnprovenNodes': UNPROVEN_NODES,
   'security.clusterSecret': PRESENCE,
   'security.allowPlaintextCredentials': OWN,
@@ -162,13 +183,14 @@ export const COMPARED_SETTINGS: Readonly<Record<string, Rule>> = {
   ...under('listeners.NAME', LISTENER),
   ...under('security.oauthBearer', ISSUER),
   'security.issuers': { reported: (issuers) => Object.keys(issuers ?? {}) },
-  ...under('security.issuers.NAME', { ...ISSUER, groupsClaimName: OWN, endUsersOnly: ON_IF_ANY }),
+  ...under('security.issuers.NAME', { ...ISSUER, groupsClaimName: OWN, endUsersOnly: RESTRICTION }),
 
   // Deletion, retention and erasure
   allowTopicDeletion: ON_IF_ALL,
   erasureDeadlineMs: LONGEST_OR_NONE,
   'limits.offsetsRetentionMs': HIGHEST,
   'limits.producerIdExpirationMs': HIGHEST,
+  'limits.producerRetryWindowMs': HIGHEST,
   'limits.transactionalIdExpirationMs': HIGHEST,
   'limits.transactionalIdsMax': HIGHEST,
   'limits.transactionalIdsPerPrincipalMax': HIGHEST,
@@ -256,15 +278,26 @@ export function differencesOf(nodes: ReadonlyMap<number, NodeValues>): Differing
 export function withSafeValues(
   config: NodeConfig,
   differences: readonly DifferingSetting[],
-  { own, nodes, isCurrent }: Omit<Difference, 'name'>,
-): NodeConfig {
+  { own, nodes, isCurrent }: Pick<Difference, 'own' | 'nodes' | 'isCurrent'>,
+): AppliedConfig {
   const rules = new Map(rulesFor(config));
-  return differences.reduce((result, { setting: name }) => {
-    const choose = rules.get(name)?.choose;
-    if (!choose) return result;
-    const value = choose({ name, own, nodes: nodes.filter((node) => node.has(name)), isCurrent });
-    return replaced(result, name.split('.'), value) as NodeConfig;
-  }, config);
+  const withValues = (isStrictest: boolean) =>
+    differences.reduce((result, { setting: name }) => {
+      const choose = rules.get(name)?.choose;
+      if (!choose) return result;
+      const value = choose({
+        name,
+        own,
+        nodes: nodes.filter((node) => node.has(name)),
+        isCurrent,
+        isStrictest,
+      });
+      return replaced(result, name.split('.'), value) as NodeConfig;
+    }, config);
+  const [applied, strictest] = [withValues(false), withValues(true)];
+  const isStricter = ({ setting }: DifferingSetting) =>
+    String(valueAt(applied, setting)) !== String(valueAt(strictest, setting));
+  return differences.some(isStricter) ? { ...applied, strictest } : applied;
 }
 
 function replaced(tree: unknown, [key, ...rest]: readonly string[], value: unknown): unknown {

@@ -80,6 +80,7 @@ const issuer = oauthBearer.extend({
 export const issuers = z.record(z.string(), issuer);
 
 interface TokenConfig {
+  readonly strictest?: TokenConfig;
   readonly edition?: number | undefined;
   readonly security: {
     readonly acls: boolean;
@@ -92,13 +93,15 @@ interface TokenConfig {
 export interface IssuerConfig extends z.output<typeof issuer> {
   /** Undefined for `security.oauthBearer` without the edition, which has no namespace. */
   readonly name: string | undefined;
+  readonly strictest?: IssuerConfig | undefined;
 }
 
 /** Returns all issuers that a node trusts. */
-export function issuersOf({ edition, security }: TokenConfig): IssuerConfig[] {
+export function issuersOf({ edition, security, strictest }: TokenConfig): IssuerConfig[] {
   const named = Object.entries(security.issuers ?? {}).map(([name, keys]) => ({ ...keys, name }));
   const name = edition === undefined ? undefined : DEFAULT_ISSUER;
-  return [{ ...security.oauthBearer, name, endUsersOnly: false }, ...named].filter(hasKeys);
+  const all = [{ ...security.oauthBearer, name, endUsersOnly: false }, ...named].filter(hasKeys);
+  return strictest ? all.map((each, at) => ({ ...each, strictest: issuersOf(strictest)[at] })) : all;
 }
 
 const hasKeys = ({ jwksEndpointUrl, publicKey, secret }: z.output<typeof oauthBearer>): boolean =>

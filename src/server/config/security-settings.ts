@@ -13,6 +13,7 @@ import { configuredKeys } from '../../transport/http/token-keys.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../../transport/rpc/sasl-client.ts';
 import type { AccessControlOptions } from '../apis/auth/access-control.ts';
 import type { PlaintextRule } from '../apis/auth/authenticator.ts';
+import type { AppliedConfig } from './compared-settings.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 import { type IssuerConfig, issuersOf } from './oauth-config.ts';
@@ -85,7 +86,7 @@ export function requiresAuthentication(config: NodeConfig): (listener: string) =
 }
 
 /** Extracts the authorization settings from a node's config. */
-export function authorizationOptions(config: NodeConfig): AccessControlOptions {
+export function authorizationOptions(config: AppliedConfig): AccessControlOptions {
   const loginRequiredAt = new Map(
     listenerConfigs(config).map(({ name, loginRequired }) => [name, loginRequired]),
   );
@@ -95,6 +96,7 @@ export function authorizationOptions(config: NodeConfig): AccessControlOptions {
     hasEndUserIssuer,
     hasNodeCredentials: hasNodeCredentials(config),
     loginRequiredAt,
+    ...(config.strictest && { strictest: authorizationOptions(config.strictest) }),
   };
 }
 

@@ -10,6 +10,7 @@ import {
   type ShownDifference,
 } from '../../protocol/messages/node-settings.ts';
 import {
+  type AppliedConfig,
   type DifferingSetting,
   differencesOf,
   type NodeValues,
@@ -34,7 +35,7 @@ interface Comparison {
   readonly reports: MetadataImage['nodeSettings'];
   readonly isCurrent: boolean;
   readonly differences: readonly DifferingSetting[];
-  readonly config: NodeConfig;
+  readonly config: AppliedConfig;
 }
 
 const SHOWN_LENGTH_MAX = 300;
@@ -86,7 +87,7 @@ export class AgreedSettings implements NodeService {
   }
 
   /** This node's config with the safe value of each setting that differs. The object changes only with the reports. */
-  get config(): NodeConfig {
+  get config(): AppliedConfig {
     return this.#compare().config;
   }
 
@@ -117,7 +118,7 @@ export class AgreedSettings implements NodeService {
   }
 
   /** Returns a function that derives a value from `config`, and derives it again only when `config` has changed. */
-  derived<Value>(derive: (config: NodeConfig) => Value): () => Value {
+  derived<Value>(derive: (config: AppliedConfig) => Value): () => Value {
     let last: { readonly config: NodeConfig; readonly value: Value } | undefined;
     return () => {
       const { config } = this;

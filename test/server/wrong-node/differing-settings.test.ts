@@ -46,6 +46,13 @@ test.each([
   expect(hasTopic(scene)).toBe(true);
 });
 
+test('a node without ACLs also denies writes while the others have them', async () => {
+  const scene = await startSettingsScene({ config: OPEN, replicas: [3] });
+  await scene.write(1);
+  await scene.reconfigure(WITH_ACLS, 1, 2);
+  await expect(scene.write(1)).rejects.toThrow('User:ANONYMOUS may not write');
+});
+
 test('a node without ACLs forwards nothing before it knows that the others have them', async () => {
   const scene = await startSettingsScene({ config: OPEN });
   const remove = await deleterOf(scene);
@@ -62,7 +69,7 @@ test('a node without ACLs forwards nothing before it knows that the others have 
   expect(hasTopic(scene)).toBe(true);
 });
 
-test('ACLs end when the last node has been restarted without them', async () => {
+test('ACLs guard deletions until the last node has been restarted without them', async () => {
   const scene = await startSettingsScene({ config: OPEN });
   const remove = await deleterOf(scene);
   await scene.reconfigure(WITH_ACLS, 1, 2, 3);

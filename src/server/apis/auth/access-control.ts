@@ -68,6 +68,8 @@ export interface AccessControlOptions extends PermissionOptions {
    * restart.
    */
   readonly acceptUnprovenNodes: boolean;
+  /** Set while a minority of other nodes denies more access. See `AccessControl.strictest`. */
+  readonly strictest?: AccessControlOptions;
 }
 
 interface KeyPatternPorts {
@@ -90,6 +92,9 @@ type Client = Pick<RequestContext['caller'], 'principal' | 'remote'>;
 
 const AUTHENTICATION_REQUIRED = 'this listener requires authentication, by SASL or a client certificate';
 
+const DENIED_BY_MINORITY =
+  'this request can destroy data, so the stricter security settings of another node apply (see odradek cluster describe)';
+
 const DENY_ALL: Authorizer = {
   may: () => false,
   mayOnAnyTopic: () => false,
@@ -110,6 +115,10 @@ export class AccessControl {
   readonly #currentOptions: () => AccessControlOptions;
   readonly #image: () => MetadataImage;
   readonly #logger: Logger;
+  readonly #createStrictest: () => AccessControl;
+  #strictest: AccessControl | undefined;
+  /** True for the instance that `strictest` creates. */
+  #isForMinority = false;
   /** Connections already logged for using a node's client id without authenticating as a node. */
   readonly #impostors = new WeakSet<RequestContext['caller']>();
   /** The last result of `endUserOf` for each caller, and what it was derived from. */
@@ -151,6 +160,18 @@ export class AccessControl {
     this.#keyPatterns = ports
       ? { keysPerPatternMax: ports.keysPerPatternMax, onProblem: problemReporter(logger, ports) }
       : { keysPerPatternMax: KEYS_PER_PATTERN_MAX };
+    this.#createStrictest = () => {
+      const access = new AccessControl(() => this.#options.strictest ?? this.#options, image, logger, ports);
+      access.#isForMinority = true;
+      return access;
+    };
+  }
+
+  /** Authorizes the requests that can destroy data. It is this instance unless a minority of other nodes denies more. */
+  get strictest(): AccessControl {
+    if (!this.#options.strictest) return this;
+    this.#strictest ??= this.#createStrictest();
+    return this.#strictest;
   }
 
   get #options(): AccessControlOptions {
@@ -192,12 +213,14 @@ export class AccessControl {
     name: string | undefined,
     detail?: string,
   ): string {
-    if (this.mustAuthenticate(from)) return AUTHENTICATION_REQUIRED;
+    const prefix = this.#isForMinority ? `${DENIED_BY_MINORITY}: ` : '';
+    if (this.#isDisputed(from)) return `${prefix}that node rejects this token, or limits it to an end user`;
+    if (this.mustAuthenticate(from)) return prefix + AUTHENTICATION_REQUIRED;
     const [permissions, sender] = [this.#current(), senderOf(from)];
     const scope = name === undefined ? undefined : permissions.keyScope(sender, operation, resource, name);
     const isForbidden = name !== undefined && permissions.isForbidden(sender, operation, resource, name);
     const cause = isForbidden ? 'deny' : scope && hasKeys(scope) ? 'keys' : undefined;
-    return denialMessage({
+    const message = denialMessage({
       principal: principalText(sender.principal),
       operation,
       resource,
@@ -206,6 +229,7 @@ export class AccessControl {
       isEndUser: sender.principal.isEndUser,
       detail,
     });
+    return prefix + message;
   }
 
   /** Returns the keys of a topic that the caller may read or write, or undefined if it may use all of them. */
@@ -268,8 +292,9 @@ export class AccessControl {
     );
   }
 
-  /** Returns whether the caller is anonymous on a listener that requires authentication. */
+  /** Returns whether the caller is anonymous on a listener that requires authentication, or its token does not count. */
   mustAuthenticate(from: Pick<RequestContext, 'caller' | 'clientId'>): boolean {
+    if (this.#isDisputed(from)) return true;
     const { loginRequired, loginRequiredAt } = this.#options;
     const { principal, listener } = from.caller;
     return (
@@ -355,6 +380,10 @@ export class AccessControl {
         return Array.from(shareStates.get(groupId)?.keys() ?? [], (id) => topics.get(id)?.name ?? '');
       },
     };
+  }
+
+  #isDisputed({ caller }: Pick<RequestContext, 'caller'>): boolean {
+    return this.#isForMinority && caller.principal.isDisputed === true;
   }
 
   #isNode(from: Pick<RequestContext, 'caller' | 'clientId'>): boolean {
@@ -551,7 +580,10 @@ export function authenticated<Context extends GuardContext, Request, Response>(
     const { operation, on } = rule ?? { operation: 'describe', on: 'cluster' };
     const resourceType = on === 'config' ? 'cluster' : on;
     context.audit.denied(name, from, [{ operation, resourceType, resource: '*' }]);
-    throw new KafkaError(DENIED[resourceType], AUTHENTICATION_REQUIRED);
+    throw new KafkaError(
+      DENIED[resourceType],
+      context.access.explain(from, operation, resourceType, undefined),
+    );
   };
 }
 

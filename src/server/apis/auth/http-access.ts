@@ -123,7 +123,7 @@ export class HttpAccess {
   ): Promise<HttpResponse> {
     if (this.#isStarting()) return reword(STARTING);
     const from = senderOf(request);
-    const rejection = await this.#authorize(from, request, action);
+    const rejection = await this.#authorize(from, request, action, request.method === 'DELETE');
     if (rejection) return reword(rejection);
     await this.#context.audit.backlogOf(from);
     const endReason = () => this.#context.authenticator.sessions.endReasonOf(from.caller);
@@ -151,8 +151,10 @@ export class HttpAccess {
     from: RequestContext,
     { headers }: HttpCaller,
     action: Action,
+    isDestructive = false,
   ): Promise<HttpResponse | undefined> {
-    const { access, audit } = this.#context;
+    const { audit } = this.#context;
+    const access = isDestructive ? this.#context.access.strictest : this.#context.access;
     const { operation, resourceType, resource } = action;
     const result = await this.#authenticate(from, headers);
     const failure = typeof result === 'number' ? undefined : result;

@@ -24,6 +24,12 @@ export const createConsoleSession = serves(CreateConsoleSession, async (context,
     );
   if (principal.isEndUser || context.access.endUserOfClient(from.caller) !== undefined)
     throw new KafkaError('CLUSTER_AUTHORIZATION_FAILED', 'end users get no console session');
+  // The session would not keep the limits of the token.
+  if (principal.isDisputed)
+    throw new KafkaError(
+      'CLUSTER_AUTHORIZATION_FAILED',
+      'the security settings of another node reject this token',
+    );
   const { password } = credential;
   const stored =
     password &&
