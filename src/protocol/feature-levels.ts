@@ -156,6 +156,8 @@ export const FEATURE_LEVEL = {
   comparedSettings: 25,
   /** The metadata log marks each disk sector, so that recovery tells a torn write from corruption exactly. */
   sectorMarks: 25,
+  /** The owner of tracked jobs withdraws the second copy of a ticket. */
+  ticketCopies: 25,
 };
 
 /** The start of a message, such as "backups require". */

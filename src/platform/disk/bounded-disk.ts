@@ -1,3 +1,4 @@
+import { CallLimiter } from '../call-limiter.ts';
 import type { Disk, DiskFile } from '../ports.ts';
 
 /**
@@ -18,39 +19,6 @@ export function boundedDisk(disk: Disk, callsMax: number): Disk {
     space: (path) => disk.space(path),
     bootId: () => disk.bootId(),
     directoryId: async (path) => disk.directoryId?.(path),
-  };
-}
-
-class CallLimiter {
-  #left: number;
-  /** Queued calls, in FIFO order. */
-  readonly #waiting = new Set<() => void>();
-
-  constructor(callsMax: number) {
-    this.#left = callsMax;
-  }
-
-  run<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#left === 0)
-      return new Promise((resolve) => this.#waiting.add(() => resolve(this.#begin(call))));
-    this.#left -= 1;
-    return this.#begin(call);
-  }
-
-  #begin<T>(call: () => Promise<T>): Promise<T> {
-    const result = call();
-    result.then(this.#release, this.#release);
-    return result;
-  }
-
-  readonly #release = (): void => {
-    const [next] = this.#waiting;
-    if (next === undefined) {
-      this.#left += 1;
-      return;
-    }
-    this.#waiting.delete(next);
-    next();
   };
 }
 

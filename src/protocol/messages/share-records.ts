@@ -75,10 +75,16 @@ export const DiscardShareRecords = api({
     onlyBackoff: bool().optional().sinceProtocol(FEATURE_LEVEL.jobRecords),
     /** Rejects this record instead of discarding `ranges`, so that it becomes a dead letter. */
     failed: failedTicket.nullable().optional().sinceProtocol(FEATURE_LEVEL.ticketRejection),
+    /** Spares the records that a member has had. */
+    onlyUndelivered: bool().optional().sinceProtocol(FEATURE_LEVEL.ticketCopies),
   }),
   /** The offsets that this request finished, which may include transaction markers and aborted records. */
   response: struct({ discarded: array(struct(offsetRange)) }),
 });
 
+export type DiscardOptions = Pick<
+  RequestOf<typeof DiscardShareRecords>,
+  'onlyBackoff' | 'onlyUndelivered' | 'failed'
+>;
 export type ListShareRecordsRequest = RequestOf<typeof ListShareRecords>;
 export type ListedShareRange = ResponseOf<typeof ListShareRecords>['ranges'][number];

@@ -2,6 +2,7 @@
 
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import type { OwnerWriter } from '../../cluster/metadata/share-grants.ts';
+import type { CallLimiter } from '../../platform/call-limiter.ts';
 import type { Erasure } from '../../platform/erasure.ts';
 import type { Isolation } from '../../platform/isolation.ts';
 import type { Disk, Random } from '../../platform/ports.ts';
@@ -38,6 +39,8 @@ export interface JobHost extends JobPorts {
   readonly cache: PageCache;
   /** The sums over all open stores, which each of them updates. */
   readonly usage: { stores: number; objectBytes: number; residentBytes: number };
+  /** Limits the reads of all searches for stray tickets, because a failover gives a node many queues at once. */
+  readonly searchReads: CallLimiter;
   shortageOf(topicId: string): Shortage | undefined;
   /** True if the topics of a queue may have records. */
   hasRecords(queue: string): boolean;

@@ -202,6 +202,18 @@ export class JobTable {
   }
 
   /**
+   * Returns the unfinished job for which a queue's record may be a second copy of the current ticket. The job has
+   * another position, or has none yet because its ticket is unsent.
+   */
+  jobOfCopy(id: string, { token, turn, topic, partition, offset }: TicketPlace): TrackedJob | undefined {
+    const job = this.store.byToken(token);
+    if (job?.id !== id || job.turn !== turn || job.topic !== topic || !this.#machine.hasTicket(job))
+      return undefined;
+    const isElsewhere = job.offset >= 0 && (job.partition !== partition || job.offset !== offset);
+    return isElsewhere || job.unsent ? job : undefined;
+  }
+
+  /**
    * Deletes up to `countMax` of the jobs that finished before `beforeMs`, and returns their number.
    * @param erasedBeforeMs also deletes the cancelled and purged jobs that finished before this time
    */

@@ -27,12 +27,14 @@ interface Owner {
   /** Applies the current metadata. */
   onImage(): void;
   later(delayMs: number, run: () => void): void;
+  readonly onDoubt: RelaySource['onDoubt'];
 }
 
 export class Placements implements RelaySource {
   readonly owner: string;
   readonly incarnation: string;
   readonly store: TrackedStore;
+  readonly onDoubt: RelaySource['onDoubt'];
   /** Resolves once the newest positions are durable, or their append has failed. */
   storing: Promise<void> | undefined;
   readonly #host: JobHost;
@@ -44,6 +46,7 @@ export class Placements implements RelaySource {
     this.owner = jobs.queue;
     this.incarnation = jobs.rules.incarnation;
     this.store = jobs.tracked.store;
+    this.onDoubt = owner.onDoubt;
     this.#host = host;
     this.#jobs = jobs;
     this.#log = log;

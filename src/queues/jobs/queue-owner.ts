@@ -65,7 +65,7 @@ export class QueueOwner {
   #tickOffset = 0;
   #hasNextSlice = false;
   #staleTickets: Iterator<undefined> | undefined;
-  #strayTickets: StrayTickets | undefined;
+  readonly #strayTickets: StrayTickets;
 
   constructor(host: JobHost, partition: Partition, replica: StatusReplica) {
     this.replica = replica;
@@ -77,6 +77,7 @@ export class QueueOwner {
       flush: () => this.writer.flush(),
       onImage: () => this.onImage(),
       later: (delayMs, run) => this.#later(delayMs, run),
+      onDoubt: (...where) => this.#strayTickets.onDoubt(...where),
     });
     this.#relay = new Relay(host, this.#placements);
     this.writer = new StatusWriter(host, partition, replica, this.#relay);
@@ -92,6 +93,7 @@ export class QueueOwner {
       if (!this.#watch) this.#takeOver();
       this.onImage();
     });
+    this.#strayTickets = new StrayTickets(host, this, this.#relay);
     // The owner waits like a consumer's fetch, to notice the commands and markers of transactions.
     const watcher = { wake: () => this.catchUp.start() };
     partition.waiters.consumerFetches.add(watcher);
@@ -246,10 +248,9 @@ export class QueueOwner {
     // A move writes its command before it finishes the ticket, so that command must have been read.
     const hasChangesLeft =
       this.catchUp.isCurrent && this.#watch?.tick(this.#host.image(), this.#targets, inbox.movingTokens());
-    if (erasure && this.catchUp.isCurrent && !hasChangesLeft && !this.#jobs.hasCascade) {
-      this.#staleTickets ??= renewStaleTickets(tracked, rules.nowMs, erasure);
-      this.#staleTickets.next();
-      this.#strayTickets ??= new StrayTickets(this.#host, erasure, this, this.#relay);
+    if (this.catchUp.isCurrent && !hasChangesLeft && !this.#jobs.hasCascade) {
+      if (erasure) this.#staleTickets ??= renewStaleTickets(tracked, rules.nowMs, erasure);
+      this.#staleTickets?.next();
       this.#strayTickets.tick();
       tracked.hasOverdueStrays = this.#strayTickets.isOverdue;
     }

@@ -78,6 +78,8 @@ export interface RelaySource {
   /** Reports the outcome of a batch. The position of the first ticket is -1 unless the batch went to a queue. */
   onWritten(tickets: readonly Ticket[], partition: number, baseOffset: number): void;
   onRejected(ticket: Ticket, reason: string): void;
+  /** Reports a failed write or withdrawal, which may leave stray tickets. Only a withdrawal knows their first offset. */
+  onDoubt(topic: TopicImage, partition: number, fromOffset?: number): void;
 }
 
 interface PartitionWrite<Item> {
@@ -158,43 +160,56 @@ export class Relay {
   }
 
   /**
-   * Removes invalid tickets, so that they are not counted or listed. A failure is harmless, because
-   * a worker skips such a record.
+   * Removes invalid tickets, so that they are not counted or listed. After a failure, a search finds them
+   * again, because their offsets may name other records under the next leader.
    */
   async withdraw(places: readonly TicketPlace[]): Promise<void> {
     const { topic: status } = this.#source;
     const writes = new Map<string, PartitionWrite<TicketPlace>>();
     const backoffs = new Map<string, PartitionWrite<TicketPlace>>();
+    const copies = new Map<string, PartitionWrite<TicketPlace>>();
     const rejected: Promise<unknown>[] = [];
     for (const place of places) {
       const topic = this.#host.image().topicByName(place.offset < 0 ? `${place.queue}.delayed` : place.topic);
       if (!topic || whyForbidden(topic.name, status)) continue;
       if (place.failure !== undefined) rejected.push(this.#reject(topic, place, place.failure));
-      else add(place.onlyBackoff ? backoffs : writes, topic, Math.max(0, place.partition), place);
+      else {
+        const group = place.onlyBackoff ? backoffs : place.onlyUndelivered ? copies : writes;
+        add(group, topic, Math.max(0, place.partition), place);
+      }
     }
-    const withdrawn = [...writes.values(), ...backoffs.values()].map(
-      async ({ topic, partition, items: all }) => {
-        if (!topic.config.delay) {
-          const offsets = [...new Set(all.map(({ offset }) => offset))].sort((a, b) => a - b);
-          const ranges = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }));
-          const { queue: groupId, onlyBackoff = false } = all[0] as TicketPlace;
-          const request = { groupId, topic: topic.name, partition, onlyBackoff };
-          while (ranges.length > 0)
-            await this.#host.sendDiscard(topic.partitions[partition]?.leader ?? -1, {
-              ...request,
-              ranges: ranges.splice(0, SHARE_RANGES_PER_REQUEST_MAX),
-            });
-          return;
-        }
-        await this.#removeDelayed(topic, all);
-      },
-    );
+    const withdrawn = [...writes.values(), ...copies.values()].map(async (write) => {
+      const { topic, partition, items } = write;
+      try {
+        await (topic.config.delay ? this.#removeDelayed(topic, items) : this.#discard(write));
+      } catch (error) {
+        const firstOffset = items.reduce(
+          (min, { offset }) => Math.min(min, offset),
+          Number.POSITIVE_INFINITY,
+        );
+        this.#source.onDoubt(topic, partition, Math.max(0, firstOffset));
+        throw error;
+      }
+    });
+    for (const write of backoffs.values()) withdrawn.push(this.#discard(write));
     for (const outcome of await Promise.allSettled([...withdrawn, ...rejected]))
       if (outcome.status === 'rejected')
         this.#host.logger.info(
           { topic: status.name, reason: asError(outcome.reason).message },
           'Cancelled or failed jobs remain in their queue until a worker skips them, or promoted ones keep their backoff',
         );
+  }
+
+  async #discard({ topic, partition, items }: PartitionWrite<TicketPlace>): Promise<void> {
+    const offsets = [...new Set(items.map(({ offset }) => offset))].sort((a, b) => a - b);
+    const ranges = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }));
+    const { queue: groupId, onlyBackoff = false, onlyUndelivered = false } = items[0] as TicketPlace;
+    const request = { groupId, topic: topic.name, partition, onlyBackoff, onlyUndelivered };
+    while (ranges.length > 0)
+      await this.#host.sendDiscard(topic.partitions[partition]?.leader ?? -1, {
+        ...request,
+        ranges: ranges.splice(0, SHARE_RANGES_PER_REQUEST_MAX),
+      });
   }
 
   async #reject({ partitions }: TopicImage, place: TicketPlace, failure: Failure): Promise<void> {
@@ -371,6 +386,7 @@ export class Relay {
       return true;
     } catch (error) {
       if (error instanceof InvariantError) throw error;
+      this.#source.onDoubt(topic, partition);
       const code = error instanceof KafkaError ? `${error.code}: ` : '';
       this.#warn(`${topic.name}-${partition}: ${code}${asError(error).message}`);
       return false;

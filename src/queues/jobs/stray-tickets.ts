@@ -1,6 +1,11 @@
 /**
- * Finds and withdraws the tickets that no job can use any more, so that their erasure needs no worker. It reads the
- * queues, because no status has the position of a second copy, or of a ticket whose withdrawal has failed.
+ * Finds and withdraws the tickets that no job can use any more, so that they do not count as jobs, and their erasure
+ * needs no worker. It reads the queues, because no status has the position of a second copy, or of a ticket whose
+ * withdrawal has failed.
+ *
+ * A partition is *in doubt* after a change of the owner, and after a failed write or withdrawal. It is then searched
+ * until a search succeeds, and once more for writes that were still on their way. With an erasure deadline, each
+ * partition is also searched periodically.
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
@@ -8,13 +13,14 @@ import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts
 import { isFinished } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
-import { type ErasureSchedule, graceMsOf } from '../../platform/erasure.ts';
+import { graceMsOf } from '../../platform/erasure.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { readUtf8 } from '../../protocol/bytes/utf8.ts';
 import { loadCodec } from '../../protocol/codecs/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
-import { trackedDelayKey, trackingOf } from '../../protocol/queues/job-tracking.ts';
+import { type Tracking, trackedDelayKey, trackingOf } from '../../protocol/queues/job-tracking.ts';
 import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
 import { verifyFetched } from '../../protocol/reading/verify-fetched.ts';
 import {
@@ -27,7 +33,7 @@ import {
 import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { JobHost } from './host.ts';
-import type { Relay } from './relay.ts';
+import { RELAY_WAIT_MS, type Relay } from './relay.ts';
 import type { StatusWriter } from './status-writer.ts';
 import type { StatusReplica } from './store/status-replica.ts';
 import type { TicketPlace } from './tracked-job.ts';
@@ -38,6 +44,11 @@ const FETCH = { isolationLevel: READ_COMMITTED, maxWaitMs: 0, maxBytes: 2 ** 18,
 const FETCH_PAUSE_MS = 20;
 /** The tickets that one search of a partition withdraws. */
 const FOUND_MAX = 50_000;
+const COPIES_PER_APPEND = 500;
+const DOUBT_RETRY_MS = { min: 500, max: 16_000 };
+/** The time after which a write that has timed out, or that a deposed owner has sent, is expected to have arrived. */
+const LATE_WRITE_MS = 20_000;
+const NEVER = Number.POSITIVE_INFINITY;
 
 interface Owner {
   readonly replica: StatusReplica;
@@ -50,143 +61,252 @@ interface Search {
   readonly topic: TopicImage;
   readonly partition: number;
   readonly queue: string;
+  /** The time of the next periodic search. */
   dueMs: number;
   /** The start of the last search that was complete, and found nothing left by the one before. */
   clearedMs: number;
   /** The first ticket that the last search has found. */
   firstKey?: string | undefined;
   retryMs?: number | undefined;
+  /** The offset up to which this owner has searched. */
+  endOffset: number;
+  doubt?: Doubt | undefined;
+}
+
+interface Doubt {
+  readonly fromOffset: number;
+  readonly dueMs: number;
+  readonly retryMs: number;
+  /** True if only late writes are left to find. */
+  readonly isLast: boolean;
+}
+
+/** A ticket of this owner, and the id of its job. */
+interface Found {
+  readonly id: string;
+  readonly tracking: Tracking;
+  readonly place: TicketPlace;
 }
 
 export class StrayTickets {
   readonly #host: JobHost;
-  readonly #schedule: ErasureSchedule;
   readonly #owner: Owner;
   readonly #relay: Relay;
   #searches = new Map<string, Search>();
+  /** True until the first run, if there was an earlier owner. */
+  #isInherited: boolean;
+  #isRunning = false;
   #nextRunMs = 0;
 
-  constructor(host: JobHost, schedule: ErasureSchedule, owner: Owner, relay: Relay) {
+  constructor(host: JobHost, owner: Owner, relay: Relay) {
     this.#host = host;
-    this.#schedule = schedule;
     this.#owner = owner;
     this.#relay = relay;
+    this.#isInherited = owner.replica.log.logEndOffset > 0;
   }
 
   get isOverdue(): boolean {
-    const beforeMs = this.#host.clock.monotonicMs() - this.#schedule.deadlineMs / 2;
+    const { clock, erasure } = this.#host;
+    if (!erasure) return false;
+    const beforeMs = clock.monotonicMs() - erasure.deadlineMs / 2;
     return [...this.#searches.values()].some(({ clearedMs }) => clearedMs < beforeMs);
   }
 
-  /** Starts the searches that are due. Each partition is searched once in `batchMs`. */
+  /** Has a partition searched soon. By default, the search continues where the last one has ended. */
+  onDoubt(topic: TopicImage, partition: number, fromOffset?: number): void {
+    const search = this.#searchOf(topic, partition);
+    if (!search) return;
+    this.#searches.set(keyOf(search), search);
+    this.#doubt(search, fromOffset ?? search.endOffset, 0);
+  }
+
+  /** Starts the searches that are due. */
   tick(): void {
     const { replica } = this.#owner;
+    if (this.#isRunning || this.#host.clock.monotonicMs() < this.#nextRunMs) return;
     // Below the feature level of job records, tickets have no turns.
-    if (this.#host.clock.monotonicMs() < this.#nextRunMs || !replica.jobs.rules.hasRecords()) return;
-    this.#nextRunMs = Number.POSITIVE_INFINITY;
+    if (!replica.jobs.rules.hasRecords()) return;
+    this.#isRunning = true;
     this.#run().catch((error: unknown) => replica.onFailure(error));
   }
 
-  async #run(): Promise<void> {
-    const { clock, logger } = this.#host;
-    const { batchMs, checkMs } = this.#schedule;
-    this.#searches = new Map(this.#currentSearches());
-    for (const search of this.#searches.values()) {
-      const startMs = clock.monotonicMs();
-      if (startMs < search.dueMs || this.#owner.replica.closing) continue;
-      const isCleared = await this.#clear(search).catch((error: unknown) => {
-        if (error instanceof InvariantError) throw error;
-        const fields = { topic: search.topic.name, reason: asError(error).message };
-        logger.debug(fields, 'Postponed the search for records of removed jobs');
-        return false;
-      });
-      if (isCleared) search.clearedMs = startMs;
-      search.retryMs = isCleared ? undefined : Math.min(batchMs, 2 * (search.retryMs ?? checkMs));
-      search.dueMs = startMs + (search.retryMs ?? batchMs);
-    }
-    this.#nextRunMs = clock.monotonicMs() + checkMs;
+  #doubt(search: Search, fromOffset: number, retryMs: number): void {
+    const known = search.doubt;
+    const dueMs = this.#host.clock.monotonicMs() + retryMs;
+    search.doubt = {
+      fromOffset: Math.min(fromOffset, known?.fromOffset ?? NEVER),
+      dueMs: known?.isLast === false ? Math.max(known.dueMs, dueMs) : dueMs,
+      retryMs: Math.max(retryMs, known?.retryMs ?? 0),
+      isLast: false,
+    };
+    this.#nextRunMs = Math.min(this.#nextRunMs, search.doubt.dueMs);
   }
 
-  *#currentSearches(): Generator<[string, Search]> {
-    const { clock, image, random } = this.#host;
+  async #run(): Promise<void> {
+    const { clock, erasure, image } = this.#host;
+    const searches = (this.#owner.replica.jobs.topic.config.jobs?.targets ?? []).flatMap((name) => {
+      const topic = image().topicByName(name);
+      return topic?.partitions.flatMap((_, partition) => this.#searchOf(topic, partition) ?? []) ?? [];
+    });
+    this.#searches = new Map(searches.map((search) => [keyOf(search), search]));
+    if (this.#isInherited) for (const search of searches) this.#doubt(search, 0, 0);
+    this.#isInherited = false;
+    for (const search of searches) {
+      const dueMs = Math.min(search.dueMs, search.doubt?.dueMs ?? NEVER);
+      if (clock.monotonicMs() >= dueMs && !this.#owner.replica.closing) await this.#search(search);
+    }
+    this.#nextRunMs = [...this.#searches.values()].reduce(
+      (nextMs, { doubt }) => Math.min(nextMs, doubt?.dueMs ?? NEVER),
+      clock.monotonicMs() + (erasure?.checkMs ?? NEVER),
+    );
+    this.#isRunning = false;
+  }
+
+  /** Returns the known search of a partition or a new one, unless its topic cannot have tickets. */
+  #searchOf(topic: TopicImage, partition: number): Search | undefined {
+    const { clock, erasure, random } = this.#host;
+    const known = this.#searches.get(keyOf({ topic, partition }));
+    if (known) return known;
+    const queue = topic.config.delay ? /^(.+)\.delayed$/.exec(topic.name)?.[1] : topic.config.queueGroup;
+    if (queue === undefined || topic.config.holdsDeadLetters) return undefined;
     const nowMs = clock.monotonicMs();
     // A failover gives a node many queues at once.
-    const spreadMs = Math.min(this.#schedule.batchMs, graceMsOf(this.#schedule));
-    for (const name of this.#owner.replica.jobs.topic.config.jobs?.targets ?? []) {
-      const topic = image().topicByName(name);
-      const queue = topic?.config.delay ? /^(.+)\.delayed$/.exec(name)?.[1] : topic?.config.queueGroup;
-      if (!topic || queue === undefined || topic.config.holdsDeadLetters) continue;
-      for (const partition of topic.partitions.keys()) {
-        const key = `${topic.id} ${partition}`;
-        const known = this.#searches.get(key);
-        yield [
-          key,
-          known ?? { topic, partition, queue, dueMs: nowMs + random.float() * spreadMs, clearedMs: nowMs },
-        ];
-      }
-    }
+    const waitMs = erasure ? random.float() * Math.min(erasure.batchMs, graceMsOf(erasure)) : NEVER;
+    return { topic, partition, queue, dueMs: nowMs + waitMs, clearedMs: nowMs, endOffset: 0 };
   }
 
-  /** Returns false if tickets may remain. */
-  async #clear(search: Search): Promise<boolean> {
-    const { replica, writer, catchUp } = this.#owner;
-    const { topic, partition, firstKey } = search;
+  /** Runs one search, and plans the next. */
+  async #search(search: Search): Promise<void> {
+    const { clock, erasure, logger } = this.#host;
+    const { doubt, firstKey } = search;
+    const startMs = clock.monotonicMs();
+    const isPeriodic = startMs >= search.dueMs;
+    const fromOffset = isPeriodic ? 0 : (doubt?.fromOffset ?? 0);
+    search.doubt = undefined;
+    const result = await this.#clear(search, fromOffset).catch((error: unknown) => {
+      if (error instanceof InvariantError) throw error;
+      const fields = { topic: search.topic.name, reason: asError(error).message };
+      logger.debug(fields, 'Postponed the search for records of removed jobs');
+      return undefined;
+    });
+    if (erasure && isPeriodic) {
+      if (result) [search.firstKey] = result.strays.keys();
+      const isCleared = result?.isComplete && (firstKey === undefined || !result.strays.has(firstKey));
+      if (isCleared) search.clearedMs = startMs;
+      search.retryMs = isCleared
+        ? undefined
+        : Math.min(erasure.batchMs, 2 * (search.retryMs ?? erasure.checkMs));
+      search.dueMs = startMs + (search.retryMs ?? erasure.batchMs);
+    }
+    if (!doubt) return;
+    const retryMs = Math.min(DOUBT_RETRY_MS.max, Math.max(DOUBT_RETRY_MS.min, 2 * doubt.retryMs));
+    if (!result?.isComplete) this.#doubt(search, doubt.fromOffset, retryMs);
+    else if (search.doubt || result.hasUnsent) this.#doubt(search, result.nextOffset, retryMs);
+    else if (!doubt.isLast) {
+      const dueMs = clock.monotonicMs() + LATE_WRITE_MS;
+      search.doubt = { fromOffset: result.nextOffset, dueMs, retryMs: 0, isLast: true };
+    } else if (startMs < doubt.dueMs) search.doubt = doubt;
+  }
+
+  /** Withdraws what it finds from an offset on. `nextOffset` is the first offset that is worth another look. */
+  async #clear(search: Search, fromOffset: number) {
+    const { replica, writer } = this.#owner;
+    const { tracked } = replica.jobs;
+    const { topic, partition } = search;
     const epochNow = () => this.#host.image().partition(topic.id, partition)?.leaderEpoch;
     const epoch = epochNow();
-    const found = new Map<string, TicketPlace>();
+    const seeksCopies = !topic.config.delay && this.#host.image().featureLevel >= FEATURE_LEVEL.ticketCopies;
+    const strays = new Map<string, TicketPlace>();
+    const suspects: Found[] = [];
     let isComplete = true;
-    for await (const records of this.#unfinishedRecords(search)) {
-      do await catchUp.untilCurrent();
-      while (!catchUp.isCurrent);
+    let firstOffset = NEVER;
+    for await (const records of this.#unfinishedRecords(search, fromOffset)) {
+      do await this.#owner.catchUp.untilCurrent();
+      while (!this.#owner.catchUp.isCurrent);
       for (const record of records) {
         // In a delay topic, only the newest record of a key counts.
         const key = topic.config.delay && record.key ? readUtf8(record.key) : `${record.offset}`;
-        found.delete(key);
-        const place = this.#strayIn(search, record);
-        if (!place || (topic.config.delay && key !== trackedDelayKey(place))) continue;
-        if (found.size < FOUND_MAX) found.set(key, place);
-        else isComplete = false;
+        strays.delete(key);
+        const found = this.#ticketIn(search, record);
+        if (!found || (topic.config.delay && key !== trackedDelayKey(found.place))) continue;
+        const isStray = tracked.isStray(found.id, found.tracking, found.place);
+        if (!isStray && !(seeksCopies && tracked.jobOfCopy(found.id, found.place))) continue;
+        firstOffset = Math.min(firstOffset, record.offset);
+        if (strays.size + suspects.length >= FOUND_MAX) isComplete = false;
+        else if (isStray) strays.set(key, found.place);
+        else suspects.push(found);
       }
       replica.maintain();
     }
-    [search.firstKey] = found.keys();
-    if (found.size === 0) return isComplete;
-    // A deposed owner does not know newer jobs, and a cancellation that is not durable can be undone.
-    writer.checkWritable();
-    await writer.append(true);
-    // Under another leader, the offsets may name other records.
-    if (epochNow() !== epoch) return false;
-    await this.#relay.withdraw([...found.values()]);
-    return isComplete && (firstKey === undefined || !found.has(firstKey));
+    const { copies, hasUnsent } = await this.#copiesAmong(suspects);
+    if (strays.size + copies.length > 0) {
+      // A deposed owner does not know newer jobs, and a cancellation that is not durable can be undone.
+      writer.checkWritable();
+      await writer.append(true);
+      // Under another leader, the offsets may name other records.
+      if (epochNow() !== epoch) throw new KafkaError('FENCED_LEADER_EPOCH');
+      await this.#relay.withdraw([...strays.values(), ...copies]);
+    }
+    return { strays, isComplete, hasUnsent, nextOffset: Math.min(firstOffset, search.endOffset) };
   }
 
-  #strayIn({ topic, partition, queue }: Search, { headers, offset }: RecordData): TicketPlace | undefined {
-    const { jobs } = this.#owner.replica;
+  /** Returns the second copies, which may be withdrawn once the next append has made their jobs' positions durable. */
+  async #copiesAmong(suspects: Found[]): Promise<{ copies: TicketPlace[]; hasUnsent: boolean }> {
+    const { replica, writer, catchUp } = this.#owner;
+    const { tracked, inbox } = replica.jobs;
+    const copies: TicketPlace[] = [];
+    let hasUnsent = false;
+    if (suspects.length > 0) await this.#relay.flush(undefined, RELAY_WAIT_MS);
+    while (suspects.length > 0) {
+      do await catchUp.untilCurrent();
+      while (!catchUp.isCurrent);
+      writer.checkWritable();
+      const moving = inbox.movingTokens();
+      for (const { id, place } of suspects.splice(0, COPIES_PER_APPEND)) {
+        const job = tracked.jobOfCopy(id, place);
+        // The record may be the job's only ticket, if the notice of its move has yet to be applied.
+        if (!job || moving?.has(job.token)) continue;
+        hasUnsent ||= job.unsent !== undefined;
+        if (job.unsent) continue;
+        tracked.rewrite(job);
+        copies.push({ ...place, onlyUndelivered: true });
+      }
+      await writer.append(false);
+    }
+    return { copies, hasUnsent };
+  }
+
+  #ticketIn({ topic, partition, queue }: Search, { headers, offset }: RecordData): Found | undefined {
     const tracking = trackingOf(headers);
     const id = headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value;
-    if (tracking?.owner !== jobs.queue || !id) return undefined;
+    if (tracking?.owner !== this.#owner.replica.jobs.queue || !id) return undefined;
     const position = topic.config.delay ? { partition: -1, offset: -1 } : { partition, offset };
     const place = { queue, topic: topic.name, token: tracking.token, turn: tracking.turn, ...position };
-    return jobs.tracked.isStray(readUtf8(id), tracking, place) ? place : undefined;
+    return { id: readUtf8(id), tracking, place };
   }
 
   /** Yields the committed records that the queue has not finished, batch by batch. */
-  async *#unfinishedRecords({ topic, partition, queue }: Search): AsyncGenerator<RecordData[]> {
-    const { leaders, image, timers } = this.#host;
+  async *#unfinishedRecords(search: Search, fromOffset: number): AsyncGenerator<RecordData[]> {
+    const { topic, partition, queue } = search;
+    const { leaders, image, timers, searchReads } = this.#host;
     const stateNow = () =>
       topic.config.delay ? undefined : sharePartitionOf(image(), queue, topic.id, partition);
     const offsetOf = async (timestamp: number) => {
-      const { errorCode, offset } = await leaders.listOffset(topic.id, partition, timestamp, READ_COMMITTED);
+      const { errorCode, offset } = await searchReads.run(() =>
+        leaders.listOffset(topic.id, partition, timestamp, READ_COMMITTED),
+      );
       if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode);
       return offset;
     };
     const end = await offsetOf(TIMESTAMP.latest);
-    for (let offset = await offsetOf(TIMESTAMP.earliest); ; await sleep(timers, FETCH_PAUSE_MS)) {
-      offset = Math.max(offset, stateNow()?.startOffset ?? 0);
-      if (offset >= end) return;
+    let offset = Math.max(fromOffset, stateNow()?.startOffset ?? 0);
+    if (offset < end) offset = Math.max(offset, await offsetOf(TIMESTAMP.earliest));
+    for (; offset < end; offset = Math.max(offset, stateNow()?.startOffset ?? 0)) {
       this.#owner.writer.checkLeading();
       const read = { topicId: topic.id, partition, offset, lastFetchedEpoch: -1 };
-      const { responses } = await leaders.fetch(leaders.leaderOf(topic.id, partition), [read], FETCH);
+      const { responses } = await searchReads.run(async () =>
+        leaders.fetch(leaders.leaderOf(topic.id, partition), [read], FETCH),
+      );
       const fetched = responses[0]?.partitions[0];
       if (fetched?.errorCode !== ERROR_CODE.NONE)
         throw errorFor(fetched?.errorCode ?? ERROR_CODE.UNKNOWN_SERVER_ERROR);
@@ -205,6 +325,11 @@ export class StrayTickets {
         );
       }
       if (offset <= read.offset) throw new KafkaError('OFFSET_NOT_AVAILABLE');
+      await sleep(timers, FETCH_PAUSE_MS);
     }
+    search.endOffset = end;
   }
 }
+
+const keyOf = ({ topic, partition }: Pick<Search, 'topic' | 'partition'>): string =>
+  `${topic.id} ${partition}`;

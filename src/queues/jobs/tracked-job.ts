@@ -31,6 +31,8 @@ export type TicketPlace = Readonly<
   Pick<TrackedJob, 'queue' | 'topic' | 'token' | 'turn' | 'partition' | 'offset'> & {
     /** True if the ticket stays, and only its backoff is withdrawn. */
     onlyBackoff?: boolean;
+    /** True for a second copy of the current ticket. Once a worker has had it, it may have replaced the first. */
+    onlyUndelivered?: boolean;
     /** If set, the ticket becomes a dead letter. */
     failure?: Failure;
   }

@@ -10,6 +10,7 @@
 import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { changedKeys } from '../../cluster/metadata/persistent-map.ts';
+import { CallLimiter } from '../../platform/call-limiter.ts';
 import { type Isolation, isolate } from '../../platform/isolation.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
@@ -28,6 +29,7 @@ import { type AuthorizeCommand, QueueOwner, type UpdatedJobs } from './queue-own
 import { type ReplicaOptions, StatusReplicas } from './status-replicas.ts';
 
 const TICK_MS = 1_000;
+const SEARCH_READS_MAX = 8;
 
 interface JobTrackerOptions extends Omit<JobPorts, 'meter'>, ReplicaOptions {
   readonly meter?: Meter | undefined;
@@ -50,6 +52,7 @@ export class JobTracker {
       memory,
       cache: new PageCache(memory.cleanBytes),
       usage: { stores: 0, objectBytes: 0, residentBytes: 0 },
+      searchReads: new CallLimiter(SEARCH_READS_MAX),
       isolationOf: (topicId) => this.#isolationOf(topicId),
       shortageOf: (topicId) => this.stores.shortageOf(topicId),
       hasRecords: (queue) => this.#hasRecords(queue),

@@ -39,7 +39,7 @@ import {
 } from '../../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
 import {
-  type FailedTicket,
+  type DiscardOptions,
   type ListedShareRange,
   type ListShareRecordsRequest,
   SHARE_RANGES_PER_REQUEST_MAX,
@@ -288,8 +288,7 @@ export class ShareService {
     topicId: string,
     partition: number,
     ranges: readonly OffsetRange[],
-    onlyBackoff = false,
-    failed: FailedTicket | null = null,
+    { onlyBackoff, onlyUndelivered, failed }: DiscardOptions = {},
   ): Promise<OffsetRange[]> {
     if (!areAscending(ranges) || ranges.length > SHARE_RANGES_PER_REQUEST_MAX)
       throw new KafkaError(
@@ -300,7 +299,9 @@ export class ShareService {
       failed
         ? opened.controls.reject(failed)
         : isolate(opened.isolation, () =>
-            onlyBackoff ? opened.controls.endBackoffs(ranges) : opened.controls.discard(ranges),
+            onlyBackoff
+              ? opened.controls.endBackoffs(ranges)
+              : opened.controls.discard(ranges, onlyUndelivered),
           ),
     );
   }

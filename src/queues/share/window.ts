@@ -357,12 +357,15 @@ export class ShareWindow {
   }
 
   /** Finishes those of the offsets that wait for a member or a backoff, and returns them. */
-  discard(offsets: OffsetRange): OffsetRange[] {
+  discard(offsets: OffsetRange, onlyUndelivered = false): OffsetRange[] {
     const { ranges } = this;
     ranges.include(offsets);
     const discarded: { firstOffset: number; lastOffset: number }[] = [];
     for (const range of ranges.isolate(offsets)) {
       if (range.state !== 'available' || !ranges.isSettled(range)) continue;
+      // A postponement does not count as a delivery.
+      if (onlyUndelivered && (range.deliveryCount > 0 || range.deliverySize > 0 || range.retryAtMs > 0))
+        continue;
       ranges.transition(range, 'finished');
       this.#options.onEvent('discarded', range);
       const last = discarded.at(-1);

@@ -1,7 +1,6 @@
 /** Another queue shares the nodes, with many times the jobs that their memory for jobs could hold. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { string } from '../../../src/client/node.ts';
 import type { Cell } from '../cell.ts';
 import type { Event } from '../feature.ts';
 
@@ -14,12 +13,6 @@ async function deployBesideBacklog(cell: Cell, nodes: 1 | 3) {
   const queue = cell.operator.client().queue('neighbour');
   await queue.addMany(Array.from({ length: JOBS }, (_, value) => ({ value, jobId: `${value}` })));
   return { cluster, queue };
-}
-
-/** Counts the neighbour's jobs whose position in the queue is stored. */
-async function placedJobs({ operator }: Cell): Promise<number> {
-  const statuses = await operator.read('neighbour.status', string);
-  return new Set(statuses.flatMap(({ key, value }) => (/"offset":\d/.test(value ?? '') ? [key] : []))).size;
 }
 
 /** The neighbour reaches the node's limits for running and for delayed jobs, and stays there. */
@@ -39,15 +32,14 @@ export const fullNode: Event = async (cell) => {
 export const failoverWithBacklog: Event = async (cell) => {
   const { cluster, queue } = await deployBesideBacklog(cell, 3);
   const { admin } = cell.operator;
-  // A failover can write a job that is still on its way twice, and the second copy counts until a worker skips it.
-  await expect.poll(() => placedJobs(cell), { interval: 500 }).toBe(JOBS);
   await cell.stopReaders();
   await cell.write();
   const names = (await admin.listTopics()).flatMap(({ name }) => (name.endsWith('.status') ? name : []));
   const partitions = async () => (await admin.describeTopics(names)).flatMap((topic) => topic.partitions);
   for (const id of new Set((await partitions()).flatMap(({ leader }) => leader ?? []))) {
     await cluster.node(id).kill();
-    expect(await queue.countJobs()).toMatchObject({ waiting: JOBS });
+    // No worker runs, so the new owner must withdraw the tickets that it has written a second time.
+    await expect.poll(() => queue.countJobs()).toMatchObject({ waiting: JOBS });
     await cluster.node(id).start();
     await expect
       .poll(async () => (await partitions()).every(({ isr, replicas }) => isr.length === replicas.length))

@@ -111,6 +111,29 @@ test('discarding finishes waiting jobs, also before the first worker, and leaves
   expect(w.started).toEqual(['0#1', '2#1', '5#1']);
 });
 
+test.each(['fails', 'postpones'])(
+  'discarding undelivered jobs spares one whose worker %s it',
+  async (how) => {
+    const sim = await simulatedQueue();
+    await sim.add('delivered');
+    const w = sim.work(
+      (_, context) => (how === 'fails' ? Promise.reject(new Error('no')) : context.postpone(5_000)),
+      { backoff: { type: 'fixed', delayMs: 5_000 } },
+    );
+    await sim.until(() => w.started.length === 1);
+    await sim.run(w.worker.close());
+    await sim.add('new');
+    const node = sim.cluster.member(1).node as OdradekNode;
+    const topicId = node.store.image.topicByName('jobs')?.id as string;
+    const all = [{ firstOffset: 0, lastOffset: 1 }];
+    const discarded = await sim.run(node.shares.discard('jobs', topicId, 0, all, { onlyUndelivered: true }));
+    expect(discarded).toEqual([{ firstOffset: 1, lastOffset: 1 }]);
+    expect(await sim.run(node.shares.discard('jobs', topicId, 0, all))).toEqual([
+      { firstOffset: 0, lastOffset: 0 },
+    ]);
+  },
+);
+
 test('a stream of acknowledgements shares state writes, but a caller that awaits each one is not delayed', async () => {
   const sim = await simulatedQueue();
   const node = sim.cluster.member(1).node as OdradekNode;

@@ -25,7 +25,7 @@ export class RecordControls {
    * Finishes the records at these offsets that wait for a member or a backoff, and resolves with them once that is
    * durable. A crowded window skips offsets that would split one of its ranges.
    */
-  async discard(wanted: readonly OffsetRange[]): Promise<OffsetRange[]> {
+  async discard(wanted: readonly OffsetRange[], onlyUndelivered = false): Promise<OffsetRange[]> {
     // A record whose failure is still being stored would be skipped.
     if (this.#store.writes.hasChanges) await this.#store.save();
     if (this.#partition.isClosed || !this.#partition.isReady) throw new KafkaError('LEADER_NOT_AVAILABLE');
@@ -34,7 +34,9 @@ export class RecordControls {
       wanted,
       window.ranges.startOffset,
       readableEndOf(this.#partition.log, this.#partition.cache.rules),
-    ).flatMap((offsets) => (this.#maySplitAt(offsets.firstOffset) ? window.discard(offsets) : []));
+    ).flatMap((offsets) =>
+      this.#maySplitAt(offsets.firstOffset) ? window.discard(offsets, onlyUndelivered) : [],
+    );
     if (discarded.length > 0) await this.#store.save();
     return discarded;
   }

@@ -12,17 +12,14 @@ export const listShareRecords = serves(ListShareRecords, async (context, request
 
 export const discardShareRecords = serves(
   DiscardShareRecords,
-  async (context, { groupId, topic, partition, ranges, onlyBackoff, failed }) => {
+  async (context, { groupId, topic, partition, ranges, onlyBackoff, failed, onlyUndelivered }) => {
     requireLevel(context.image(), FEATURE_LEVEL.jobLeases, 'discarding jobs requires');
     return {
-      discarded: await context.shares.discard(
-        groupId,
-        topicIdOf(context, topic),
-        partition,
-        ranges,
+      discarded: await context.shares.discard(groupId, topicIdOf(context, topic), partition, ranges, {
         onlyBackoff,
         failed,
-      ),
+        onlyUndelivered,
+      }),
     };
   },
 );
