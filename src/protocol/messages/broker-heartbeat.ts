@@ -55,7 +55,7 @@ export const BrokerHeartbeat = api({
     runId: uuid().nullable().sinceProtocol(FEATURE_LEVEL.outdatedReplicas, { ignorable: true }).optional(),
     /**
      * Where the broker's logs end, for the partitions without a leader. A partition that has a leader in `leaderEpoch`
-     * is listed if that leader lacks records that this replica knows to be committed.
+     * is listed if that leader lacks records that this replica knows to be committed, or if the replica `isOutdated`.
      */
     logEnds: array(
       struct({
@@ -66,6 +66,8 @@ export const BrokerHeartbeat = api({
         lastEpoch: int32(),
         endOffset: int64(),
         highWatermark: int64(),
+        /** True if the replica lacks committed records, and asks to leave the ISR and ELR. */
+        isOutdated: bool().optional(),
       }),
     )
       .nullable()

@@ -51,6 +51,8 @@ export type FollowerAction =
    * committed other records at those offsets, and neither log can replace the other.
    */
   | { readonly kind: 'keep'; readonly offset: number; readonly isForked: boolean }
+  /** The log must start over, but an ISR or ELR member may be elected. Ask the controller to remove this one first. */
+  | { readonly kind: 'resign' }
   /** Retry the fetch after a backoff. */
   | { readonly kind: 'backOff'; readonly errorCode: number };
 
@@ -77,11 +79,15 @@ export class PartitionFollowerCore {
     };
   }
 
-  /** `uncleanEpoch` is the leader epoch of the last unclean election. Committed records from before it may be void. */
+  /**
+   * @param uncleanEpoch The leader epoch of the last unclean election. Committed records from before it may be void.
+   * @param isEligible True if this replica is in the ISR or the ELR.
+   */
   onResponse(
     sentPosition: FetchPosition,
     response: FetchedPartition,
     uncleanEpoch = Number.POSITIVE_INFINITY,
+    isEligible = false,
   ): FollowerAction {
     if (!this.#isCurrentPosition(sentPosition)) return { kind: 'drop' };
     if (response.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) return this.#onOutOfRange(response);
@@ -96,14 +102,14 @@ export class PartitionFollowerCore {
         return { kind: 'keep', offset, isForked: response.highWatermark > offset };
       return offset < this.#log.localLogStartOffset ? startOver(response) : { kind: 'truncate', offset };
     }
-    if (this.#hasMissedTombstones(response))
-      return {
-        kind: 'reset',
-        offset: this.#log.localLogStartOffset,
-        epochBefore: -1,
-        producerSnapshot: undefined,
-      };
-    return { kind: 'append', records: response.records };
+    if (!this.#hasMissedTombstones(response)) return { kind: 'append', records: response.records };
+    if (isEligible) return { kind: 'resign' };
+    return {
+      kind: 'reset',
+      offset: this.#log.localLogStartOffset,
+      epochBefore: -1,
+      producerSnapshot: undefined,
+    };
   }
 
   /**

@@ -38,6 +38,9 @@ export interface Applied {
 const BACKOFF_MS_MIN = 5;
 const NOTHING: Applied = { progressed: false };
 
+const isEligible = (nodeId: number, { isr, elr }: PartitionAssignment): boolean =>
+  isr.includes(nodeId) || elr.includes(nodeId);
+
 /** The interface between replication and the consumers that fetch from this follower. */
 export interface FollowerReaders {
   /**
@@ -52,6 +55,7 @@ export interface FollowerReaders {
 
 /** The part of the replica manager that a follower uses. */
 export interface FollowerHost {
+  readonly nodeId: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly events: ReplicationEvents;
@@ -62,7 +66,7 @@ export interface FollowerHost {
   knowsUncleanElections(log: ReplicaLog): boolean;
   /** Called once a log is known to agree with that of the current leader. */
   onMatched(log: ReplicaLog): void;
-  /** Called when a follower has found that its leader lacks committed records. */
+  /** Called when a follower has found that its leader, or its own log, lacks committed records. */
   onOutdatedLeader(): void;
 }
 
@@ -73,8 +77,11 @@ export class PartitionFollower {
   readonly readers: FollowerReaders;
   /** Fetching pauses while this returns true. */
   mustWait: (() => boolean) | undefined;
-  /** Set while this replica keeps committed records that the leader lacks, and therefore cannot follow it. */
-  conflict: 'outdatedLeader' | 'forked' | undefined;
+  /**
+   * Set while this replica cannot follow: it keeps committed records that the leader lacks, or it is an `outdatedReplica`
+   * that must leave the ISR and ELR before it starts over.
+   */
+  conflict: 'outdatedLeader' | 'forked' | 'outdatedReplica' | undefined;
   readonly #uncleanEpoch: number;
   readonly #host: FollowerHost;
   readonly #log: ReplicaLog;
@@ -83,6 +90,7 @@ export class PartitionFollower {
   #failures = 0;
   #isOver = false;
   #isCopying: boolean;
+  #isEligible: boolean;
   /**
    * True once the replica has reached the leader's high watermark. It then no longer counts toward the limit
    * on reassigned partitions that are copied concurrently.
@@ -104,14 +112,16 @@ export class PartitionFollower {
     this.readers = readers;
     this.#exclusively = exclusively;
     this.#isCopying = assignment.isCopying;
+    this.#isEligible = isEligible(host.nodeId, assignment);
     this.#uncleanEpoch = assignment.uncleanEpoch ?? -1;
     this.core = new PartitionFollowerCore(assignment.leader, assignment.leaderEpoch, log);
   }
 
   /** Applies new metadata within the same leader epoch. */
-  update({ isCopying }: PartitionAssignment): void {
-    this.#isCopying = isCopying;
-    if (!isCopying) this.#host.copies.end(this);
+  update(assignment: PartitionAssignment): void {
+    this.#isCopying = assignment.isCopying;
+    this.#isEligible = isEligible(this.#host.nodeId, assignment);
+    if (!this.#isCopying) this.#host.copies.end(this);
   }
 
   /**
@@ -150,8 +160,8 @@ export class PartitionFollower {
     // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
     const uncleanEpoch = this.#host.knowsUncleanElections(this.#log) ? this.#uncleanEpoch : undefined;
-    const action = this.core.onResponse(sentPosition, response, uncleanEpoch);
-    if (action.kind !== 'drop' && action.kind !== 'backOff' && action.kind !== 'keep')
+    const action = this.core.onResponse(sentPosition, response, uncleanEpoch, this.#isEligible);
+    if (action.kind === 'append' || action.kind === 'truncate' || action.kind === 'reset')
       this.conflict = undefined;
     switch (action.kind) {
       case 'drop':
@@ -161,6 +171,9 @@ export class PartitionFollower {
         return { progressed: true };
       case 'keep':
         this.#keep(action);
+        return { progressed: true };
+      case 'resign':
+        this.#resign();
         return { progressed: true };
       case 'append':
         return this.#append(action.records, response);
@@ -304,6 +317,20 @@ export class PartitionFollower {
     );
     events.rejectedTruncations.add();
     if (!isForked) this.#host.onOutdatedLeader();
+  }
+
+  #resign(): void {
+    const { clock, limits, logger, copies } = this.#host;
+    this.#retryAtMs = clock.monotonicMs() + limits.fetchBackoffMsMax;
+    copies.end(this);
+    if (this.conflict === 'outdatedReplica') return;
+    this.conflict = 'outdatedReplica';
+    const { topicId, partition } = this;
+    logger.warn(
+      { topicId, partition, logEndOffset: this.#log.logEndOffset },
+      'The replica has missed tombstones that are now removed; giving up its eligibility to lead before it starts over',
+    );
+    this.#host.onOutdatedLeader();
   }
 
   #backOff(errorCode: number): void {

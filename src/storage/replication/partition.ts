@@ -131,16 +131,18 @@ export class Partition implements PartitionOwner {
   }
 
   /**
-   * Returns where the log ends, if the controller needs that to choose a leader: the partition has none, or has one
-   * that lacks committed records.
+   * Returns where the log ends, if the controller needs that to choose a leader: the partition has none, or its
+   * leader or this replica lacks committed records.
    */
   logEnd(): LogEnd | undefined {
     const { leader, leaderEpoch, replicas } = this.#assignment;
-    const isNeeded = leader < 0 ? this.#state === 'idle' : this.#followed?.conflict === 'outdatedLeader';
+    const conflict = this.#followed?.conflict;
+    const isOutdated = conflict === 'outdatedReplica';
+    const isNeeded = leader < 0 ? this.#state === 'idle' : isOutdated || conflict === 'outdatedLeader';
     if (!isNeeded || !this.#log || replicas.length === 1) return undefined;
     const { logEndOffset: endOffset, highWatermark } = this.#log;
     const lastEpoch = this.#log.epochAt(endOffset - 1);
-    return { ...this.#ids(), leaderEpoch, lastEpoch, endOffset, highWatermark };
+    return { ...this.#ids(), leaderEpoch, lastEpoch, endOffset, highWatermark, isOutdated };
   }
 
   /** Applies committed metadata. An assignment older than the current one is ignored. */

@@ -111,16 +111,22 @@ function lacksCommitted(
 
 /**
  * Deposes the leaders that lack records which a follower on `brokerId` knows to be committed. The other members of
- * such an ISR have only caught up with that leader, unless the follower is a member too.
+ * such an ISR have only caught up with that leader, unless the follower is a member too. If it is the follower that
+ * lacks committed records, it leaves the ISR and ELR instead.
  */
 export function deposeOutdatedLeaders(draft: Draft, brokerId: number, ends: readonly LogEnd[]): void {
   const { image } = draft;
-  const records = ends.flatMap(({ topicId, partition: index, leaderEpoch, highWatermark }) => {
+  const records = ends.flatMap(({ topicId, partition: index, leaderEpoch, highWatermark, isOutdated }) => {
     const topic = image.topics.get(topicId);
     const partition = topic?.partitions[index];
     if (!topic || partition?.leaderEpoch !== leaderEpoch || !partition.replicas.includes(brokerId)) return [];
     const { leader, isr, elr } = partition;
     if (leader === NO_LEADER || leader === brokerId) return [];
+    if (isOutdated) {
+      const goal = goalOf(image, topic, partition);
+      const rest = goal.isr.filter((id) => id !== brokerId);
+      return changePartition(partition, { ...goal, isr: rest, lost: brokerId }) ?? [];
+    }
     const others = isr.includes(brokerId) ? [...isr.filter((id) => id !== leader), ...elr] : elr;
     const trusted = others.length > 0 ? others : [brokerId];
     draft.note(
