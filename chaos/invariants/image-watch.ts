@@ -13,12 +13,12 @@ import { concatenate } from '../sim/trace.ts';
 import { checkGroup } from './group-image.ts';
 import { InvariantViolation } from './violation.ts';
 
-type LogEndOf = (nodeId: number, partition: PartitionImage) => number;
+/** Returns why the leader of a partition, which is none of the `eligible` replicas, must not lead. */
+type Objection = (partition: PartitionImage, eligible: readonly number[]) => string | undefined;
 
 /** Checks the committed metadata after each entry, and each step from one image to the next. */
 export class ImageWatch {
-  /** Returns where a replica's log ended when it was last seen. */
-  logEndOf: LogEndOf = () => 0;
+  objectionToLeader: Objection = () => 'its log is unknown';
   #image = MetadataImage.EMPTY;
   /** All images by log index. They share most of their structure, so keeping them is cheap. */
   readonly #images = new Map([[0, MetadataImage.EMPTY]]);
@@ -67,7 +67,7 @@ export class ImageWatch {
     for (const topic of brokersChanged
       ? after.topics.values()
       : deltaOf(before.topics, after.topics).changed) {
-      checkTopic(before, after, topic, this.logEndOf);
+      checkTopic(before, after, topic, this.objectionToLeader);
     }
     for (const group of deltaOf(before.groups, after.groups).changed) checkGroup(before, group);
   }
@@ -77,12 +77,12 @@ function checkTopic(
   before: MetadataImage,
   after: MetadataImage,
   topic: TopicImage,
-  logEndOf: LogEndOf,
+  objectionTo: Objection,
 ): void {
   for (const partition of topic.partitions) {
     const broken =
       brokenState(after, topic, partition) ??
-      brokenStep(after, topic, before.partition(topic.id, partition.partition), partition, logEndOf);
+      brokenStep(after, topic, before.partition(topic.id, partition.partition), partition, objectionTo);
     if (broken === undefined) continue;
     const was = JSON.stringify(before.partition(topic.id, partition.partition));
     fail(broken, `entry ${after.index}: ${was} became ${JSON.stringify(partition)}`);
@@ -105,7 +105,7 @@ function brokenStep(
   topic: TopicImage,
   before: PartitionImage | undefined,
   after: PartitionImage,
-  logEndOf: LogEndOf,
+  objectionTo: Objection,
 ): string | undefined {
   if (before === undefined || before === after) return undefined;
   if (after.partitionEpoch <= before.partitionEpoch) return 'partition changed without a new partition epoch';
@@ -119,15 +119,11 @@ function brokenStep(
   const hasMoved = before.reassignment !== null && after.reassignment === null;
   if (after.leader === NO_LEADER || topic.config.uncleanLeaderElection || trusted || hasMoved)
     return undefined;
-  // A replica whose log is longer than an eligible one may lead too. `ReplicaWatch` checks that it has every committed record.
-  const isLonger = complete.some((id) => logEndOf(after.leader, after) > logEndOf(id, after));
-  if (
-    isLonger &&
-    image.featureLevel >= FEATURE_LEVEL.outdatedReplicas &&
-    after.uncleanEpoch !== after.leaderEpoch
-  )
-    return undefined;
-  return 'leader elected that may miss records';
+  const rule = 'leader elected that may miss records';
+  if (image.featureLevel < FEATURE_LEVEL.outdatedReplicas || after.uncleanEpoch === after.leaderEpoch)
+    return rule;
+  const objection = objectionTo(after, complete);
+  return objection && `${rule}: ${objection}`;
 }
 
 /** Checks that a broker's restart bumps the leader epoch of every partition that it led (KAFKA-18106). */

@@ -55,7 +55,7 @@ export class ClusterWatch {
     this.copies = new UnsyncedCopies(cluster, image);
     this.#time = new RunningTime(cluster);
     const replicas = new ReplicaWatch(image, this.copies, new RecoveryPoints(cluster));
-    this.images.logEndOf = (nodeId, partition) => replicas.logEndOf(nodeId, partition);
+    this.images.objectionToLeader = (partition, eligible) => replicas.objectionToLeader(partition, eligible);
     this.#all = [
       this.quorum,
       new VotersWatch((check) => this.guarded(check)),

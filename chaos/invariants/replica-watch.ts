@@ -1,5 +1,5 @@
 import { deltaOf } from '../../src/cluster/metadata/delta.ts';
-import type { MetadataImage, PartitionImage } from '../../src/cluster/metadata/image.ts';
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../src/cluster/metadata/image.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
@@ -27,6 +27,8 @@ interface Replica {
   lostEpoch: number;
   /** The log start offset as of the node's last event. */
   startOffset: number;
+  /** The log end offset as of the node's last event. */
+  endOffset: number;
   /** The log that the current process has open. */
   log: PartitionLog | undefined;
   highWatermark: number;
@@ -35,6 +37,14 @@ interface Replica {
   led: PartitionLeader | undefined;
   maximalIsr: ReadonlySet<number> | undefined;
   durable: DurableReader | undefined;
+  /** The last log that was open, even if its process has exited, and a check of all of its batches on disk. */
+  last: { readonly log: PartitionLog; compareBatches(endOffset: number): void } | undefined;
+}
+
+/** The end of a partition's committed records, and the leader epoch of the last one. */
+interface CommittedEnd {
+  readonly offset: number;
+  readonly epoch: number;
 }
 
 const NO_REPLICAS: ReadonlyMap<string, Replica> = new Map();
@@ -47,6 +57,8 @@ const NO_REPLICAS: ReadonlyMap<string, Replica> = new Map();
  * - Every ISR and ELR member has all committed or acknowledged records on disk.
  * - Committed batches are identical on all disks, except for the records that may be erased.
  * - A restart recovers all synced records.
+ * - A leader from outside the ISR and ELR has all committed records, and a better log than their members.
+ * - A replica discards committed records only to replace a log that has missed removed tombstones.
  *
  * A committed rewind makes the earlier records from its offset on void. The invariants then apply to the others.
  */
@@ -63,6 +75,7 @@ export class ReplicaWatch implements Invariant {
   readonly #committed = new Map<string, CommittedLog>();
   /** The highest high watermark, or acknowledged end, of each partition. */
   readonly #safeEnd = new Map<string, number>();
+  readonly #committedEnds = new Map<string, CommittedEnd>();
   readonly #journals = new WeakMap<OdradekNode, DurableJournal>();
 
   constructor(image: () => MetadataImage, copies: UnsyncedCopies, recoveryPoints: RecoveryPoints) {
@@ -146,6 +159,7 @@ export class ReplicaWatch implements Invariant {
         const name = `${topicId}-${partition}`;
         this.#safeEnd.set(name, Math.min(last.offset, this.#safeEnd.get(name) ?? 0));
         this.#committedLog(name).rewind(last.offset);
+        if (last.offset < (this.#committedEnds.get(name)?.offset ?? 0)) this.#committedEnds.delete(name);
       }
   }
 
@@ -161,15 +175,73 @@ export class ReplicaWatch implements Invariant {
     if (replica.lostEpoch >= 0 && replica.lostEpoch === this.#brokerEpoch(id)) replica.isLost = true;
   }
 
-  logEndOf(nodeId: number, { topicId, partition }: PartitionImage): number {
-    return this.#replicas.get(nodeId)?.get(`${topicId}-${partition}`)?.log?.logEndOffset ?? 0;
+  /**
+   * Judges the election of a replica that was in neither the ISR nor the ELR. An eligible replica may have all committed
+   * records too, because the controller cannot know whether the additional records of a longer log were committed.
+   */
+  objectionToLeader(
+    { topicId, partition, leader }: PartitionImage,
+    eligible: readonly number[],
+  ): string | undefined {
+    const name = `${topicId}-${partition}`;
+    const { last } = this.#replica(leader, name);
+    if (!last) return `node ${leader} has no log`;
+    const lack = this.#lackOf(leader, name);
+    if (lack) return lack;
+    last.compareBatches(this.#committedOffset(name));
+    const isWorse = (id: number) => {
+      const other = this.#replica(id, name).last?.log;
+      return !other || this.#lackOf(id, name) !== undefined || compareEnds(other, last.log) < 0;
+    };
+    const rivals = eligible.filter((id) => !isWorse(id));
+    const isNeedless = rivals.length === eligible.length || rivals.some((id) => this.#image().isActive(id));
+    return isNeedless ? `the eligible replicas [${rivals}] have logs that are as good` : undefined;
   }
 
-  /** True if a compacted log was emptied because it was behind tombstones that another replica has removed. */
-  #hasMissedTombstones(replica: Replica, log: PartitionLog): boolean {
-    const others = [...this.#replicas.values()].flatMap((ofNode) => ofNode.get(log.name)?.log ?? []);
-    const isEmptied = log.config.isCompacted && log.logEndOffset === log.localLogStartOffset;
-    return isEmptied && others.some(({ purgedOffset }) => purgedOffset > replica.highWatermark);
+  /**
+   * Describes the committed records that a replica lacks, and accepts no excuse. Two logs with the same epoch at an
+   * offset have the same batches up to it (KIP-101), which also holds if they are compacted.
+   */
+  #lackOf(nodeId: number, name: string): string | undefined {
+    const { syncedOffset, last } = this.#replica(nodeId, name);
+    const end = this.#committedOffset(name);
+    if (!last || last.log.failed) return `node ${nodeId} has no valid log`;
+    if (syncedOffset < end) return `node ${nodeId} has synced ${syncedOffset} of ${end} committed records`;
+    const { offset = 0, epoch } = this.#committedEnds.get(name) ?? {};
+    if (offset <= last.log.localLogStartOffset || last.log.epochAt(offset - 1) === epoch) return undefined;
+    return `node ${nodeId} has another record at offset ${offset - 1} than the committed one of epoch ${epoch}`;
+  }
+
+  /** Once all copies of a `flush=os` partition have lost power, only what its later leaders commit remains. */
+  #committedOffset(name: string): number {
+    return (
+      (this.#copies.isLossy(name) ? this.#committedEnds.get(name)?.offset : this.#safeEnd.get(name)) ?? 0
+    );
+  }
+
+  #onLeaderCommitted(log: PartitionLog, offset: number): void {
+    if (offset > (this.#committedEnds.get(log.name)?.offset ?? 0) || this.#copies.isLossy(log.name))
+      this.#committedEnds.set(log.name, { offset, epoch: log.epochAt(offset - 1) });
+  }
+
+  /**
+   * True if this event has emptied a follower outside the ISR and ELR, whose log ended before committed tombstones that
+   * its leader has removed, while the leader has all committed records. `replica` is as of the previous event.
+   */
+  #startsOver(replica: Replica, { followed }: Partition, log: PartitionLog): boolean {
+    const image = this.#image().partition(log.topicId, log.partition);
+    if (!followed || !image || [...image.isr, ...image.elr].includes(replica.nodeId)) return false;
+    const source = this.#replica(followed.core.leaderId, log.name).last?.log;
+    if (!source || !log.config.isCompacted) return false;
+    const { purgedOffset, logStartOffset } = source;
+    const hasMissed = replica.endOffset < purgedOffset && purgedOffset <= (this.#safeEnd.get(log.name) ?? 0);
+    // A follower that starts over at its own log start learns the leader's from its next fetch.
+    const isEmptied =
+      log.logEndOffset === log.localLogStartOffset &&
+      log.logEndOffset <= Math.max(replica.startOffset, logStartOffset);
+    // The response can outlast the leadership of its sender.
+    const leader = image.leader === NO_LEADER ? followed.core.leaderId : image.leader;
+    return hasMissed && isEmptied && this.#lackOf(leader, log.name) === undefined;
   }
 
   /** Rechecks the ISR and ELR members after a change to a partition. */
@@ -187,13 +259,15 @@ export class ReplicaWatch implements Invariant {
     if (replica.log !== log) this.#openedLog(member, node, replica, log);
     if (log.failed) this.#lose(replica);
     const { highWatermark, localLogStartOffset: logStartOffset, logEndOffset, syncedOffset } = log;
+    const startsOver = highWatermark < replica.highWatermark && this.#startsOver(replica, partition, log);
     replica.startOffset = logStartOffset;
+    replica.endOffset = logEndOffset;
     if (syncedOffset !== replica.syncedOffset) this.#synced(replica, partition, syncedOffset);
     if (highWatermark !== replica.highWatermark) {
       const change = `${replica.highWatermark} to ${highWatermark}`;
       // The high watermark may decrease only if flush=os data was lost and an incomplete replica became
       // leader.
-      const lowest = this.#hasMissedTombstones(replica, log)
+      const lowest = startsOver
         ? highWatermark
         : this.#validEnd(log, replica.latestEpoch, replica.highWatermark);
       if (highWatermark < lowest && !this.#copies.mayLack(log.name, member.id))
@@ -211,10 +285,10 @@ export class ReplicaWatch implements Invariant {
       const image = this.#image().partition(log.topicId, log.partition);
       const validEnd = this.#validEnd(log, log.latestEpoch, highWatermark);
       if (image) this.#safe(image, validEnd, 'below the high watermark');
+      if (partition.led && partition.led.core.leaderEpoch === image?.leaderEpoch)
+        this.#onLeaderCommitted(log, validEnd);
       if (partition.led) this.#checkMaximalIsr(replica, partition.led, highWatermark);
-      // Replicas compact independently, so the `compacted` workload compares such logs instead.
-      const isComparable = !log.config.isCompacted && !member.machine.disk.isRotten;
-      if (isComparable && !this.#copies.mayLack(log.name, member.id))
+      if (isComparable(member, log) && !this.#copies.mayLack(log.name, member.id))
         replica.durable?.readTo(Math.min(validEnd, durableOffsetOf(log)), logStartOffset);
     } else if (!log.failed && (logStartOffset > highWatermark || logEndOffset < highWatermark)) {
       const range = `${highWatermark} in ${logStartOffset}..${logEndOffset}`;
@@ -237,7 +311,14 @@ export class ReplicaWatch implements Invariant {
     const journal = this.#journals.get(node) ?? new DurableJournal(disk, `${node.config.dataDir}/log`);
     this.#journals.set(node, journal);
     const onBatch = log.config.erasure && ((batch: Uint8Array) => this.#erased.add(who, log, batch));
-    replica.durable = new DurableReader(disk, journal, directory, who, this.#committedLog(log.name), onBatch);
+    const committed = this.#committedLog(log.name);
+    replica.durable = new DurableReader(disk, journal, directory, who, committed, onBatch);
+    const compareBatches = (endOffset: number) => {
+      const reader = new DurableReader(disk, journal, directory, who, committed, onBatch && (() => {}));
+      if (isComparable(member, log))
+        reader.readTo(Math.min(endOffset, durableOffsetOf(log)), log.localLogStartOffset);
+    };
+    replica.last = { log, compareBatches };
   }
 
   #synced(replica: Replica, partition: Partition, syncedOffset: number): void {
@@ -321,6 +402,7 @@ export class ReplicaWatch implements Invariant {
         name,
         syncedOffset: 0,
         startOffset: 0,
+        endOffset: 0,
         highWatermark: 0,
         latestEpoch: -1,
         isLost: false,
@@ -329,6 +411,7 @@ export class ReplicaWatch implements Invariant {
         led: undefined,
         maximalIsr: undefined,
         durable: undefined,
+        last: undefined,
       };
       ofNode.set(name, replica);
     }
@@ -348,6 +431,14 @@ export class ReplicaWatch implements Invariant {
 
 /** Returns true if the replica has no records to lose, as after a reset to the leader's log start offset. */
 const isEmpty = ({ startOffset, syncedOffset }: Replica) => startOffset >= syncedOffset;
+
+/** Replicas compact independently, so the `compacted` workload compares such logs instead. */
+const isComparable = ({ machine }: ClusterNode, log: PartitionLog) =>
+  !log.config.isCompacted && !machine.disk.isRotten;
+
+/** Orders logs by the epoch of their last record, and then by their length. */
+const compareEnds = (a: PartitionLog, b: PartitionLog): number =>
+  a.epochAt(a.logEndOffset - 1) - b.epochAt(b.logEndOffset - 1) || a.logEndOffset - b.logEndOffset;
 
 /** Returns the offset up to which the log claims to be durable. */
 function durableOffsetOf(log: PartitionLog): number {

@@ -43,6 +43,11 @@ export class UnsyncedCopies implements Invariant {
     return image !== undefined && this.#lossy.has(nameOf(image));
   }
 
+  /** Like `mayHaveLost`, for the name of a log. */
+  isLossy(name: string): boolean {
+    return this.#lossy.has(name);
+  }
+
   /** True if this replica may lack acknowledged records. */
   mayLack(name: string, nodeId: number): boolean {
     const complete = this.#complete.get(name);

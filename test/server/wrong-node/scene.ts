@@ -13,9 +13,11 @@ export async function startScene({
   replicas = [1, 2, 3],
   configs = {} as Record<string, string>,
   config = {} as Partial<NodeConfigInput>,
+  beforeStart = (_: SimCluster): unknown => undefined,
 } = {}) {
   const world = new SimWorld({ seed });
   const cluster = new SimCluster(world, nodes, config);
+  beforeStart(cluster);
   cluster.startAll();
   await world.runUntil(() => cluster.isReady, 10_000);
   const client = new ClientMachine(world, 'client', cluster.bootstrap).client();
