@@ -5,10 +5,15 @@
 
 import '../../src/client/admin/queues/queues.ts';
 import '../../src/client/queue/engine.ts';
-import { splitBatches } from '../../src/protocol/records/record-batch.ts';
+import {
+  RECORD_BATCH_HEADER_BYTES,
+  readBatchHeader,
+  splitBatches,
+} from '../../src/protocol/records/record-batch.ts';
 import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Missing } from '../checker/history.ts';
+import type { SimDisk } from '../sim/disk.ts';
 import { ActionLoop } from './action-loop.ts';
 import { persist } from './queues/queue-run.ts';
 import { SideTopic } from './side-topic.ts';
@@ -28,6 +33,7 @@ export const LONG_ERASURE_DEADLINE_MS = 7 * DAY_MS;
 /** The number of groups, of jobs and of producers at the start. */
 const FIRST_ITEMS = 3;
 const READ_BYTES = 1_000_000;
+const MAGIC_POSITION = 16;
 
 export const retained: WorkloadKind = {
   name: 'retained',
@@ -157,10 +163,30 @@ function producers(context: WorkloadContext): Part {
         written.set(name, Math.max(batch.lastOffset, written.get(name) ?? 0));
       }
     for (const { id, log } of replicas(context))
-      for (const name of items.names)
-        if (!log.producer(Number(name)) && (written.get(name) ?? 0) < log.highWatermark)
+      for (const name of items.names) {
+        if (log.producer(Number(name))) continue;
+        const { disk } = context.cluster.member(id).machine;
+        if ((written.get(name) ?? 0) < log.highWatermark || hasRecordsOf(Number(name), log, disk))
           items.onMissing(name, ` on node ${id}`);
+      }
   });
+}
+
+/** True if a log's files have committed records of a producer. Reads without time passing, so the log cannot change. */
+function hasRecordsOf(producerId: number, log: PartitionLog, disk: SimDisk): boolean {
+  if (disk.isRotten) return false;
+  for (const name of disk.peekDurableNames(log.directory).filter((each) => each.endsWith('.log'))) {
+    const bytes = disk.peek(`${log.directory}/${name}`) ?? new Uint8Array();
+    // Padding or a torn write may follow the last batch.
+    for (let at = 0; at + RECORD_BATCH_HEADER_BYTES <= bytes.length && bytes[at + MAGIC_POSITION] === 2; ) {
+      const header = readBatchHeader(bytes, at);
+      if (header.baseOffset >= log.highWatermark) break;
+      const isLive = header.recordCount > 0 && header.baseOffset >= log.logStartOffset;
+      if (isLive && header.producerId === producerId) return true;
+      at += header.sizeBytes;
+    }
+  }
+  return false;
 }
 
 function offsets(context: WorkloadContext): Part {

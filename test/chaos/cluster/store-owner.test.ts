@@ -9,7 +9,7 @@ import { Recorder } from '../../../chaos/workloads/recorder.ts';
 import { TIERED_NODE, TIERED_TOPIC } from '../../../chaos/workloads/tiers/index.ts';
 import { storeOwner } from '../../../chaos/workloads/tiers/store-owner.ts';
 
-test('orphans count after a lost disk, and are deleted once the operator has confirmed the owner', async () => {
+async function withUpload() {
   const world = new SimWorld({ seed: 1 });
   const limits = { ...TIERED_NODE.limits, retentionCheckMs: 2000 };
   const cluster = new SimCluster(world, 3, { ...TIERED_NODE, limits });
@@ -26,9 +26,13 @@ test('orphans count after a lost disk, and are deleted once the operator has con
   const segment = () => [...objects.keys()].find((name) => name.endsWith('.segment'));
   // The nodes claim and sweep a store only once its first upload is committed.
   expect(await world.runUntil(() => image().remoteStoreId !== '', 20_000)).toBe(true);
-
-  // Two processes of a lost disk have left claims.
   const owners = `${segment()?.split('/', 2).join('/')}/owners`;
+  return { world, cluster, image, tiers, machine, objects, client, segment, owners };
+}
+
+test('orphans count after a lost disk, and are deleted once the operator has confirmed the owner', async () => {
+  const { world, cluster, image, tiers, machine, objects, client, segment, owners } = await withUpload();
+  // Two processes of a lost disk have left claims.
   const claimedMs = cluster.clocks.trueMs;
   for (const run of ['first', 'second'])
     objects.set(`${owners}/lost.${run}.1.${claimedMs}.store`, { bytes: new Uint8Array(), modifiedMs: 0 });
@@ -39,4 +43,29 @@ test('orphans count after a lost disk, and are deleted once the operator has con
   storeOwner({ world, cluster, image, machine, recorder: new Recorder(), coverage: new Coverage() }).stop();
   await world.runUntil(() => segment() === undefined, 30_000);
   expect(tiers.waitingFor()).toEqual([]);
+});
+
+test('the operator confirms nothing for a claim that an older disk does not explain', async () => {
+  const { world, cluster, image, machine, objects, owners } = await withUpload();
+  const coverage = new Coverage();
+  const operator = storeOwner({ world, cluster, image, machine, recorder: new Recorder(), coverage });
+  const confirmationsAfter = async (ms: number) => {
+    await world.run(world.nowMs + ms);
+    return coverage.counts['situation: owner of the store confirmed'] ?? 0;
+  };
+  const member = cluster.member(3);
+  const snapshot = member.machine.disk.snapshot();
+  cluster.kill(member, 'process');
+  cluster.start(member);
+  await world.run(world.nowMs + 8_000);
+  cluster.replaceDisk(member, snapshot);
+  coverage.note('fault', 'oldDisk');
+  cluster.start(member);
+  const { trueMs } = cluster.clocks;
+  const unexplained = `${owners}/${image().brokers.get(1)?.directoryId}.other.1.${trueMs}.store`;
+  objects.set(unexplained, { bytes: new Uint8Array(), modifiedMs: trueMs });
+  operator.stop();
+  expect(await confirmationsAfter(8_000)).toBe(0);
+  objects.delete(unexplained);
+  expect(await confirmationsAfter(3_000)).toBe(1);
 });
