@@ -22,6 +22,9 @@ export class StoredDates {
   readonly #clock: Clock;
   /** The doubtful dates, each with the monotonic time at which it was first seen. */
   readonly #seen = new WeakMap<object, { readonly dateMs: number; readonly atMs: number }>();
+  /** The range of the dates in `#seen`. A check of a million other dates needs no lookup. */
+  #seenFromMs = Number.POSITIVE_INFINITY;
+  #seenToMs = Number.NEGATIVE_INFINITY;
   /** The wall clock minus the monotonic clock before the time was agreed, until `at` has judged that guess. */
   #guessedOffsetMs: number | undefined;
   /** Dates up to this one may have been taken from a guess that was behind. */
@@ -47,11 +50,13 @@ export class StoredDates {
     );
     return (owner, dateMs) => {
       const isEarly = dateMs <= doubtfulUntilMs;
-      let seen = this.#seen.get(owner);
+      let seen = dateMs >= this.#seenFromMs && dateMs <= this.#seenToMs ? this.#seen.get(owner) : undefined;
       if (seen?.dateMs !== dateMs) {
         if (!isEarly && dateMs <= nowMs) return dateMs;
         seen = { dateMs, atMs: monotonicMs };
         this.#seen.set(owner, seen);
+        this.#seenFromMs = Math.min(this.#seenFromMs, dateMs);
+        this.#seenToMs = Math.max(this.#seenToMs, dateMs);
       }
       const seenMs = nowMs - (monotonicMs - seen.atMs);
       return isEarly ? seenMs : Math.min(dateMs, seenMs);

@@ -47,6 +47,18 @@ const STEP_FRACTION = 0.05;
 const STEP_MAX = 10_000;
 const stepOf = (statesMax: number): number => Math.min(Math.ceil(statesMax * STEP_FRACTION), STEP_MAX);
 
+/** A trim for an append evicts at most this many idle states, because it blocks the node. */
+const EVICTIONS_MAX = 2 * STEP_MAX;
+/**
+ * End users need half of the pool of services to be free, which can require many trims. After a trim that ended at
+ * `EVICTIONS_MAX`, this many of their producers are admitted instead of waiting for the other trims.
+ */
+const CREDITS_PER_TRIM = EVICTIONS_MAX / 100;
+/** Unless a step of new states arrives first, the states of key-scoped writers are counted this often in a retry window. */
+const COUNTS_PER_WINDOW = 10;
+
+const STATES = 'states of producers that may still retry';
+
 const sizeOf = (tables: readonly ProducerTable[]): number => tables.reduce((sum, { size }) => sum + size, 0);
 
 /**
@@ -93,6 +105,10 @@ export class ProducerPool {
   #added = 0;
   /** The live states of key-scoped writers within the retry window, by the group of their user. They are counted only while the pool is half full. */
   #groups: Map<number, number> | undefined;
+  /** The time of the last count of `#groups`, and the number of states that have become live since. */
+  #lastCount = { atS: Number.NEGATIVE_INFINITY, added: 0 };
+  /** See `CREDITS_PER_TRIM`. */
+  #credits = 0;
   /** The states that end users have added to the pool of services through this leader, in the current window. */
   #admitted = { sinceS: 0, total: 0, byUser: new Map<string, number>() };
   /** The last trim that failed to make room. Within its second, only a trim to a lower size can free more. */
@@ -120,6 +136,7 @@ export class ProducerPool {
   /** Counts a state against the room for new producers. */
   onLive(producerId: number): void {
     this.#live++;
+    this.#lastCount.added++;
     if (this.#groups) increment(this.#groups, endUserGroupOf(producerId));
   }
 
@@ -127,7 +144,7 @@ export class ProducerPool {
   onAdded(table: ProducerTable): void {
     const step = stepOf(this.#statesMax);
     const ceiling = this.#statesMax * CEILING_FACTOR;
-    if (++this.#added >= step) this.#trim(this.#statesMax);
+    if (++this.#added >= step) this.#trim(this.#statesMax, EVICTIONS_MAX);
     // A table that is being rebuilt from disk is not yet one of the node's.
     if (table.size > ceiling + step) this.#drop(table.evict(ceiling, Number.POSITIVE_INFINITY));
   }
@@ -137,15 +154,11 @@ export class ProducerPool {
     const { nowS } = this;
     const guest = this.#kind === 'services' ? endUser : undefined;
     const room = guest === undefined ? this.#statesMax : Math.floor(this.#statesMax / 2);
-    const totalMax = room - stepOf(room);
     if (nowS - this.#admitted.sinceS > this.#windowS)
       this.#admitted = { sinceS: nowS, total: 0, byUser: new Map() };
-    let reason = this.#shortageOf(table, producerId, room, guest);
-    if (reason && (this.#failedTrim.atS !== nowS || totalMax < this.#failedTrim.totalMax)) {
-      this.#trim(totalMax);
-      reason = this.#shortageOf(table, producerId, room, guest);
-      if (reason) this.#failedTrim = { atS: nowS, totalMax };
-    }
+    let reason = this.#makeRoom(table, room);
+    if (!reason && this.#isOverShare(producerId, room, guest))
+      reason = `the user has used its share of the ${STATES}`;
     if (!reason && table.hasDropped && this.#dropped.mayHave(producerId, nowS))
       reason = 'the node may have dropped the state of this producer, so it cannot recognize a retry';
     if (!reason) {
@@ -163,24 +176,43 @@ export class ProducerPool {
     );
   }
 
-  /** `guest` names an end user who writes to the pool of services. */
-  #shortageOf(
-    table: ProducerTable,
-    producerId: number,
-    room: number,
-    guest: string | undefined,
-  ): string | undefined {
-    const states = 'states of producers that may still retry';
-    if (this.#live >= room) return `the node has no room for more ${states}`;
+  /** Trims if `table` cannot take a state within `room`. Returns the reason if it still cannot. */
+  #makeRoom(table: ProducerTable, room: number): string | undefined {
+    if (!this.#shortageOf(table, room) || this.#useCredit(table)) return undefined;
+    const { nowS } = this;
+    const totalMax = room - stepOf(room);
+    if (this.#failedTrim.atS === nowS && totalMax >= this.#failedTrim.totalMax)
+      return this.#shortageOf(table, room);
+    const isComplete = this.#trim(totalMax, EVICTIONS_MAX, table);
+    const shortage = this.#shortageOf(table, room);
+    if (!shortage) return undefined;
+    if (isComplete) this.#failedTrim = { atS: nowS, totalMax };
+    else if (room < this.#statesMax) this.#credits = CREDITS_PER_TRIM;
+    return this.#useCredit(table) ? undefined : shortage;
+  }
+
+  #useCredit(table: ProducerTable): boolean {
+    if (this.#credits === 0 || this.#shortageOf(table, this.#statesMax)) return false;
+    this.#credits--;
+    return true;
+  }
+
+  #shortageOf(table: ProducerTable, room: number): string | undefined {
+    if (this.#live >= room) return `the node has no room for more ${STATES}`;
     if (table.liveSize >= this.#logStatesMax * (room / this.#statesMax))
-      return `the partition has used its share of the ${states}`;
+      return `the partition has used its share of the ${STATES}`;
+    return undefined;
+  }
+
+  /** `guest` names an end user who writes to the pool of services. */
+  #isOverShare(producerId: number, room: number, guest: string | undefined): boolean {
+    if (this.#kind === 'endUsers') this.#updateGroups();
     const { total, byUser } = this.#admitted;
     const used =
       guest !== undefined && total >= room / 2
         ? byUser.get(guest)
         : this.#groups?.get(endUserGroupOf(producerId));
-    const isOverShare = (used ?? 0) >= Math.max(PER_USER.statesMax, this.#statesMax * PER_USER.share);
-    return isOverShare ? `the user has used its share of the ${states}` : undefined;
+    return (used ?? 0) >= Math.max(PER_USER.statesMax, this.#statesMax * PER_USER.share);
   }
 
   /** Trims to the limits, and reports what has happened since the last call. The first call follows the recovery. */
@@ -191,7 +223,7 @@ export class ProducerPool {
       for (const table of tables(this.#kind)) table.hasDropped = true;
     }
     this.#isLoaded = true;
-    this.#trim(this.#statesMax);
+    this.#trim(this.#statesMax, Number.POSITIVE_INFINITY);
     const { limit, metric } = KINDS[this.#kind];
     const { evicted, dropped, rejected, reason } = this.#unreported;
     this.#unreported = { evicted: 0, dropped: 0, rejected: 0, reason: '' };
@@ -213,22 +245,29 @@ export class ProducerPool {
     }
   }
 
-  #trim(totalMax: number): void {
+  /** Evicts idle states, starting with those of `first`. Returns false if it has stopped at `evictionsMax`. */
+  #trim(totalMax: number, evictionsMax: number, first?: ProducerTable): boolean {
     const { nowS } = this;
     const tables = this.#options.tables(this.#kind);
     const windowStartS = nowS - this.#windowS;
+    const ceiling = this.#statesMax * CEILING_FACTOR;
     const size = sizeOf(tables);
-    for (const table of tables) {
-      table.evict(this.#options.limits.producersMax, Math.min(nowS - IDEMPOTENCY_KEY_S, windowStartS));
-      table.evict(Math.floor(this.#logStatesMax * (totalMax / this.#statesMax)), windowStartS);
+    // Above the ceiling, every idle state that stayed would cost a recent one.
+    let budget = Math.max(evictionsMax, size - ceiling);
+    const evict = (table: ProducerTable, sizeMax: number, beforeS: number) => {
+      budget -= table.evict(Math.max(sizeMax, table.size - budget), beforeS).length;
+    };
+    for (const table of first ? [first, ...tables] : tables) {
+      evict(table, this.#options.limits.producersMax, Math.min(nowS - IDEMPOTENCY_KEY_S, windowStartS));
+      evict(table, Math.floor(this.#logStatesMax * (totalMax / this.#statesMax)), windowStartS);
     }
-    trimTogether(tables, totalMax, windowStartS);
+    budget -= trimTogether(tables, Math.max(totalMax, sizeOf(tables) - budget), windowStartS).length;
     this.#unreported.evicted += size - sizeOf(tables);
     this.#dropped.expire(nowS);
-    this.#drop(trimTogether(tables, this.#statesMax * CEILING_FACTOR, Number.POSITIVE_INFINITY));
+    this.#drop(trimTogether(tables, ceiling, Number.POSITIVE_INFINITY));
     this.#live = tables.reduce((sum, { liveSize }) => sum + liveSize, 0);
     this.#added = 0;
-    if (this.#kind === 'endUsers') this.#groups = this.#countGroups(tables, windowStartS);
+    return budget > 0;
   }
 
   #drop(producerIds: readonly number[]): void {
@@ -236,16 +275,23 @@ export class ProducerPool {
     this.#unreported.dropped += producerIds.length;
   }
 
-  #countGroups(tables: readonly ProducerTable[], windowStartS: number): Map<number, number> | undefined {
-    if (this.#live < this.#statesMax / 2) return undefined;
+  #updateGroups(): void {
+    if (this.#live < this.#statesMax / 2) {
+      this.#groups = undefined;
+      return;
+    }
+    const { nowS } = this;
+    const { atS, added } = this.#lastCount;
+    if (added < stepOf(this.#statesMax) && nowS - atS < this.#windowS / COUNTS_PER_WINDOW) return;
+    this.#lastCount = { atS: nowS, added: 0 };
     const groups = new Map<number, number>();
     let total = 0;
-    for (const table of tables)
-      for (const producerId of table.liveIdsSince(windowStartS)) {
+    for (const table of this.#options.tables(this.#kind))
+      for (const producerId of table.liveIdsSince(nowS - this.#windowS)) {
         increment(groups, endUserGroupOf(producerId));
         total++;
       }
-    return total < this.#statesMax / 2 ? undefined : groups;
+    this.#groups = total < this.#statesMax / 2 ? undefined : groups;
   }
 }
 

@@ -105,6 +105,13 @@ export function addSequence(sequence: number, delta: number): number {
 const kindOf = (producerId: number): ProducerKind =>
   producerId < END_USER_IDS_START ? 'services' : 'endUsers';
 
+const noDates = () => ({
+  earliestMs: Number.POSITIVE_INFINITY,
+  latestMs: Number.NEGATIVE_INFINITY,
+  /** True if a date counts from another time than its own, see `StoredDates`. */
+  hasDoubtful: false,
+});
+
 export class ProducerStates {
   /** Each kind has its own limit, so key-scoped writers cannot take the room of services. */
   readonly #tables = {
@@ -113,6 +120,8 @@ export class ProducerStates {
   };
   readonly #limiter: ProducerLimiter;
   readonly #unstable: UnstableTransactions;
+  /** Bounds the `lastAppendMs` of all states, so that `expire` visits them only if one can be due. */
+  #dates = noDates();
 
   constructor(limiter: ProducerLimiter, entries: readonly ProducerEntry[] = []) {
     this.#limiter = limiter;
@@ -319,10 +328,27 @@ export class ProducerStates {
 
   /** Removes the producers that have not appended since `beforeWallMs` and have no open transaction. */
   expire(beforeWallMs: number, dateOf = asStored): void {
+    const { earliestMs, latestMs, hasDoubtful } = this.#dates;
+    const isTrusted = (dateMs: number) => dateOf({}, dateMs) === dateMs;
+    if (
+      this.size === 0 ||
+      (!hasDoubtful && earliestMs >= beforeWallMs && isTrusted(earliestMs) && isTrusted(latestMs))
+    )
+      return;
+    this.#dates = noDates();
     for (const producers of Object.values(this.#tables))
-      for (const entry of producers.entries())
-        if (dateOf(entry, entry.lastAppendMs) < beforeWallMs && entry.txnStartOffset < 0)
-          producers.delete(entry.producerId);
+      producers.deleteIf((entry) => {
+        const sinceMs = dateOf(entry, entry.lastAppendMs);
+        if (sinceMs < beforeWallMs && entry.txnStartOffset < 0) return true;
+        this.#noteDate(entry.lastAppendMs);
+        if (sinceMs !== entry.lastAppendMs) this.#dates.hasDoubtful = true;
+        return false;
+      });
+  }
+
+  #noteDate(dateMs: number): void {
+    if (dateMs < this.#dates.earliestMs) this.#dates.earliestMs = dateMs;
+    if (dateMs > this.#dates.latestMs) this.#dates.latestMs = dateMs;
   }
 
   #tableOf(producerId: number): ProducerTable<ProducerEntry> {
@@ -332,6 +358,7 @@ export class ProducerStates {
   #put(entry: ProducerEntry, isHistoric: boolean): void {
     const pool = this.#limiter.pools[kindOf(entry.producerId)];
     const table = this.#tableOf(entry.producerId);
+    this.#noteDate(entry.lastAppendMs);
     if (!table.put(entry, pool.nowS, isHistoric)) return;
     if (!isHistoric) pool.onLive(entry.producerId);
     pool.onAdded(table);

@@ -77,6 +77,10 @@ export class ProducerTable<Entry extends State = State> {
     this.#slots.delete(producerId);
   }
 
+  deleteIf(isExpired: (entry: Entry) => boolean): void {
+    for (const { entry } of this.#slots.values()) if (isExpired(entry)) this.delete(entry.producerId);
+  }
+
   /**
    * Evicts the states that were last seen before `beforeS`, oldest first, until `size` remain. Returns their ids.
    * States with an open transaction stay, because they define the last stable offset.
