@@ -261,6 +261,15 @@ test('a node that lacks a check of tokens, or the namespace of the edition, uses
   expect(issuersOf(settings.config)).toMatchObject([{ name: 'oauth', requiredScope: 'records' }]);
 });
 
+test('the namespace of the edition requires the own file or half of the nodes, and its checks one node', () => {
+  const without = { security: { oauthBearer: { secret: SECRET, expectedAudience: ['odradek'] } } };
+  const adopted = { ...without, edition: 2027 };
+  const nameOf = (...nodes: Overrides[]) => issuersOf(compared(...nodes).config)[0]?.name;
+  expect(nameOf(without, without, adopted)).toBeUndefined();
+  expect([nameOf(adopted, without, without), nameOf(without, adopted)]).toEqual(['oauth', 'oauth']);
+  expect(compared(without, without, adopted).userRules.endsReplacedSessions).toBe(true);
+});
+
 test('the edition removes grants and changes existing topics only once all nodes have it', () => {
   const edition = { edition: 2027 };
   expect(compared(edition, {})).toMatchObject({ hasEdition: false, userRules: { removesGrants: false } });

@@ -15,6 +15,8 @@ export type NodeValues = ReadonlyMap<string, SettingValue>;
 export type AppliedConfig = NodeConfig & {
   /** Set while a minority of other nodes denies more access. It authorizes the requests that can destroy data. */
   readonly strictest?: NodeConfig;
+  /** True while only a minority of other nodes has the edition, so that the users of tokens keep their names. */
+  readonly isEditionOfMinority?: boolean;
 };
 
 /** What a rule knows about a setting that differs. */
@@ -49,7 +51,10 @@ const numbersOf = ({ name, nodes }: Pick<Difference, 'name' | 'nodes'>): number[
  * A restriction of access applies if this node or at least half of the nodes have it, so that one wrong file can neither
  * open a node nor lock clients out of the others. One node is enough to protect data from deletion.
  */
-function applies({ own, nodes, isStrictest }: Difference, restricts: (node: NodeValues) => boolean): boolean {
+function applies(
+  { own, nodes, isStrictest }: Pick<Difference, 'own' | 'nodes' | 'isStrictest'>,
+  restricts: (node: NodeValues) => boolean,
+): boolean {
   const { length } = nodes.filter(restricts);
   return restricts(own) || (isStrictest ? length > 0 : 2 * length >= nodes.length);
 }
@@ -153,7 +158,8 @@ const ISSUER = {
 };
 
 export const COMPARED_SETTINGS: Readonly<Record<string, Rule>> = {
-  // The edition's checks apply if any node has it. Its deletions wait for all nodes, see `AgreedSettings.userRules`.
+  // The edition's checks apply if any node has it. Its namespace for tokens can lock users out, so it applies like a
+  // restriction, see `isEditionOfMinority`. Its deletions wait for all nodes, see `AgreedSettings.userRules`.
   edition: HIGHEST,
 
   // Authorization
@@ -297,7 +303,9 @@ export function withSafeValues(
   const [applied, strictest] = [withValues(false), withValues(true)];
   const isStricter = ({ setting }: DifferingSetting) =>
     String(valueAt(applied, setting)) !== String(valueAt(strictest, setting));
-  return differences.some(isStricter) ? { ...applied, strictest } : applied;
+  const result = differences.some(isStricter) ? { ...applied, strictest } : applied;
+  const hasNamespace = applies({ own, nodes, isStrictest: false }, (node) => isSet(node, 'edition'));
+  return applied.edition === undefined || hasNamespace ? result : { ...result, isEditionOfMinority: true };
 }
 
 function replaced(tree: unknown, [key, ...rest]: readonly string[], value: unknown): unknown {

@@ -82,6 +82,7 @@ export const issuers = z.record(z.string(), issuer);
 interface TokenConfig {
   readonly strictest?: TokenConfig;
   readonly edition?: number | undefined;
+  readonly isEditionOfMinority?: boolean;
   readonly security: {
     readonly acls: boolean;
     readonly superUsers: readonly string[];
@@ -97,9 +98,14 @@ export interface IssuerConfig extends z.output<typeof issuer> {
 }
 
 /** Returns all issuers that a node trusts. */
-export function issuersOf({ edition, security, strictest }: TokenConfig): IssuerConfig[] {
+export function issuersOf({
+  edition,
+  isEditionOfMinority,
+  security,
+  strictest,
+}: TokenConfig): IssuerConfig[] {
   const named = Object.entries(security.issuers ?? {}).map(([name, keys]) => ({ ...keys, name }));
-  const name = edition === undefined ? undefined : DEFAULT_ISSUER;
+  const name = edition === undefined || isEditionOfMinority ? undefined : DEFAULT_ISSUER;
   const all = [{ ...security.oauthBearer, name, endUsersOnly: false }, ...named].filter(hasKeys);
   return strictest ? all.map((each, at) => ({ ...each, strictest: issuersOf(strictest)[at] })) : all;
 }

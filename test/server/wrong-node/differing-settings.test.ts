@@ -98,6 +98,37 @@ test('a difference names its nodes, also one that is down, until that node is re
   expect(await scene.differingSettings()).toBeUndefined();
 });
 
+test.each([
+  ['a voter', 3],
+  ['a broker', 4],
+])('%s with stricter settings whose machine is gone is replaced with a corrected file', async (_, id) => {
+  const scene = await startSettingsScene({ nodes: 4, config: OPEN, replicas: [1, 2] });
+  const { world, cluster, admin } = scene;
+  await scene.reconfigure(WITH_ACLS, id);
+  cluster.kill(cluster.member(id), 'process');
+  await scene.run(15_000);
+  await expect(world.settle(admin.unregisterBroker(id))).rejects.toThrow('stricter security settings');
+  await scene.restore(cluster.member(id), 'data');
+  cluster.member(id).config = OPEN;
+  await scene.start(id);
+  expect(await scene.differingSettings()).toBeUndefined();
+  await world.settle(admin.deleteTopics(['t']));
+});
+
+test('a dead node with stricter settings is removed by a client that they authorize', async () => {
+  const scene = await startSettingsScene({ nodes: 4, config: OPEN });
+  const { world, cluster, admin } = scene;
+  const sasl = { username: 'admin', password: 'a-password' };
+  await world.settle(admin.setPassword(sasl.username, sasl.password));
+  await scene.reconfigure(WITH_ACLS, 4);
+  cluster.kill(cluster.member(4), 'process');
+  await scene.run(15_000);
+  const operator = new ClientMachine(world, 'operator', cluster.bootstrap).client(sasl);
+  await world.settle(operator.admin().unregisterBroker(4));
+  await scene.run(500);
+  await world.settle(admin.deleteTopics(['t']));
+});
+
 test('the values of all nodes are stored when the feature level rises', async () => {
   const scene = await startSettingsScene({ config: { catalogueVersion: 24 } });
   await scene.reconfigure({ catalogueVersion: 25, allowTopicDeletion: false }, 1);

@@ -17,7 +17,7 @@ async function startWith(common: Security) {
   const cluster = await startCluster({ nodes: 3, topics: ['t'], config: { security } });
   onTestFinished(() => cluster.stop());
   const node = cluster.node(3);
-  async function restartWith(own: Security) {
+  async function restartWith(own: Security, edition?: number) {
     await node.stop();
     const parsed = nodeConfig({
       nodeId: 3,
@@ -25,7 +25,7 @@ async function startWith(common: Security) {
       voters: ['3@n:1'],
       security: { ...security, ...own },
     });
-    node.config = { ...node.config, security: parsed.security };
+    node.config = { ...node.config, edition, security: parsed.security };
     await node.start();
     await cluster.untilHealthy();
   }
@@ -99,6 +99,26 @@ test('deletions are open again once the file is corrected', async () => {
   await expect(admin.deleteTopics(['t'])).rejects.toMatchObject(DENIAL);
   await restartWith({});
   await admin.deleteTopics(['t']);
+});
+
+test('the users of tokens keep their grants while only one node has the edition', async () => {
+  const oauthBearer = { secret, expectedAudience: ['odradek'] };
+  const { cluster, restartWith } = await startWith({
+    acls: true,
+    superUsers: ['User:ANONYMOUS'],
+    oauthBearer,
+  });
+  await cluster
+    .client()
+    .admin()
+    .createAcls([
+      { permission: 'allow', principal: 'User:ann', operation: 'all', resource: 'topic', name: 't' },
+    ]);
+  await restartWith({}, 2027);
+  await cluster.node(3).stop();
+  const jwt = new SignJWT({ aud: 'odradek', sub: 'ann' }).setProtectedHeader({ alg: 'HS256' });
+  const token = () => jwt.setIssuedAt().setExpirationTime('1h').sign(Buffer.from(secret));
+  await cluster.client({ sasl: { token } }).producer().send({ topic: 't', value: 'a' });
 });
 
 test.each([
