@@ -158,6 +158,8 @@ export const FEATURE_LEVEL = {
   sectorMarks: 25,
   /** The owner of tracked jobs withdraws the second copy of a ticket. */
   ticketCopies: 25,
+  /** A consumer can ask for a longer time to reconnect. */
+  disconnectGrace: 25, // An older coordinator would remove it while it still returns records.
 };
 
 /** The start of a message, such as "backups require". */

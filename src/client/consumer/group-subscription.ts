@@ -56,6 +56,7 @@ export class GroupSubscription {
       rackId,
       rebalanceTimeoutMs: limits.rebalanceTimeoutMs,
       sessionTimeoutMs: limits.sessionTimeoutMs,
+      disconnectGrace: { requestedMs: limits.disconnectGraceMs, warnings: cluster.runtime.warnings },
       maxPollIntervalMs: limits.maxPollIntervalMs,
       serverAssignor: assignor,
     });

@@ -10,6 +10,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
+import type { Logger } from '../../platform/ports.ts';
 import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -26,6 +27,11 @@ export interface MemberOptions {
   readonly rebalanceTimeoutMs: number;
   /** The session timeout that the member requests. The coordinator's response contains the effective timeout. */
   readonly sessionTimeoutMs: number;
+  /** The time to reconnect that the member requests, and the logger for a coordinator that does not grant it. */
+  readonly disconnectGrace?: {
+    readonly requestedMs: number | undefined;
+    readonly warnings: Pick<Logger, 'warn'>;
+  };
   /** The member leaves the group if the application does not poll for this long. */
   readonly maxPollIntervalMs: number;
   readonly serverAssignor: string | null;
@@ -49,6 +55,8 @@ export interface ReconciliationStep {
 const JOIN_EPOCH = 0;
 const LEAVE_EPOCH = -1;
 const LEAVE_STATIC_EPOCH = -2;
+/** Requests the coordinator's own grace period. */
+const SHORTEST_GRACE = 0;
 /** The heartbeat interval to use until the coordinator has returned one. */
 const FIRST_INTERVAL_MS = 1_000;
 /** The minimum session timeout that a coordinator allows. */
@@ -114,9 +122,12 @@ export class MemberStateMachine {
    */
   #sessionTimeoutMs = Number.POSITIVE_INFINITY;
   #disconnectGraceMs = Number.POSITIVE_INFINITY;
+  readonly #requestedGraceMs: number;
+  #hasWarnedOfGrace = false;
 
   constructor(options: MemberOptions) {
     this.#options = options;
+    this.#requestedGraceMs = options.disconnectGrace?.requestedMs ?? SHORTEST_GRACE;
   }
 
   get memberId(): string {
@@ -229,6 +240,7 @@ export class MemberStateMachine {
       serverAssignor: all ? serverAssignor : null,
       topicPartitions: all || this.#sendOwned ? this.#ownedByTopic() : null,
       sessionTimeoutMs: this.#options.sessionTimeoutMs,
+      disconnectGraceMs: this.#requestedGraceMs,
     };
     // The coordinator may reassign any partition that the heartbeat does not list as owned. Drop such
     // partitions from the target assignment until a response assigns them again.
@@ -265,6 +277,7 @@ export class MemberStateMachine {
     this.#mayBeDisconnected = false;
     if (response.sessionTimeoutMs > 0) this.#sessionTimeoutMs = response.sessionTimeoutMs;
     if (response.disconnectGraceMs > 0) this.#disconnectGraceMs = response.disconnectGraceMs;
+    this.#warnOfIgnoredGrace();
     this.#intervalMs = response.heartbeatIntervalMs > 0 ? response.heartbeatIntervalMs : this.#intervalMs;
     const hasChanges = this.#sendOwned || this.#sendSubscription || this.#sendAll;
     // The consumer may return records only for a limited time after it sent its last successful heartbeat
@@ -294,6 +307,8 @@ export class MemberStateMachine {
     this.#mayBeDisconnected = true;
     this.lossReason = `a heartbeat failed: ${asError(error).message}`;
     if (mustRejoin(error)) {
+      if (this.#wasDisconnected(error as KafkaError, nowMs))
+        this.lossReason += `; the connection was probably closed for more than ${this.#disconnectGraceMs} ms (disconnectGraceMs)`;
       this.#lose(nowMs);
     } else if (mayRetry && !this.#isInstanceIdInUse(error as KafkaError, nowMs)) {
       this.#nextHeartbeatMs = retryAtMs;
@@ -303,6 +318,25 @@ export class MemberStateMachine {
       this.#target = new Map();
       this.#maybeStep = true;
     }
+  }
+
+  /** True if the coordinator has removed the member after its grace period, but before its session timeout. */
+  #wasDisconnected({ code }: KafkaError, nowMs: number): boolean {
+    const silentMs = nowMs - this.#lastSuccessSentMs;
+    return (
+      code === 'UNKNOWN_MEMBER_ID' && silentMs >= this.#disconnectGraceMs && silentMs < this.#sessionTimeoutMs
+    );
+  }
+
+  #warnOfIgnoredGrace(): void {
+    const { groupId, disconnectGrace } = this.#options;
+    const wantedMs = Math.min(this.#requestedGraceMs, this.#sessionTimeoutMs);
+    if (this.#hasWarnedOfGrace || this.#disconnectGraceMs >= wantedMs) return;
+    this.#hasWarnedOfGrace = true;
+    disconnectGrace?.warnings.warn(
+      { group: groupId, effectiveMs: this.#disconnectGraceMs },
+      'disconnectGraceMs has no effect until the cluster has feature level 25',
+    );
   }
 
   #isInstanceIdInUse({ code }: KafkaError, nowMs: number): boolean {

@@ -179,6 +179,12 @@ export type ConsumerLimits = {
    */
   sessionTimeoutMs: number;
   /**
+   * The time that this member gets to reconnect after its connection closes, in milliseconds. Raise it to keep the
+   * partitions while a proxy restarts. The partitions of a killed process are reassigned that much later. The
+   * coordinator applies at least 1,500, which is the default, and at most `sessionTimeoutMs`. Requires feature level 25.
+   */
+  disconnectGraceMs?: number;
+  /**
    * The maximum time between two polls, in milliseconds (Kafka: `max.poll.interval.ms`). It detects an
    * application that hangs while heartbeats continue. The consumer then leaves the group, and the next poll
    * fails with `MAX_POLL_INTERVAL_EXCEEDED`. Default 300,000, or `rebalanceTimeoutMs` if that is higher.
@@ -201,7 +207,7 @@ export type ConsumerLimits = {
   requestTimeoutMs: number;
 };
 
-const CONSUMER_DEFAULTS: ConsumerLimits = {
+const CONSUMER_DEFAULTS: Required<ConsumerLimits> = {
   pollRecordsMax: 500,
   fetchWaitMs: 500,
   fetchBytesMin: 1,
@@ -212,6 +218,7 @@ const CONSUMER_DEFAULTS: ConsumerLimits = {
   batchHeadersMax: DEFAULT_DECODE_LIMITS.batchHeadersMax,
   autoCommitIntervalMs: 5_000,
   sessionTimeoutMs: 45_000,
+  disconnectGraceMs: 0,
   maxPollIntervalMs: 300_000,
   rebalanceTimeoutMs: 300_000,
   apiTimeoutMs: 60_000,
@@ -359,6 +366,7 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
   const limits = withLimits('consumer', defaults, options, {
     fetchWaitMs: { min: 0 },
     sessionTimeoutMs: { min: SESSION_TIMEOUT_MS_MIN, max: 0x7fff_ffff },
+    disconnectGraceMs: { min: 0, max: 0x7fff_ffff },
   });
   return {
     group,

@@ -1,5 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int16, int32, string, struct, uuid } from '../schema.ts';
 
 /**
@@ -42,6 +43,14 @@ export const ConsumerGroupHeartbeat = api({
      * timeout.
      */
     sessionTimeoutMs: int32().default(-1).notInKafka().sinceProtocol(10, { ignorable: true }).optional(),
+    /**
+     * The requested time to reconnect, or 0 for the shortest. It is not stored, so every heartbeat carries it. The
+     * response carries the effective time.
+     */
+    disconnectGraceMs: int32()
+      .notInKafka()
+      .sinceProtocol(FEATURE_LEVEL.disconnectGrace, { ignorable: true })
+      .optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),

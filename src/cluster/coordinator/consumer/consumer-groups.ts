@@ -25,6 +25,7 @@ import { checkHeartbeat, groupIsFull, JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../
 import { Group, membersOf } from './group.ts';
 import {
   type ClassicPart,
+  extraGraceMsOf,
   type Member,
   NOTHING_HELD,
   needsNewAssignment,
@@ -131,6 +132,7 @@ export class ConsumerGroups {
       now.monotonicMs,
       client.usesServerTimeouts && classic === null,
     );
+    session.reconnectMs = extraGraceMsOf(request, client, limits, image.featureLevel);
     const owned = ownedPartitions(request, session.reported);
     // A classic-protocol member lists the partitions that it still owns in its JoinGroup request. Treat all
     // of its other partitions as released, so that they can be assigned to other members.
@@ -167,7 +169,7 @@ export class ConsumerGroups {
           !isFull(request)
             ? null
             : { topicPartitions: toTopics(member.assigned) },
-        ...this.#timeoutsOf(member),
+        ...this.#timeoutsOf(member, session.reconnectMs),
       },
     };
   }
@@ -272,10 +274,16 @@ export class ConsumerGroups {
    * Returns the session timeout and the disconnect grace period for a heartbeat response. They limit how long
    * the member may keep consuming without a response from the coordinator.
    */
-  #timeoutsOf(member: Member): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
+  #timeoutsOf(
+    member: Member,
+    reconnectMs = 0,
+  ): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
     const { groupSessionTimeoutMs, groupDisconnectGraceMs } = this.#limits;
     const sessionTimeoutMs = member.sessionTimeoutMs < 0 ? groupSessionTimeoutMs : member.sessionTimeoutMs;
-    return { sessionTimeoutMs, disconnectGraceMs: groupDisconnectGraceMs };
+    return {
+      sessionTimeoutMs,
+      disconnectGraceMs: Math.min(groupDisconnectGraceMs + reconnectMs, sessionTimeoutMs),
+    };
   }
 
   #leave(

@@ -88,16 +88,29 @@ export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
  * result of -1 stands for the minimum, `groupSessionTimeoutMs`.
  */
 function sessionTimeoutOf(
-  { sessionTimeoutMs: requestedMs = -1 }: ConsumerGroupHeartbeatRequest,
-  { usesServerTimeouts }: ClientInfo,
+  request: ConsumerGroupHeartbeatRequest,
+  client: ClientInfo,
   limits: GroupLimits,
   featureLevel: number,
 ): number {
-  if (!usesServerTimeouts) return limits.groupConsumerSessionTimeoutMs;
+  if (!client.usesServerTimeouts) return limits.groupConsumerSessionTimeoutMs;
   // The metadata log stores a member's session timeout only from this feature level on.
   if (featureLevel < FEATURE_LEVEL.classicGroups) return -1;
-  const allowedMs = Math.min(requestedMs, limits.groupMaxSessionTimeoutMs);
-  return allowedMs > limits.groupSessionTimeoutMs ? allowedMs : -1;
+  const allowedMs = Math.min(request.sessionTimeoutMs ?? -1, limits.groupMaxSessionTimeoutMs);
+  if (allowedMs > limits.groupSessionTimeoutMs) return allowedMs;
+  // With -1, the next coordinator could remove the member after `groupTakeoverGraceMs`, within its grace period.
+  return extraGraceMsOf(request, client, limits, featureLevel) > 0 ? limits.groupSessionTimeoutMs : -1;
+}
+
+/** Returns the time to reconnect that a member asks for and may have, in addition to `groupDisconnectGraceMs`. */
+export function extraGraceMsOf(
+  { disconnectGraceMs = 0 }: ConsumerGroupHeartbeatRequest,
+  { usesServerTimeouts }: ClientInfo,
+  { groupDisconnectGraceMs }: GroupLimits,
+  featureLevel: number,
+): number {
+  if (!usesServerTimeouts || featureLevel < FEATURE_LEVEL.disconnectGrace) return 0;
+  return Math.max(0, disconnectGraceMs - groupDisconnectGraceMs);
 }
 
 /**
