@@ -142,6 +142,24 @@ export type ClientEvents = {
     /** The first offset at which the log differs from the consumed records, or undefined if unknown. */
     readonly divergentOffset: number | undefined;
   };
+  /** A handler of `consumer.run` failed, and its record will be tried again. */
+  readonly handlerRetry: TopicPartition & {
+    /** The offset of the record, or of the first unfinished record of a batch. */
+    readonly offset: number;
+    /** The error that the handler threw. */
+    readonly error: Error;
+    /** The number of failed attempts so far. */
+    readonly attempts: number;
+    /** The time until the next attempt, in milliseconds. */
+    readonly delayMs: number;
+  };
+  /** `consumer.run` has moved a record to its `deadLetterTopic`. */
+  readonly deadLetter: TopicPartition & {
+    /** The offset of the original record. */
+    readonly offset: number;
+    /** The error of the last attempt. */
+    readonly error: Error;
+  };
   /** The consumer lost its group membership, and its partitions may already belong to another member. */
   readonly lost: {
     /** The lost partitions. */

@@ -2,12 +2,13 @@
 
 import type { Purpose } from '../protocol/access/denials.ts';
 import { KafkaError } from '../protocol/errors/errors.ts';
+import type { Admin } from './admin/admin.ts';
 import type { NewTopic } from './admin/types.ts';
-import type { OdradekClient, Producer } from './index.ts';
+import type { Producer } from './producer/producer.ts';
 
 /** Looks before it creates, so that a principal whose topics exist needs no permission to create them. */
 export async function ensureTopic(
-  client: Pick<OdradekClient, 'admin'>,
+  client: { admin(): Admin },
   name: string,
   purpose: Purpose,
   configs: NewTopic['configs'] = {},

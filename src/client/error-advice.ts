@@ -62,11 +62,11 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   TOKEN_UNAVAILABLE:
     'The client retries. If the error persists, check sasl.token and the server that it calls. Return null for a signed-out user.',
   TRANSACTION_FAILED:
-    'See the cause. Abort the transaction and retry it; transaction() aborts automatically.',
+    "See the cause. Abort the transaction, as transaction() does, and retry it. A consumer's next poll returns the aborted input again.",
   TRANSACTION_FENCED:
-    'Close this producer, create a new one and resume from the committed offsets. Give each running instance its own transactionalId.',
+    "Close this producer and create a new one. A consumer's next poll returns the aborted input again. Give each running instance its own transactionalId, or raise transactionTimeoutMs.",
   TRANSACTION_OUTCOME_UNKNOWN:
-    'Call abort(), as transaction() does; it cannot undo a commit. Then resume from the committed offsets, or check the output before you retry.',
+    'Call abort(), as transaction() does; it cannot undo a commit. Then poll again, which resumes from the committed offsets. For other input, check the output before you retry.',
   TRANSACTION_UNFINISHED:
     'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
 };

@@ -176,11 +176,15 @@ export class DeserializationError extends ClientError {
   }
 }
 
-/** Throw this from a job handler to make the job a dead letter at once, without further attempts. */
+/** Throw this from a handler to make its job or record a dead letter at once, without further attempts. */
 export class UnrecoverableError extends Error {
   /** The name of the error class. */
   override readonly name: string = 'UnrecoverableError';
 }
+
+/** Also compares the name, because an application may contain several copies of this package. */
+export const isUnrecoverable = (error: Error | undefined): boolean =>
+  error instanceof UnrecoverableError || error?.name === 'UnrecoverableError';
 
 export const closedError = (what: string): ClientError => new ClientError('CLOSED', `the ${what} is closed`);
 

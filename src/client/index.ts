@@ -34,7 +34,7 @@ import {
 } from './consumer/options.ts';
 import { ClientError, closedError } from './errors.ts';
 import { jsonOptions } from './json-options.ts';
-import { addKafkaJsStubs, OTHER_OPTIONS } from './kafkajs-hints.ts';
+import { addKafkaJsStubs, checkEvent, OTHER_OPTIONS } from './kafkajs-hints.ts';
 import { limitRules, withLimits } from './limits.ts';
 import { LiveConnection, type LiveRuntime } from './live/connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './live/lookups.ts';
@@ -78,6 +78,7 @@ export type * from './admin/types.ts';
 export type { ClientEvents, ClientStatus } from './client-events.ts';
 export type { CloseOptions } from './close-limit.ts';
 export { Consumer, type PollOptions } from './consumer/consumer.ts';
+export type { ConsumerHealth } from './consumer/health.ts';
 export type { OffsetAndTimestamp } from './consumer/offset-lookups.ts';
 export type {
   ConsumerLimits,
@@ -88,11 +89,11 @@ export type {
   OffsetReset,
   PartitionOffset,
   RebalanceListener,
-  RecordHandler,
-  RunOptions,
   StartFrom,
   TopicPartition,
 } from './consumer/options.ts';
+export type { PauseTargets } from './consumer/pauses.ts';
+export type * from './consumer/run/types.ts';
 export {
   ClientError,
   type ClientErrorCode,
@@ -130,7 +131,11 @@ export type { Acks, ProducerLimits, ProducerOptions } from './producer/options.t
 export { type Partitioner, type PartitionerInput, roundRobin } from './producer/partitioning.ts';
 export { Producer, type SendOptions } from './producer/producer.ts';
 export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/record.ts';
-export { type Transaction, TransactionalProducer } from './producer/transactional-producer.ts';
+export {
+  type OffsetSource,
+  type Transaction,
+  TransactionalProducer,
+} from './producer/transactional-producer.ts';
 export * from './queue/adding/add-types.ts';
 export { type DeadJob, DeadLetters } from './queue/dead-letters/dead-letters.ts';
 export { Queue } from './queue/queue.ts';
@@ -142,6 +147,7 @@ export { Worker } from './queue/workers/worker.ts';
 export {
   bytes,
   type Deserializer,
+  header,
   json,
   type Serde,
   type Serializer,
@@ -475,6 +481,7 @@ export class OdradekClient<E extends number = number> {
    * removes the listener.
    */
   on<N extends keyof ClientEvents>(name: N, listener: (event: ClientEvents[N]) => void): () => void {
+    checkEvent(this.#cluster, 'client', name);
     if (name === 'status') this.status();
     return this.#cluster.events.on(name, listener);
   }

@@ -5,6 +5,10 @@
 
 import { ClientError } from './errors.ts';
 
+interface Warner {
+  warnOnce(message: string): void;
+}
+
 const RETRY = 'retryBackoffMs of the client';
 
 /**
@@ -23,13 +27,14 @@ export const OTHER_OPTIONS = {
   },
   producer: { maxInFlightRequests: 'requestsInFlightMax', retry: RETRY },
   consumer: {
-    eachMessage: 'for await (const record of consumer)',
-    fromBeginning: "autoOffsetReset: 'earliest'",
+    eachBatch: 'consumer.run(handler, { batch: {} })',
+    eachMessage: 'consumer.run(handler)',
+    fromBeginning: "autoOffsetReset: 'earliest' for true, or 'latest' for false",
     maxBytes: 'fetchBytesMax',
     maxWaitTimeInMs: 'fetchWaitMs',
     minBytes: 'fetchBytesMin',
     readUncommitted: 'isolationLevel',
-    retry: RETRY,
+    retry: `attempts and backoff of run for handlers, or ${RETRY} for requests`,
     topic: 'consumer.subscribe(topic)',
     topics: 'consumer.subscribe(topics)',
   },
@@ -51,7 +56,7 @@ const OTHER_METHODS = {
     connect: CONNECT,
     disconnect: 'write close()',
     stop: 'write close()',
-    commitOffsets: 'write commitSync()',
+    commitOffsets: 'write commitSync([{ topic, partition, offset: record.offset + 1 }])',
   },
   admin: { connect: CONNECT, disconnect: 'remove the call, because an admin client holds no resources' },
 };
@@ -70,4 +75,39 @@ export function addKafkaJsStubs(
     };
     Object.defineProperty(prototype, name, { value });
   }
+}
+
+const CLIENT_EVENTS = 'status connected disconnected clusterReset leaderMoved throttled';
+const PRODUCER_EVENTS = 'retry waiting deliveryFailed batchSplit';
+const CONSUMER_EVENTS = 'retry rebalance assigned revoked lost truncated handlerRetry deadLetter';
+const EVENTS = {
+  client: `${CLIENT_EVENTS} ${PRODUCER_EVENTS} ${CONSUMER_EVENTS}`,
+  producer: PRODUCER_EVENTS,
+  consumer: CONSUMER_EVENTS,
+};
+
+/** Warns of a listener for an event that is never emitted, such as `consumer.crash`. */
+export function checkEvent(cluster: Warner, what: keyof typeof EVENTS, name: string): void {
+  const known = new Set(EVENTS[what].split(' '));
+  if (known.has(name)) return;
+  const advice = /crash|error/.test(name)
+    ? 'the failing call, such as run, rejects'
+    : `use ${[...known].join(', ')}`;
+  cluster.warnOnce(`${what}: there is no event ${String(name)}, so its listener is never called; ${advice}`);
+}
+
+const CALLBACKS = ['onAssigned', 'onRevoked', 'onLost'];
+
+/** Warns of a second argument of `subscribe` that has no effect, such as a listener with Java's method names. */
+export function checkRebalanceListener(cluster: Warner, listener: object): void {
+  const java = CALLBACKS.map((name) => name.replace('on', 'onPartitions')).filter((name) => name in listener);
+  // An object that has a known callback may have other members for its own use.
+  const isUsed = CALLBACKS.some((name) => name in listener);
+  const own = Object.keys(listener).filter((name) => !isUsed || /^on[A-Z]/.test(name));
+  const [unknown = typeof listener === 'function' && !isUsed ? 'a function' : undefined] = [
+    ...java,
+    ...own,
+  ].filter((name) => !CALLBACKS.includes(name));
+  if (unknown)
+    cluster.warnOnce(`subscribe: ${unknown} is ignored; the second argument is { ${CALLBACKS.join(', ')} }`);
 }

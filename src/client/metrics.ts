@@ -139,9 +139,13 @@ export interface ConsumerMetrics {
   readonly retries: number;
   /** The number of rebalances that changed this consumer's assignment. */
   readonly rebalances: number;
+  /** The number of failed attempts that `run` has scheduled a retry for. */
+  readonly handlerRetries?: number;
+  /** The number of records that `run` has moved to its `deadLetterTopic`. */
+  readonly deadLetters?: number;
   /** The consumer lag of each assigned partition. */
   readonly lag: readonly (TopicPartition & {
-    /** The end offset minus the position as of the last fetch, or undefined before the first fetch. */
+    /** The number of records from the first unfinished one, as of the last fetch. Undefined before the first fetch. */
     readonly lag: number | undefined;
   })[];
 }

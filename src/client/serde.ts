@@ -94,6 +94,19 @@ export function text(bytes: Uint8Array | null | undefined): string | null | unde
 }
 
 /**
+ * Returns a record's last header of this name as text, as in `header(record, 'tenant')`. The result is undefined if
+ * there is none, and null if it has no value.
+ *
+ * @throws TypeError if the header is not valid UTF-8
+ */
+export function header(
+  record: { readonly headers: readonly RecordHeader[] },
+  name: string,
+): string | null | undefined {
+  return text(record.headers.findLast(({ key }) => key === name)?.value);
+}
+
+/**
  * The serde for raw bytes. A consumer receives a view of the fetched batch, so copy any that you keep for a
  * long time.
  */

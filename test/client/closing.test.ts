@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/consumer/runner.ts';
+import '../../src/client/consumer/run/runner.ts';
 import { type Consumer, string } from '../../src/client/index.ts';
 import '../../src/client/queue/engine.ts';
 import { simulated } from './support/simulated.ts';

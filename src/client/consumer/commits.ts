@@ -4,8 +4,10 @@ import { KafkaError } from '../../protocol/errors/errors.ts';
 import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, mustRejoin } from '../errors.ts';
+import { partitionName } from '../topic-partition.ts';
 import { Alarm } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
+import type { OffsetAndEpoch } from './ledger.ts';
 import {
   type Commit,
   type CommitIdentity,
@@ -16,7 +18,7 @@ import {
   OffsetCommitter,
 } from './offset-committer.ts';
 import type { ConsumerSettings, PartitionOffset } from './options.ts';
-import type { OffsetAndEpoch, PartitionState } from './partition-state.ts';
+import type { PartitionState } from './partition-state.ts';
 
 /**
  * Unchanged offsets are committed again at this interval, because the offsets of a group without members
@@ -24,12 +26,26 @@ import type { OffsetAndEpoch, PartitionState } from './partition-state.ts';
  */
 const RENEWAL_MS = 3_600_000;
 
+/** What the commits need to know of the rest of the consumer. */
+interface CommitHost {
+  identity(): CommitIdentity | undefined;
+  /** True while the body of a `for await` loop is running. */
+  isInBody(): boolean;
+}
+
 export class ConsumerCommits {
+  /**
+   * True from a `run` with a transaction until the next other read. A plain commit could overwrite the offsets of a
+   * transaction, and the output would then be written twice.
+   */
+  isTransactional = false;
+  /** The names of the partitions that the group has taken from this consumer. */
+  readonly released = new Set<string>();
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
   readonly #settings: ConsumerSettings;
   readonly #committer: OffsetCommitter | undefined;
-  readonly #identity: () => CommitIdentity | undefined;
+  readonly #host: CommitHost;
   readonly #alarm: Alarm;
   /** The partitions whose last automatic commit is in flight or has failed. */
   readonly #unconfirmed = new WeakSet<PartitionState>();
@@ -39,18 +55,13 @@ export class ConsumerCommits {
   #isScheduled = false;
   #isClosed = false;
 
-  constructor(
-    cluster: Cluster,
-    positions: FetchPositions,
-    settings: ConsumerSettings,
-    identity: () => CommitIdentity | undefined,
-  ) {
+  constructor(cluster: Cluster, positions: FetchPositions, settings: ConsumerSettings, host: CommitHost) {
     this.#cluster = cluster;
     this.#positions = positions;
     this.#settings = settings;
-    this.#identity = identity;
+    this.#host = host;
     this.#committer =
-      settings.group === undefined ? undefined : new OffsetCommitter(cluster, settings.group, identity);
+      settings.group === undefined ? undefined : new OffsetCommitter(cluster, settings.group, host.identity);
     this.#alarm = new Alarm(cluster.runtime.realTime, () => this.#onAlarm());
   }
 
@@ -63,28 +74,67 @@ export class ConsumerCommits {
     if (this.#isClosed) throw closedError('consumer');
     if (this.#committer === undefined)
       throw new ClientError('INVALID_STATE', 'commits need a consumer with a group');
-    const commits =
-      offsets === undefined
-        ? this.#currentPositions()
-        : commitsOf(this.#cluster, offsets, deadlineMs, this.#positions);
+    if (this.isTransactional)
+      throw new ClientError(
+        'INVALID_STATE',
+        'a run with a transaction commits its offsets itself; remove this commit',
+      );
+    const wanted = offsets === undefined ? this.#currentPositions() : this.#allowed(offsets);
+    const commits = offsets
+      ? commitsOf(this.#cluster, wanted, deadlineMs, this.#positions)
+      : (wanted as Commit[]);
     // Automatic commits cover only records that are marked as processed. Mark the records of this manual
     // commit too, or the next automatic commit would move the offsets back to the start of the last poll.
-    if (offsets === undefined) this.#positions.markProcessed();
+    if (offsets === undefined && !this.#isInterrupted) this.#positions.markProcessed();
     for (const state of this.#positions.all()) state.committed = -1;
+    for (const at of wanted)
+      this.#positions.get(at)?.ledger.onCommitted({ offset: at.offset, leaderEpoch: at.leaderEpoch ?? -1 });
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined, signal);
   }
 
-  /** Returns offsets and the member's identity, for a transactional offset commit. */
+  /** True if the consumer is releasing its partitions in the middle of a loop body, whose record is unfinished. */
+  get #isInterrupted(): boolean {
+    return this.#host.isInBody() && [...this.#positions.all()].some(({ suspended }) => suspended);
+  }
+
+  /**
+   * Removes the partitions that belong to other members now, and lowers offsets that would pass an unfinished record.
+   * The coordinator checks only the member epoch, so it would accept both.
+   */
+  #allowed(offsets: readonly PartitionOffset[]): PartitionOffset[] {
+    const isOwned = (at: PartitionOffset) => this.#positions.get(at) || !this.released.has(partitionName(at));
+    const [lost] = offsets.filter((at) => !isOwned(at));
+    if (lost && !offsets.some(isOwned))
+      throw new ClientError('COMMIT_FAILED', `${partitionName(lost)} is no longer assigned to this consumer`);
+    if (lost) this.#cluster.warnOnce('consumer: a commit omits the partitions that are no longer assigned');
+    return offsets.filter(isOwned).map((at) => {
+      const state = this.#positions.get(at);
+      if (!state?.inProgress || !(at.offset >= 0)) return at;
+      const allowed = state.ledger.allowed({ offset: at.offset, leaderEpoch: at.leaderEpoch ?? -1 });
+      if (allowed.offset < at.offset)
+        this.#cluster.warnOnce(
+          'consumer: a commit stops before an unfinished record, and a later one adds the rest',
+        );
+      return { ...at, ...allowed };
+    });
+  }
+
+  /** Returns the offsets of a consumer that an application or a connector commits in its own transaction. */
   consumed(commits: readonly Commit[] = this.#currentPositions()): Consumed {
-    const { group: groupId, autoCommit } = this.#settings;
     if (this.#isClosed) throw closedError('consumer');
-    if (groupId === undefined || autoCommit)
+    if (this.#settings.group === undefined || this.#settings.autoCommit)
       throw new ClientError(
         'INVALID_STATE',
         'sendOffsets needs a consumer with a group and autoCommit: false',
       );
+    return this.ofMember(commits);
+  }
+
+  /** Adds the member's identity to the offsets of a transaction. */
+  ofMember(commits: readonly Commit[]): Consumed {
+    const { group: groupId = '' } = this.#settings;
     // A consumer that has not joined its group yet has nothing to commit and needs no member id.
-    const identity = commits.length === 0 ? NO_MEMBER : this.#identity();
+    const identity = commits.length === 0 ? NO_MEMBER : this.#host.identity();
     if (identity === undefined) throw notMemberError(groupId);
     return { groupId, identity, commits };
   }
@@ -122,13 +172,12 @@ export class ConsumerCommits {
     }
   }
 
-  /** Waits for the handlers of `consumer.run`, and then commits partitions that are being released. */
-  async drainAndCommit(states: readonly PartitionState[], deadlineMs?: number): Promise<void> {
+  /** Waits for the handlers of `consumer.run` in partitions that are being released. Undefined without any. */
+  drain(states: readonly PartitionState[], deadlineMs?: number): Promise<unknown> | undefined {
     const timeoutMs =
       deadlineMs === undefined ? this.#settings.limits.rebalanceTimeoutMs : deadlineMs - this.#nowMs();
     const draining = states.flatMap(({ inProgress }) => inProgress?.drain(timeoutMs) ?? []);
-    if (draining.length > 0) await Promise.all(draining);
-    await this.commitProcessed(states, deadlineMs);
+    return draining.length > 0 ? Promise.all(draining) : undefined;
   }
 
   /**
@@ -136,12 +185,13 @@ export class ConsumerCommits {
    * worst the records are consumed again.
    */
   async commitProcessed(states: readonly PartitionState[], deadlineMs = this.#deadline()): Promise<void> {
-    if (!this.#settings.autoCommit) return;
+    if (!this.#settings.autoCommit || this.isTransactional) return;
     const { logger } = this.#cluster.runtime;
     const changed = states.filter(
-      (state) => state.done.offset >= 0 && state.committable(state.done).offset !== state.committed,
+      ({ ledger, committed }) =>
+        ledger.done.offset >= 0 && ledger.finishedUpTo(ledger.done).offset !== committed,
     );
-    const commits = changed.map((state) => commitOf(state, state.done));
+    const commits = changed.map((state) => commitOf(state, state.ledger.done));
     if (this.#committer === undefined || commits.length === 0) return;
     // Mark the cached committed offset as unknown while this commit is in flight. Otherwise, if the
     // application seeks back to the cached offset, the next automatic commit would skip the partition as
@@ -233,13 +283,14 @@ export class ConsumerCommits {
   }
 
   #currentPositions(): Commit[] {
+    const isInterrupted = this.#isInterrupted;
     return [...this.#positions.all()]
       .filter(({ next }) => next.offset >= 0)
-      .map((state) => commitOf(state, state.next));
+      .map((state) => commitOf(state, isInterrupted ? state.ledger.done : state.next));
   }
 }
 
 function commitOf(state: PartitionState, position: OffsetAndEpoch): Commit {
   const { topic, topicId, partition } = state;
-  return { topic, topicId, partition, ...state.committable(position), metadata: null };
+  return { topic, topicId, partition, ...state.ledger.finishedUpTo(position), metadata: null };
 }

@@ -3,18 +3,23 @@
  * in the background. Assignment changes, position changes and errors reach the application only during
  * `poll`, or between two iterations of `for await`.
  *
- * Requesting more records marks the previous ones as processed. Automatic commits cover only processed
- * records.
+ * Each partition's `ledger.ts` knows which records are finished, and every commit is derived from it. `run/` has the
+ * loop that calls handlers.
  */
 
+import { asError } from '../../platform/as-error.ts';
 import { warnOfDefault } from '../../platform/editions.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { type CloseOptions, closeWithin } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, type LogTruncationError } from '../errors.ts';
+import { checkEvent, checkRebalanceListener } from '../kafkajs-hints.ts';
 import type { ConsumerMetrics } from '../metrics.ts';
-import { toTopicPartition } from '../topic-partition.ts';
+import { shown } from '../option-rules.ts';
+import type { TransactionInputs } from '../producer/transaction-inputs.ts';
+import type { TextOrBytes } from '../serde.ts';
+import { partitionName, toTopicPartition } from '../topic-partition.ts';
 import type { ConsumerTracer } from '../tracing.ts';
 import {
   type Abortable,
@@ -27,8 +32,9 @@ import {
   ChangeSignal,
 } from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
-import { FetchPositions } from './fetch-positions.ts';
+import { FetchPositions, type SeekTarget } from './fetch-positions.ts';
 import { Fetcher } from './fetcher.ts';
+import { type ConsumerHealth, progressOf } from './health.ts';
 import type { Consumed } from './offset-committer.ts';
 import { type OffsetAndTimestamp, OffsetLookups } from './offset-lookups.ts';
 import { OffsetResolver } from './offset-resolver.ts';
@@ -40,16 +46,26 @@ import {
   type GroupMetadata,
   type PartitionOffset,
   type RebalanceListener,
-  type RecordHandler,
-  type RunOptions,
-  type StartFrom,
   subscriptionTo,
   type TopicPartition,
 } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
+import { type PauseTargets, splitTargets } from './pauses.ts';
 import { RecordLoop, RUNNING_SHARE, readUntilEnd } from './record-loop.ts';
+import type { AnyRunOptions } from './run/settings.ts';
+import type {
+  BatchContext,
+  BatchOptions,
+  HandlerContext,
+  RecordHandler,
+  RecordSink,
+  RunOptions,
+  RunTransactionOptions,
+  TransactionContext,
+} from './run/types.ts';
 import { ConsumerStats, type ConsumerTelemetry } from './stats.ts';
 import { SubscriptionState } from './subscription-state.ts';
+import { ConsumerInput } from './transaction-input.ts';
 
 const CLOSE_TIMEOUT_MS = 10_000;
 
@@ -66,7 +82,7 @@ export type PollOptions = Abortable;
  * ```ts
  * const consumer = client.consumer({ group: 'readers', value: json<Order>() });
  * consumer.subscribe('orders');
- * for await (const { value } of consumer) await handle(value);
+ * await consumer.run(({ value }) => handle(value), { attempts: 5, deadLetterTopic: 'orders.dead' });
  * ```
  *
  * After `close`, methods such as `poll`, `seek` and `commitSync` fail with `CLOSED`. Methods such as `seek`
@@ -88,7 +104,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #stopListening: readonly (() => void)[];
   readonly #tracer: ConsumerTracer | undefined;
   #closing: Promise<void> | undefined;
-  #isRunning = false;
+  readonly #input: ConsumerInput;
+  /** The `run` in progress. `ended` is the signal of its subscription, and `done` never rejects. */
+  #run: { readonly ended: AbortSignal; readonly done: Promise<unknown> } | undefined;
+  /** The error of the last `run`, until the application reads again. */
+  #runFailure: Error | undefined;
   #closedAtMs: number | undefined;
 
   /** @internal Use `client.consumer()`. */
@@ -101,6 +121,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     this.#telemetry = {
       events: new Emitter(cluster.runtime.warnings, cluster.events),
       stats: new ConsumerStats(),
+      progress: { atMs: undefined },
     };
     this.#positions = new FetchPositions(reset.strategy, (error) => this.#onTruncation(error), limits);
     const { warnings } = cluster.runtime;
@@ -135,9 +156,13 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       () => this.#subscription.membership?.member,
       onChange,
     );
-    const identity = () => this.#subscription.identity;
-    this.#commits = new ConsumerCommits(cluster, this.#positions, this.#settings, identity);
-    this.#loop = new RecordLoop(cluster, this.#positions, options, this.#telemetry.stats, this.#changes, {
+    this.#commits = new ConsumerCommits(cluster, this.#positions, this.#settings, {
+      identity: () => this.#subscription.identity,
+      isInBody: () => this.#loop.isInBody,
+    });
+    this.#input = new ConsumerInput(cluster, this.#positions);
+    this.#loop = new RecordLoop(cluster, this.#positions, options, this.#telemetry, this.#changes, {
+      input: this.#input,
       recordsMax: limits.pollRecordsMax,
       onDeserializationError: this.#settings.onDeserializationError,
       mode: () => this.#subscription.mode,
@@ -151,7 +176,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       positions: this.#positions,
       commits: this.#commits,
       telemetry: this.#telemetry,
-      loop: this.#loop,
+      input: this.#input,
+      loop: this.#loop as RecordLoop<unknown, unknown>,
       changes: this.#changes,
       onChange,
     });
@@ -168,10 +194,18 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /** Adds a listener for an event of this consumer (see `ClientEvents`). Returns a function that removes it. */
-  on<N extends 'retry' | 'rebalance' | 'assigned' | 'revoked' | 'lost' | 'truncated'>(
-    name: N,
-    listener: (event: ClientEvents[N]) => void,
-  ): () => void {
+  on<
+    N extends
+      | 'retry'
+      | 'rebalance'
+      | 'assigned'
+      | 'revoked'
+      | 'lost'
+      | 'truncated'
+      | 'handlerRetry'
+      | 'deadLetter',
+  >(name: N, listener: (event: ClientEvents[N]) => void): () => void {
+    checkEvent(this.#cluster, 'consumer', name);
     return this.#telemetry.events.on(name, listener);
   }
 
@@ -180,9 +214,24 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return this.#telemetry.stats.snapshot(this.#positions);
   }
 
+  /** Returns whether the consumer is reading, and what holds it up. It sends no request, so it suits a probe. */
+  health(): ConsumerHealth {
+    const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
+    const { atMs } = this.#telemetry.progress;
+    const { lag, oldest, error } = progressOf(this.#positions.all(), nowMs);
+    const failure = this.#subscription.membership?.member.failure ?? this.#runFailure;
+    const isReading =
+      this.#subscription.mode !== 'none' &&
+      (this.#run !== undefined || nowMs - this.#loop.polledAtMs < this.#settings.limits.maxPollIntervalMs);
+    const reading = this.#loop.isOwner ? 'active' : 'joining';
+    const open = failure ? 'failed' : isReading ? reading : 'idle';
+    const sinceProgressMs = atMs === undefined ? undefined : nowMs - atMs;
+    return { state: this.closed ? 'closed' : open, lag, sinceProgressMs, oldest, error: failure ?? error };
+  }
+
   /**
-   * Joins the consumer group and subscribes to topics, replacing any previous subscription. `listener` is
-   * called when partitions are assigned, revoked or lost.
+   * Joins the consumer group and subscribes to topic names and patterns, replacing any previous subscription. The
+   * consumer gets partitions once it starts to read. `listener` is called when they are assigned, revoked or lost.
    *
    * A RegExp such as `/^orders-/` subscribes to all topics whose name contains a match, including topics
    * created later, but never to `__consumer_offsets`. The coordinator evaluates it as RE2, which supports
@@ -191,11 +240,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws ClientError `INVALID_STATE` without the `group` option or after `assign`, or `INVALID_CONFIG` if
    * `topics` has the wrong type
    */
-  subscribe(topics: readonly string[] | string | RegExp, listener: RebalanceListener = {}): void {
+  subscribe(topics: readonly (string | RegExp)[] | string | RegExp, listener: RebalanceListener = {}): void {
     const { group } = this.#settings;
     if (group === undefined)
       throw new ClientError('INVALID_STATE', 'subscribe needs a consumer with a group');
-    this.#subscription.subscribe(group, subscriptionTo(topics), listener);
+    checkRebalanceListener(this.#cluster, Object(listener));
+    this.#subscription.subscribe(group, subscriptionTo(topics), listener ?? {});
   }
 
   /**
@@ -226,6 +276,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return [...this.#positions.all()].map(toTopicPartition);
   }
 
+  /** Like the call below, with the timeout as an option. */
+  poll(options: CallOptions): Promise<ConsumerRecord<K, V>[]>;
   /**
    * Returns up to `pollRecordsMax` records as soon as any are available, or an empty array after `timeoutMs`
    * (default 1,000). Calling it marks the records of the previous call as processed.
@@ -236,55 +288,147 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * during another `poll`
    * @throws KafkaError if a fetch or heartbeat failed with a non-retriable error
    */
-  poll(timeoutMs = 1_000, { signal }: Abortable = {}): Promise<ConsumerRecord<K, V>[]> {
-    const polling = this.#loop.poll(timeoutMs, signal);
+  poll(timeoutMs?: number, options?: Abortable): Promise<ConsumerRecord<K, V>[]>;
+  poll(timeoutMs: number | CallOptions = 1_000, options: Abortable = {}): Promise<ConsumerRecord<K, V>[]> {
+    const given: CallOptions = isObject(timeoutMs) ? timeoutMs : { timeoutMs, signal: options.signal };
+    const { timeoutMs: waitMs = 1_000, signal } = given;
+    const problem = Number.isNaN(Number(waitMs))
+      ? new ClientError(
+          'INVALID_CONFIG',
+          `poll: the timeout must be a number of milliseconds, not ${shown(waitMs)}`,
+        )
+      : this.#beginRead();
+    const polling = problem ? Promise.reject(problem) : this.#loop.poll(Number(waitMs), signal);
     return this.#tracer?.poll(polling, this.#cluster.runtime.clock.wallMs()) ?? polling;
+  }
+
+  /** Returns an error if the records belong to `run`. */
+  #beginRead(): ClientError | undefined {
+    if (this.#run?.ended.aborted === false)
+      return new ClientError('INVALID_STATE', 'a run of this consumer is in progress');
+    this.#runFailure = undefined;
+    if (!this.#subscription.ended.aborted) this.#commits.isTransactional = false;
+    return undefined;
   }
 
   /**
    * Yields records one at a time until the loop exits or the consumer is closed. Requesting the next record
-   * marks the previous one as processed. Throws the same errors as `poll`.
+   * marks the previous one as processed, also in a later loop after the body has thrown. Throws the same errors as `poll`.
    */
   [Symbol.asyncIterator](): AsyncIterator<ConsumerRecord<K, V>> {
-    const records = { next: () => this.#loop.next(), return: async () => this.#loop.exit() };
+    if (/node:internal\/streams\/(pipeline|from)/.test(String(new Error().stack?.split('\n', 4))))
+      this.#cluster.warnOnce(
+        'consumer: a stream reads ahead, so records are committed before they are written; write run(writable) instead',
+      );
+    const problem = this.#beginRead();
+    let step: Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> | undefined;
+    const records: AsyncIterator<ConsumerRecord<K, V>> = {
+      next: () => {
+        step = problem ? Promise.reject(problem) : this.#loop.next(false, undefined, records);
+        return step;
+      },
+      return: async () => {
+        if (this.#loop.interrupt(records)) await step?.catch(() => {});
+        return this.#loop.exit();
+      },
+    };
     return this.#tracer?.iterate(records) ?? records;
   }
 
+  /**
+   * Writes the records to a Node.js `Writable` in object mode, and commits only those whose write has completed. It
+   * rejects if the stream fails or closes, and does not end the stream.
+   */
+  run(sink: RecordSink<K, V>, options?: Pick<RunOptions, 'concurrency'>): Promise<void>;
+  /** Calls `handler` for each batch, and commits its output through `tx` exactly once. */
+  run<OutK = TextOrBytes, OutV = TextOrBytes>(
+    handler: (
+      records: ConsumerRecord<K, V>[],
+      context: BatchContext<K, V> & TransactionContext<OutK, OutV>,
+    ) => unknown,
+    options: RunOptions & {
+      readonly batch: BatchOptions;
+      readonly transaction: RunTransactionOptions<OutK, OutV>;
+    },
+  ): Promise<void>;
+  /** Calls `handler` for each record, and commits its output through `tx` exactly once. */
+  run<OutK = TextOrBytes, OutV = TextOrBytes>(
+    handler: (
+      record: ConsumerRecord<K, V>,
+      context: HandlerContext & TransactionContext<OutK, OutV>,
+    ) => unknown,
+    options: RunOptions & { readonly transaction: RunTransactionOptions<OutK, OutV> },
+  ): Promise<void>;
+  /**
+   * Calls `handler` with batches of consecutive records of one partition. A retry gets the records that the handler has
+   * not passed to `finish`. Before any of them becomes a dead letter, each is tried in a batch of its own.
+   */
+  run(
+    handler: (records: ConsumerRecord<K, V>[], context: BatchContext<K, V>) => unknown,
+    options: RunOptions & { readonly batch: BatchOptions },
+  ): Promise<void>;
   /**
    * Calls `handler` for each record, up to `concurrency` at a time, and resolves once the consumer is closed or
    * unsubscribed. Commits stop at each partition's first unfinished record. A rebalance and `close` wait for
    * the running handlers, so a handler must not await `close`.
    *
-   * If a handler throws, `run` waits for the other running handlers and rejects with that error. The consumer
-   * stays open, positioned at the first unfinished record of each partition.
+   * If a handler throws, and the options leave neither a retry nor a dead letter, `run` waits for the other running
+   * handlers and rejects with that error. The consumer stays open, positioned at the first unfinished record of each
+   * partition.
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `MAX_POLL_INTERVAL_EXCEEDED` if a group member's
    * handler runs longer than `maxPollIntervalMs`, and the errors of `poll`
    */
-  async run(handler: RecordHandler<K, V>, options: RunOptions = {}): Promise<void> {
-    const mode = () => this.#subscription.mode;
+  run(
+    handler: (record: ConsumerRecord<K, V>, context: HandlerContext) => unknown,
+    options?: RunOptions,
+  ): Promise<void>;
+  /** The same call, for a handler whose context has only `signal`. */
+  run(handler: RecordHandler<K, V>, options?: RunOptions): Promise<void>;
+  async run(target: unknown, options: object = {}): Promise<void> {
+    const { mode, ended } = this.#subscription;
     if (this.closed) throw closedError('consumer');
-    if (mode() === 'none') throw new ClientError('INVALID_STATE', 'subscribe or assign first');
-    if (this.#isRunning)
+    if (mode === 'none' || ended.aborted) throw new ClientError('INVALID_STATE', 'subscribe or assign first');
+    if (this.#run?.ended === ended)
       throw new ClientError('INVALID_STATE', 'another run of this consumer is in progress');
-    this.#isRunning = true;
+    const running = this.#runAfter(this.#run?.done, ended, target, options);
+    const run = { ended, done: running.catch(() => {}) };
+    this.#run = run;
+    this.#runFailure = undefined;
     try {
-      const { Runner } = await import('./runner.ts');
-      const host = {
-        runtime: this.#cluster.runtime,
-        limits: this.#settings.limits,
-        loop: this.#loop,
-        positions: this.#positions,
-        commits: this.#commits,
-        changes: this.#changes,
-        tracer: this.#tracer,
-        mode,
-      };
-      await new Runner(host, handler, options).run();
+      await running;
       await this.#closing;
+    } catch (error) {
+      this.#runFailure = asError(error);
+      throw error;
     } finally {
-      this.#isRunning = false;
+      if (this.#run === run) this.#run = undefined;
     }
+  }
+
+  /** `previous` is the run of an earlier subscription, which may still be ending. */
+  async #runAfter(
+    previous: Promise<unknown> | undefined,
+    ended: AbortSignal,
+    target: unknown,
+    options: AnyRunOptions,
+  ): Promise<void> {
+    this.#subscription.membership?.startReading();
+    const [{ Runner }] = await Promise.all([import('./run/runner.ts'), previous]);
+    const host = {
+      cluster: this.#cluster,
+      settings: this.#settings,
+      telemetry: this.#telemetry,
+      tracer: this.#tracer,
+      loop: this.#loop as RecordLoop<unknown, unknown>,
+      positions: this.#positions,
+      commits: this.#commits,
+      changes: this.#changes,
+      ended,
+      mode: () => this.#subscription.mode,
+    };
+    const runner = new Runner(host, target, options);
+    if (!ended.aborted) await runner.run();
   }
 
   /**
@@ -301,6 +445,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
         if (this.closed) throw closedError('consumer');
         if (this.#subscription.mode !== 'assigned')
           throw new ClientError('INVALID_STATE', 'untilEnd needs assign');
+        const problem = this.#beginRead();
+        if (problem) throw problem;
         return this.#lookups.ends(partitions, this.#deadline(), signal);
       };
       return readUntilEnd(this.#positions, this.#loop, endsOf, signal);
@@ -317,52 +463,58 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   seek(to: PartitionOffset): void {
     const state = this.#state(to);
     checkOffset('seek', to.offset);
-    state.inProgress?.onSeek();
+    this.#beforeSeek(state, to.offset);
     this.#positions.seek(state, to.offset, to.leaderEpoch ?? -1);
     this.#work();
   }
 
   /**
-   * Seeks to the log start offset of the given partitions (default: all assigned partitions). The offsets are
-   * looked up in the background.
+   * Seeks to the log start offset of the given partitions (default: all assigned partitions, or those of the first
+   * assignment if there has been none). The offsets are looked up in the background.
    */
-  seekToBeginning(partitions: readonly TopicPartition[] = this.assignment()): void {
+  seekToBeginning(partitions?: readonly TopicPartition[]): void {
     this.#seekTo(partitions, 'earliest');
   }
 
   /**
-   * Seeks to the end of the given partitions (default: all assigned partitions): the high watermark, or the
+   * Seeks to the end of the given partitions (with the default of `seekToBeginning`): the high watermark, or the
    * last stable offset with `read_committed`. The offsets are looked up in the background.
    */
-  seekToEnd(partitions: readonly TopicPartition[] = this.assignment()): void {
+  seekToEnd(partitions?: readonly TopicPartition[]): void {
     this.#seekTo(partitions, 'latest');
   }
 
   /**
    * Seeks to the group's committed offsets of the given partitions (default: all assigned partitions), for example
-   * after an aborted transaction. `autoOffsetReset` applies where there is none. The offsets are looked up in the
-   * background, once no transaction that includes them is open.
+   * after a failure. Where there is none, it returns to where `autoOffsetReset` had started. The offsets are looked up in
+   * the background, once no transaction that includes them is open.
    */
-  seekToCommitted(partitions: readonly TopicPartition[] = this.assignment()): void {
+  seekToCommitted(partitions?: readonly TopicPartition[]): void {
     this.#seekTo(partitions, 'committed');
   }
 
   /**
    * Seeks to the first record at or after a timestamp (milliseconds since the epoch), or to the end if there
-   * is none. Applies to all assigned partitions by default. The positions change together, after all lookups
+   * is none. The default partitions are those of `seekToBeginning`. The positions change together, after all lookups
    * have completed.
    */
   async seekToTimestamp(
     timestampMs: number,
-    partitions: readonly TopicPartition[] = this.assignment(),
+    partitions?: readonly TopicPartition[],
     options?: CallOptions,
   ): Promise<void> {
+    if (partitions === undefined && this.#positions.size === 0) {
+      if (!Number.isSafeInteger(timestampMs) || timestampMs < 0)
+        throw new ClientError('INVALID_STATE', `seekToTimestamp: ${shown(timestampMs)} is not a timestamp`);
+      return this.#seekTo(undefined, timestampMs);
+    }
+    partitions ??= this.assignment();
     const wanted = partitions.map((partition) => ({ ...partition, timestamp: timestampMs }));
     const found = await this.offsetsForTimes(wanted, options);
     for (const [i, partition] of partitions.entries()) {
       const offset = found[i]?.offset;
       const state = this.#state(partition);
-      state.inProgress?.onSeek();
+      this.#beforeSeek(state, offset);
       if (offset === undefined) this.#positions.seekTo(state, 'latest');
       else this.#positions.seek(state, offset);
     }
@@ -432,15 +584,44 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return this.#subscription.membership?.metadata;
   }
 
-  /** Stops fetching and returning records from these partitions until `resume` is called. They stay assigned. */
-  pause(partitions: readonly TopicPartition[]): void {
-    for (const partition of partitions) this.#state(partition).paused = true;
+  /**
+   * Stops fetching, returning and handling records until `resume` is called. The partitions stay assigned. A pause of
+   * a topic, or by default of the whole consumer, survives rebalances. That of a partition ends with its assignment.
+   */
+  pause(targets?: PauseTargets): void {
+    const { topics, partitions } = splitTargets(targets);
+    if (this.closed) throw closedError('consumer');
+    this.#setPaused(true, topics, partitions);
   }
 
-  /** Resumes consuming from partitions that were paused with `pause`. */
-  resume(partitions: readonly TopicPartition[]): void {
-    for (const partition of partitions) this.#state(partition).paused = false;
+  /** Ends a pause, by default every pause. A partition that the consumer has released meanwhile is ignored. */
+  resume(targets?: PauseTargets): void {
+    const { topics, partitions } = splitTargets(targets);
+    if (this.closed) return;
+    const isGone = (at: TopicPartition) =>
+      !this.#positions.get(at) && this.#commits.released.has(partitionName(at));
+    this.#setPaused(
+      false,
+      topics,
+      partitions.filter((at) => !isGone(at)),
+    );
     this.#onChange();
+  }
+
+  #setPaused(
+    isPaused: boolean,
+    topics: readonly string[] | undefined,
+    partitions: readonly TopicPartition[],
+  ): void {
+    const states = partitions.map((partition) => this.#state(partition));
+    this.#positions.pauses.set(isPaused, topics);
+    if (topics?.length !== 0)
+      for (const state of this.#positions.all())
+        if (topics?.includes(state.topic) ?? true) states.push(state);
+    for (const state of states) {
+      state.paused = isPaused;
+      state.inProgress?.onPauseChanged();
+    }
   }
 
   /** Returns the partitions that are currently paused. */
@@ -454,8 +635,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Returns the consumer lag of a partition (end offset minus position) as of the last fetch, or undefined
-   * before the first fetch. With `offset`, it counts from there instead of the position.
+   * Returns the consumer lag of a partition as of the last fetch, or undefined before the first fetch. It counts from
+   * the position, during `run` from the first unfinished record, or from `offset`.
    */
   lag(partition: TopicPartition, offset?: number): number | undefined {
     return this.#state(partition).lagFrom(offset);
@@ -464,9 +645,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   /**
    * Commits offsets and resolves once the coordinator has stored them. By default it commits the position
    * after the last returned record of each assigned partition, or during `run` the first unfinished record.
-   * Retries for up to `apiTimeoutMs`.
+   * A handler can commit its own record with `offsets`, but no commit passes another unfinished record, and partitions
+   * that the consumer has released are omitted. Retries for up to `apiTimeoutMs`.
    *
-   * @throws ClientError `COMMIT_FAILED` if the consumer is no longer a group member, or `INVALID_STATE`
+   * @throws ClientError `COMMIT_FAILED` if the consumer is no longer a member or has released all these partitions, or `INVALID_STATE`
    * without the `group` option
    * @throws KafkaError if the coordinator rejects an offset or stays unavailable
    */
@@ -483,11 +665,14 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /** @internal The offsets that `sendOffsets` of a producer adds to its transaction: by default, the positions. */
-  consumed(offsets?: readonly PartitionOffset[]): Consumed {
+  consumed(offsets?: readonly PartitionOffset[], transaction?: TransactionInputs): Consumed {
     // The positions would exclude the handler's own record, which would silently break exactly-once processing.
-    if (this.#isRunning)
-      throw new ClientError('INVALID_STATE', 'sendOffsets does not work with run; use poll');
-    return this.#commits.consumed(
+    if (this.#run)
+      throw new ClientError(
+        'INVALID_STATE',
+        'sendOffsets does not work with run; use its option transaction, or use poll',
+      );
+    const consumed = this.#commits.consumed(
       offsets?.map((at) => {
         const { offset, leaderEpoch = -1, metadata = null } = at;
         // The coordinator checks only the member epoch, so it would accept another member's partition.
@@ -496,17 +681,19 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
         return { topic, topicId, partition, offset, leaderEpoch, metadata };
       }),
     );
+    if (transaction) this.#input.join(transaction, consumed.commits, offsets !== undefined);
+    return consumed;
   }
 
   /**
    * Closes the consumer gracefully: commits offsets if `autoCommit` is on, calls `onRevoked`, waits for
    * pending commits and leaves the group. The record that a `for await` loop is processing, or exited on, is
-   * not committed. Repeated calls return the same promise. Rejects if `onRevoked` throws. `timeoutMs` defaults to
+   * not committed, and the member leaves only after that body. Repeated calls return the same promise. Rejects if `onRevoked` throws. `timeoutMs` defaults to
    * 10,000, or with an edition during `run` to `rebalanceTimeoutMs` if that is longer.
    */
   close(options: CloseOptions = {}): Promise<void> {
     const handlersMs =
-      this.#cluster.runtime.edition && this.#isRunning ? this.#settings.limits.rebalanceTimeoutMs : 0;
+      this.#cluster.runtime.edition && this.#run ? this.#settings.limits.rebalanceTimeoutMs : 0;
     const { timeoutMs = Math.max(CLOSE_TIMEOUT_MS, handlersMs) } = options;
     this.#closing ??= closeWithin(this.#cluster, options, (signal) => this.#close(timeoutMs, signal));
     return this.#closing;
@@ -517,7 +704,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * loops often await it.
    */
   async closeAfterRecord(options: CloseOptions): Promise<void> {
-    if (!this.#loop.isInBody || this.isFinished) return this.close(options);
+    if (this.#loop.isInBody && !this.isFinished) await this.#closeAfterBody(options);
+    else await this.close(options);
+    await this.#subscription.leaving;
+  }
+
+  async #closeAfterBody(options: CloseOptions): Promise<void> {
     const { timeoutMs = CLOSE_TIMEOUT_MS, signal } = options;
     const { runtime } = this.#cluster;
     const sinceMs = this.#nowMs();
@@ -532,7 +724,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /** @internal True once `close` has completed, and a loop has finished its record or seems to be abandoned. */
   get isFinished(): boolean {
-    if (this.#closedAtMs === undefined) return false;
+    if (this.#closedAtMs === undefined || this.#subscription.leaving) return false;
     return !this.#loop.isInBody || this.#nowMs() - this.#closedAtMs > CLOSE_TIMEOUT_MS;
   }
 
@@ -573,15 +765,27 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     if (this.closed) throw closedError('consumer');
     const state = this.#positions.get(partition);
     if (state !== undefined) return state;
-    const name = `${partition.topic}-${partition.partition}`;
-    throw new ClientError('INVALID_STATE', `${name} is not assigned to this consumer`);
+    throw new ClientError('INVALID_STATE', `${partitionName(partition)} is not assigned to this consumer`);
   }
 
-  #seekTo(partitions: readonly TopicPartition[], target: StartFrom): void {
-    for (const partition of partitions) {
+  #beforeSeek(state: PartitionState, offset = -1): void {
+    state.inProgress?.onSeek(offset);
+    this.#input.beforeSeek(state);
+  }
+
+  #seekTo(partitions: readonly TopicPartition[] | undefined, target: SeekTarget): void {
+    const positions = this.#positions;
+    if (partitions === undefined && positions.size === 0 && target !== 'committed') {
+      if (!positions.wasAssigned) positions.deferredSeek = target;
+      else
+        this.#cluster.warnOnce(
+          'consumer: a seek has no effect while no partition is assigned; seek in onAssigned',
+        );
+    }
+    for (const partition of partitions ?? this.assignment()) {
       const state = this.#state(partition);
-      state.inProgress?.onSeek();
-      this.#positions.seekTo(state, target);
+      this.#beforeSeek(state);
+      positions.seekTo(state, target);
     }
     this.#work();
   }
@@ -630,3 +834,5 @@ function checkOffset(method: string, offset: number): void {
   if (!Number.isSafeInteger(offset) || offset < 0)
     throw new ClientError('INVALID_STATE', `${method}: ${offset} is not an offset`);
 }
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;

@@ -2,9 +2,8 @@
  * Tracks a consumer's position and prefetched batches for each assigned partition. It does no I/O;
  * `fetcher.ts` and `offset-resolver.ts` send the requests.
  *
- * Each partition has three offsets, `done` <= `next` <= `fetch`. Records before `done` have been processed,
- * records before `next` have been returned to the application, and records before `fetch` have been fetched.
- * Automatic commits use `done`, and manual commits use `next`.
+ * Records before a partition's `fetch` have been fetched, and records before its `next` have been returned to the
+ * application. Its `ledger` knows which of those are finished.
  */
 
 import { assert } from '../../platform/assert.ts';
@@ -32,19 +31,23 @@ import {
   type UnreadableData,
 } from '../errors.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';
-import {
-  ConsumedEpochs,
-  type OffsetAndEpoch,
-  PartitionState,
-  type ResetStrategy,
-  UNKNOWN,
-} from './partition-state.ts';
+import { type OffsetAndEpoch, UNKNOWN } from './ledger.ts';
+import { ConsumedEpochs, PartitionState, type ResetStrategy } from './partition-state.ts';
+import { Pauses } from './pauses.ts';
+
+/** A position that must be looked up. A number is a timestamp. */
+export type SeekTarget = ResetStrategy | 'committed' | number;
 
 export class FetchPositions {
   /** Called for each batch of a transaction that is returned to the application. */
   onTransactional: ((state: PartitionState) => void) | undefined;
   /** Called before a position is reset because its records have been deleted. */
   onExpired: ((state: PartitionState) => void) | undefined;
+  /** The target of a seek that was made before any partition was assigned. It applies to the first assignment. */
+  deferredSeek: SeekTarget | undefined;
+  /** True once a partition has been assigned. */
+  wasAssigned = false;
+  readonly pauses = new Pauses();
   readonly #reset: ResetStrategy | 'none';
   readonly #onTruncation: (error: LogTruncationError) => void;
   readonly #decodeLimits: DecodeLimits;
@@ -98,13 +101,22 @@ export class FetchPositions {
     start: 'committed' | 'earliest' | 'latest',
     isRecreated = false,
     insteadOfLatest?: PartitionState['insteadOfLatest'],
-  ): void {
+  ): PartitionState {
     const strategy = start === 'latest' && insteadOfLatest === 'earliest' ? insteadOfLatest : start;
     const state = new PartitionState(topic, partition, topicId, isRecreated ? 'committed' : strategy);
     state.isRecreated = isRecreated;
     state.insteadOfLatest = insteadOfLatest;
+    state.paused = this.pauses.isPaused(topic);
+    if (this.deferredSeek !== undefined) this.seekTo(state, this.deferredSeek);
     this.#partitions.set(keyOf(topic, partition), state);
     this.#restartRotation();
+    return state;
+  }
+
+  /** Ends an assignment that has added partitions. */
+  onAssigned(): void {
+    this.wasAssigned = true;
+    this.deferredSeek = undefined;
   }
 
   remove(state: PartitionState): void {
@@ -122,8 +134,13 @@ export class FetchPositions {
   markProcessed(): void {
     // Clearing allocates, even if the set is empty.
     if (this.#touched.size === 0) return;
-    for (const state of this.#touched) state.done = state.next;
+    for (const state of this.#touched) state.ledger.done = state.next;
     this.#touched.clear();
+  }
+
+  /** True if the application has records after which it has neither requested more nor committed. */
+  get hasUnprocessed(): boolean {
+    return [...this.#touched].some(({ ledger }) => ledger.handedEnd > ledger.done.offset);
   }
 
   seek(state: PartitionState, offset: number, leaderEpoch = -1): void {
@@ -132,9 +149,11 @@ export class FetchPositions {
     state.isManualSeek = true;
   }
 
-  seekTo(state: PartitionState, strategy: ResetStrategy | 'committed'): void {
+  seekTo(state: PartitionState, target: SeekTarget): void {
     this.#restart(state);
-    state.phase = strategy;
+    state.ledger.onPosition(UNKNOWN);
+    state.phase = typeof target === 'number' ? 'duration' : target;
+    if (typeof target === 'number') state.seekTimestamp = target;
   }
 
   /** Stops fetching and returning a partition's records, but keeps its position for the final commit. */
@@ -158,9 +177,11 @@ export class FetchPositions {
       state.committed = committed.offset;
     } else if (this.#reset === 'none') {
       const why = state.isRecreated ? 'was deleted and recreated' : 'has no committed offset';
-      const message = `${name(state)} ${why}, and autoOffsetReset is 'none'`;
+      const message = `${state.name} ${why}, and autoOffsetReset is 'none'`;
       this.fail(state, new OffsetResetError('NO_OFFSET', state.topic, state.partition, message));
     } else if (state.isRecreated) state.phase = 'earliest';
+    // The end has moved since the first lookup, so a second one would skip the records in between.
+    else if (this.#reset !== 'earliest' && state.start !== UNKNOWN) this.#setPosition(state, state.start);
     else if (this.#reset !== 'latest' || state.insteadOfLatest === undefined) state.phase = this.#reset;
     else state.phase = state.insteadOfLatest === 'earliest' ? 'earliest' : 'duration';
   }
@@ -173,6 +194,7 @@ export class FetchPositions {
     for (const state of this.all()) {
       const { next, phase } = state;
       state.committed = -1;
+      state.start = UNKNOWN;
       if (phase === 'failed') continue;
       this.#restart(state);
       if (next.offset < 0) continue;
@@ -236,11 +258,10 @@ export class FetchPositions {
       const { offset } = state.phase === 'restored' ? state.fetch : state.next;
       state.fetch = { offset, leaderEpoch: -1 };
       state.formerTopicId = offset < 0 ? '' : state.topicId;
-      this.#restart(state);
+      this.seekTo(state, 'committed');
       state.topicId = topicId;
       state.committed = -1;
       state.isRecreated = true;
-      state.phase = 'committed';
     }
   }
 
@@ -328,7 +349,8 @@ export class FetchPositions {
   nextWithRecords(): PartitionState | undefined {
     for (let i = 0; i < this.#rotation.length; i++) {
       const state = this.#rotation[this.#turn] as PartitionState;
-      const hasRecord = !state.paused && !state.suspended && !state.inProgress?.isFull && this.#open(state);
+      const isHeld = state.paused || state.suspended || state.isUnannounced || state.inProgress?.isFull;
+      const hasRecord = !isHeld && this.#open(state);
       if (hasRecord && state.next.offset < state.untilOffset) {
         const { offset } = this.peek(state);
         if (offset < state.untilOffset) return state;
@@ -354,6 +376,7 @@ export class FetchPositions {
   consume(state: PartitionState): void {
     const record = this.peek(state);
     state.recordsAt++;
+    state.ledger.handedEnd = record.offset + 1;
     this.#advance(state, record.offset + 1, state.recordsEpoch);
     if (state.recordsAt >= state.records.length) {
       state.records = [];
@@ -436,7 +459,7 @@ export class FetchPositions {
       // every `poll`.
       this.#fetchAgain(state);
       if (cause instanceof KafkaError) throw cause;
-      throw new KafkaError('CORRUPT_MESSAGE', `${name(state)} from offset ${state.next.offset}`, { cause });
+      throw new KafkaError('CORRUPT_MESSAGE', `${state.name} from offset ${state.next.offset}`, { cause });
     }
   }
 
@@ -486,7 +509,7 @@ export class FetchPositions {
       this.seekTo(state, this.#reset);
       return;
     }
-    const message = `${name(state)} has no offset ${offset}, and autoOffsetReset is 'none'`;
+    const message = `${state.name} has no offset ${offset}, and autoOffsetReset is 'none'`;
     this.fail(state, new OffsetResetError('OFFSET_OUT_OF_RANGE', state.topic, state.partition, message));
   }
 
@@ -514,7 +537,8 @@ export class FetchPositions {
   #setPosition(state: PartitionState, at: OffsetAndEpoch): void {
     state.fetch = at;
     state.next = at;
-    state.done = at;
+    state.ledger.onPosition(at);
+    if (state.start === UNKNOWN) state.start = at;
     state.epochs = new ConsumedEpochs(at.leaderEpoch);
     state.newestTimestamp = -1;
     state.formerTopicId = '';
@@ -537,7 +561,8 @@ export class FetchPositions {
     state.isManualSeek = false;
     state.retryAtMs = 0;
     state.next = UNKNOWN;
-    state.done = UNKNOWN;
+    state.ledger.done = UNKNOWN;
+    state.seekTimestamp = undefined;
   }
 
   #dropBuffer(state: PartitionState): void {
@@ -552,5 +577,3 @@ export class FetchPositions {
     state.recordsAt = 0;
   }
 }
-
-const name = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;

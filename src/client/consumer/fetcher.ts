@@ -126,8 +126,11 @@ export class Fetcher {
   }
 
   #isFetchable(state: PartitionState): boolean {
-    const { maxPartitionFetchBytes } = this.#settings.limits;
-    return !state.busy && !state.paused && !state.suspended && state.bufferedBytes < maxPartitionFetchBytes;
+    const { maxPartitionFetchBytes, prefetchBytesMax } = this.#settings.limits;
+    if (state.busy || state.paused || state.suspended || state.bufferedBytes >= maxPartitionFetchBytes)
+      return false;
+    // Partitions whose handlers are behind leave half of the buffer to the others.
+    return this.#positions.bufferedBytes < prefetchBytesMax / 2 || !state.inProgress?.isFull;
   }
 
   get #freeBytes(): number {

@@ -8,19 +8,17 @@ import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
-import type { ConsumerCommits } from './commits.ts';
-import type { FetchPositions } from './fetch-positions.ts';
 import { HeartbeatSender } from './heartbeat-sender.ts';
 import { MemberStateMachine, type Subscription } from './member-state-machine.ts';
 import { NewPartitions } from './new-partitions.ts';
 import type { CommitIdentity } from './offset-committer.ts';
 import type { ConsumerSettings, GroupMetadata, RebalanceListener, TopicPartition } from './options.ts';
-import { Rebalancer } from './rebalancer.ts';
-import type { ConsumerTelemetry } from './stats.ts';
+import { Rebalancer, type RebalancerParts } from './rebalancer.ts';
 
 const MEMBER_ID_BYTES = 16;
 /** Another process of the same deployment may be about to create a topic. */
 const TOPIC_WAIT_MS = 10_000;
+const NO_TOPICS: Subscription = { names: [] };
 
 export class GroupSubscription {
   readonly member: MemberStateMachine;
@@ -32,18 +30,17 @@ export class GroupSubscription {
   readonly #rebalancer: Rebalancer;
   readonly #newPartitions: NewPartitions;
   readonly #startsAtLatest: boolean;
-  #topics: readonly string[] = [];
+  #subscription: Subscription = NO_TOPICS;
+  /** The time (monotonic) at which the application started to read, or the member left. */
+  #readingSinceMs: number | undefined;
   #topicCheckAtMs = Number.POSITIVE_INFINITY;
 
   constructor(
-    cluster: Cluster,
-    positions: FetchPositions,
-    telemetry: ConsumerTelemetry,
+    parts: RebalancerParts,
     settings: ConsumerSettings & { readonly group: string },
-    commits: ConsumerCommits,
     polledAtMs: () => number,
-    onChange: () => void,
   ) {
+    const { cluster, telemetry, onChange } = parts;
     const { group, groupInstanceId, rackId, assignor, from, reset, limits } = settings;
     this.#cluster = cluster;
     this.#groupId = group;
@@ -62,17 +59,9 @@ export class GroupSubscription {
     });
     this.#newPartitions = new NewPartitions(cluster);
     this.#startsAtLatest = from === 'latest' || (from === 'committed' && reset.strategy === 'latest');
-    this.#rebalancer = new Rebalancer(
-      cluster,
-      positions,
-      this.member,
-      from,
-      commits,
-      group,
-      telemetry,
-      this.#newPartitions,
-    );
-    this.#heartbeats = new HeartbeatSender(cluster, settings, this.member, telemetry, polledAtMs, () => {
+    this.#rebalancer = new Rebalancer(parts, this.member, from, group, this.#newPartitions);
+    const readAtMs = () => Math.max(polledAtMs(), this.#readingSinceMs ?? this.#nowMs());
+    this.#heartbeats = new HeartbeatSender(cluster, settings, this.member, telemetry, readAtMs, () => {
       this.#checkTopics();
       onChange();
     });
@@ -91,19 +80,46 @@ export class GroupSubscription {
   }
 
   subscribe(subscription: Subscription, listener: RebalanceListener): void {
+    const { names, pattern } = this.#subscription;
+    const drops =
+      names.some((name) => !subscription.names.includes(name)) ||
+      (pattern && pattern !== subscription.pattern);
+    if (drops && !this.#isReading)
+      this.#cluster.warnOnce(
+        "consumer: subscribe replaces the previous subscription; to read several topics, write subscribe(['orders', 'returns'])",
+      );
     this.#rebalancer.listener = listener;
     if (this.#startsAtLatest) void this.#newPartitions.subscribe(subscription);
-    this.#topics = subscription.names;
+    this.#subscription = subscription;
     this.#scheduleTopicCheck();
-    this.member.subscribe(subscription, this.#cluster.runtime.realTime.clock.monotonicMs());
+    // A static member that joined without topics would give up the partitions that are reserved for it.
+    if (this.#isReading || this.#instanceId !== null) this.#send(subscription);
+    // Partitions would stall with a member that does not read yet, so it joins without topics.
+    else this.#cluster.runtime.timers.soon(() => this.#isReading || this.#send(NO_TOPICS));
+  }
+
+  /** Notes that the application reads, which makes the member take partitions. */
+  startReading(): void {
+    if (this.#isReading) return;
+    this.#readingSinceMs = this.#nowMs();
+    if (this.#instanceId === null) this.#send(this.#subscription);
+  }
+
+  #send(subscription: Subscription): void {
+    this.member.subscribe(subscription, this.#nowMs());
     this.#heartbeats.pump();
+  }
+
+  /** True if `reconcile` may have work to do. This is checked for every record, so it must be cheap. */
+  get isPending(): boolean {
+    return this.member.hasStep || this.#rebalancer.isPending;
   }
 
   /**
    * Executes all pending reconciliation steps and acknowledges each to the coordinator. Called on every poll.
    */
   async reconcile(): Promise<void> {
-    const wasStalled = this.member.wake(this.#cluster.runtime.realTime.clock.monotonicMs());
+    const wasStalled = this.member.wake(this.#nowMs());
     await this.#rebalancer.reconcile(() => this.#heartbeats.pump());
     if (!wasStalled) return;
     this.#heartbeats.pump();
@@ -114,7 +130,7 @@ export class GroupSubscription {
   onClusterReset(isSwitch: boolean): void {
     this.#scheduleTopicCheck();
     this.#rebalancer.onClusterReset(isSwitch);
-    this.member.onClusterReset(this.#cluster.runtime.realTime.clock.monotonicMs(), isSwitch);
+    this.member.onClusterReset(this.#nowMs(), isSwitch);
     this.#heartbeats.pump();
   }
 
@@ -125,8 +141,17 @@ export class GroupSubscription {
 
   /** Sends the leave request to the coordinator. */
   leave(deadlineMs: number): Promise<void> {
+    this.#readingSinceMs = this.#nowMs();
     this.#newPartitions.unsubscribe();
     return this.#heartbeats.leave(deadlineMs);
+  }
+
+  get #isReading(): boolean {
+    return this.#readingSinceMs !== undefined;
+  }
+
+  #nowMs(): number {
+    return this.#cluster.runtime.realTime.clock.monotonicMs();
   }
 
   #scheduleTopicCheck(): void {
@@ -137,7 +162,7 @@ export class GroupSubscription {
   #checkTopics(): void {
     const cluster = this.#cluster;
     if (cluster.runtime.clock.monotonicMs() < this.#topicCheckAtMs) return;
-    const topics = this.#topics.flatMap((name) =>
+    const topics = this.#subscription.names.flatMap((name) =>
       cluster.metadata.topic(name) ? [] : { topicId: ZERO_UUID, name },
     );
     this.#topicCheckAtMs = Number.POSITIVE_INFINITY;

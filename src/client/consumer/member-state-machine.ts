@@ -37,7 +37,7 @@ export interface MemberOptions {
   readonly serverAssignor: string | null;
 }
 
-/** The subscribed topics, given as names or as an RE2 pattern. */
+/** The subscribed topics, given as names, as an RE2 pattern, or both. */
 export type Subscription = { readonly names: readonly string[]; readonly pattern?: string };
 
 /** Identifies a partition by topic id, because a topic name can be reused after deletion. */

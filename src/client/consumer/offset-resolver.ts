@@ -15,8 +15,9 @@ import { formerEndOf } from '../cluster/lineage.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { addTo } from '../grouping.ts';
 import type { FetchPositions } from './fetch-positions.ts';
+import type { OffsetAndEpoch } from './ledger.ts';
 import { type ConsumerSettings, ISOLATION } from './options.ts';
-import type { OffsetAndEpoch, PartitionState } from './partition-state.ts';
+import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
@@ -143,9 +144,10 @@ export class OffsetResolver {
     return firstNew < 0 ? endOffset : Math.min(firstNew, endOffset);
   }
 
-  #timestampOf({ phase, insteadOfLatest }: PartitionState): number {
+  #timestampOf({ phase, insteadOfLatest, seekTimestamp }: PartitionState): number {
     if (phase === 'latest') return LATEST_TIMESTAMP;
     if (phase === 'earliest') return EARLIEST_TIMESTAMP;
+    if (seekTimestamp !== undefined) return seekTimestamp;
     if (this.#settings.reset.strategy === 'latest' && typeof insteadOfLatest === 'number')
       return insteadOfLatest;
     return Math.max(0, this.#cluster.runtime.clock.wallMs() - this.#settings.reset.durationMs);

@@ -51,26 +51,6 @@ export interface ConsumerRecord<K, V> {
   readonly leaderEpoch: number;
 }
 
-/** Processes a record for `consumer.run`. The record is finished when the function returns or its promise resolves. */
-export type RecordHandler<K, V> = (
-  record: ConsumerRecord<K, V>,
-  context: {
-    /** Fires when the consumer loses the partition or stops waiting. The record will be processed again. */
-    readonly signal: AbortSignal;
-  },
-) => unknown;
-
-/** The options of `consumer.run`. */
-export interface RunOptions {
-  /** The maximum number of handlers that run at the same time. Default 1. */
-  readonly concurrency?: number;
-  /**
-   * Which records are handled one at a time and in offset order: those of a `partition`, those of a partition
-   * that have the same `key`, or `none`. With `key`, records without a key are unordered. Default `partition`.
-   */
-  readonly orderBy?: 'partition' | 'key' | 'none';
-}
-
 /** A position in a partition, to commit or to seek to: the offset of the next record to read. */
 export interface PartitionOffset extends TopicPartition {
   /** The offset of the next record to read: the last processed offset plus 1. */
@@ -103,7 +83,10 @@ export interface GroupMetadata {
  * `unsubscribe`.
  */
 export interface RebalanceListener {
-  /** Called with newly assigned partitions before any of their records are returned. Use it to `seek`. */
+  /**
+   * Called with newly assigned partitions before any of their records are returned. Use it to `seek`. If it throws, the
+   * next read calls it again.
+   */
   onAssigned?(partitions: readonly TopicPartition[]): void | Promise<void>;
   /**
    * Called before partitions are revoked, while the consumer still owns them. Use it to finish work and
@@ -387,19 +370,21 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
 /**
  * Converts the argument of `subscribe` to a subscription.
  *
- * @throws ClientError `INVALID_CONFIG` if it is not a name, an array of names or a RegExp
+ * @throws ClientError `INVALID_CONFIG` if it is not a name, a RegExp or an array of those
  */
 export function subscriptionTo(topics: unknown): Subscription {
-  if (topics instanceof RegExp) {
-    // Wrap the pattern in `.*`. The coordinator requires it to match the whole topic name, whereas a
-    // JavaScript RegExp matches any part of the name.
-    const pattern = `${topics.ignoreCase ? '(?i)' : ''}.*(?:${topics.source}).*`;
-    return { names: [], pattern };
-  }
-  const names: readonly unknown[] = Array.isArray(topics) ? topics : [topics];
-  if (names.every((name) => typeof name === 'string')) return { names };
+  const all: readonly unknown[] = Array.isArray(topics) ? topics : [topics];
+  const names = all.filter((name) => typeof name === 'string');
+  // Wrap each pattern in `.*`. The coordinator requires it to match the whole topic name, whereas a
+  // JavaScript RegExp matches any part of the name.
+  const patterns = all
+    .filter((each) => each instanceof RegExp)
+    .map(({ ignoreCase, source }) => `${ignoreCase ? '(?i)' : ''}.*(?:${source}).*`);
+  const pattern = patterns.length > 1 ? patterns.map((each) => `(?:${each})`).join('|') : patterns[0];
+  if (names.length + patterns.length === all.length)
+    return pattern === undefined ? { names } : { names, pattern };
   const advice = "write subscribe('orders') or subscribe(['orders', 'returns'])";
-  const start = '; set the start position of a new group with the consumer option autoOffsetReset';
+  const start = "; for fromBeginning, set the consumer option autoOffsetReset to 'earliest' or 'latest'";
   throw new ClientError('INVALID_CONFIG', `subscribe expects topic names or a RegExp: ${advice}${start}`);
 }
 

@@ -6,13 +6,8 @@
 import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
 import type { DeserializationError } from '../errors.ts';
-import type { TopicPartition } from '../topic-partition.ts';
-
-/** An offset, and the epoch of the leader that wrote the record before it (-1: unknown). */
-export interface OffsetAndEpoch {
-  readonly offset: number;
-  readonly leaderEpoch: number;
-}
+import { partitionName, type TopicPartition } from '../topic-partition.ts';
+import { Ledger, type OffsetAndEpoch, UNKNOWN } from './ledger.ts';
 
 /** A position that is resolved with ListOffsets. `duration` is the first record within a look-back time. */
 export type ResetStrategy = 'earliest' | 'latest' | 'duration';
@@ -27,8 +22,6 @@ export type ResetStrategy = 'earliest' | 'latest' | 'duration';
  * - `failed`: wait for the application to handle the error with `seek`.
  */
 type Phase = 'committed' | ResetStrategy | 'validating' | 'restored' | 'fetching' | 'failed';
-
-export const UNKNOWN: OffsetAndEpoch = { offset: -1, leaderEpoch: -1 };
 
 /** The maximum number of leader epochs to keep per partition. */
 const EPOCHS_MAX = 100;
@@ -69,31 +62,31 @@ export class ConsumedEpochs {
   }
 }
 
-/** The records of a partition that `consumer.run` has taken, but whose handlers have not finished. */
+/** The work of `consumer.run` on a partition. */
 export interface RecordsInProgress {
   /** True while so many records wait for a handler that no more should be taken. */
   readonly isFull: boolean;
-  /** Returns the position of the first unfinished record, or `position` if that is lower. */
-  finishedPrefix(position: OffsetAndEpoch): OffsetAndEpoch;
   /** Finishes the records up to the last one that was started. Resolves in time to commit within `timeoutMs`. */
   drain(timeoutMs: number): Promise<void>;
   /** Starts no more handlers, and fires the signal of the running ones. */
   abandon(): void;
-  /** Discards the records that have not started, because the application chose another position. */
-  onSeek(): void;
+  /** Discards the records that have not started, except overtaken ones below the new position, which may be -1. */
+  onSeek(offset: number): void;
+  onPauseChanged(): void;
 }
 
 export class PartitionState implements TopicPartition {
   readonly topic: string;
   readonly partition: number;
+  readonly name: string;
   topicId: string;
   phase: Phase;
   /** Incremented on every seek and reset, so that responses to earlier requests are ignored. */
   generation = 0;
   fetch: OffsetAndEpoch = UNKNOWN;
   next: OffsetAndEpoch = UNKNOWN;
-  done: OffsetAndEpoch = UNKNOWN;
-  /** Set during `consumer.run`. Commits do not pass these records, even if `done` does. */
+  readonly ledger = new Ledger();
+  /** Set during `consumer.run`. */
   inProgress: RecordsInProgress | undefined;
   /** The leader epochs of the consumed records, with the start offset of each epoch. */
   epochs = new ConsumedEpochs();
@@ -112,6 +105,10 @@ export class PartitionState implements TopicPartition {
    * the time of the subscription, in milliseconds since the epoch.
    */
   insteadOfLatest: 'earliest' | number | undefined;
+  /** The time to look up in the phase `duration`, if the application has chosen one. */
+  seekTimestamp: number | undefined;
+  /** The first position in this assignment. It stands in for a committed offset until there is one. */
+  start: OffsetAndEpoch = UNKNOWN;
   /** The largest timestamp of the records that were read since the last seek; -1 if there are none. */
   newestTimestamp = -1;
   /** The time (wall clock) of the last successful fetch; -1 before the first. */
@@ -122,6 +119,8 @@ export class PartitionState implements TopicPartition {
    */
   isManualSeek = false;
   paused = false;
+  /** True until `onAssigned` has returned for this partition. None of its records are returned before that. */
+  isUnannounced = false;
   /** True while the partition is being revoked. No more of its records are returned. */
   suspended = false;
   /** The offset (exclusive) at which `untilEnd` stops returning records. */
@@ -170,22 +169,18 @@ export class PartitionState implements TopicPartition {
   constructor(topic: string, partition: number, topicId: string, phase: Phase) {
     this.topic = topic;
     this.partition = partition;
+    this.name = partitionName(this);
     this.topicId = topicId;
     this.phase = phase;
   }
 
-  /** The end offset minus the position as of the last fetch, or undefined before the first fetch. */
+  /** The number of records from the first unfinished one, as of the last fetch. Undefined before the first fetch. */
   get lag(): number | undefined {
     return this.lagFrom();
   }
 
-  lagFrom(offset = this.next.offset): number | undefined {
+  lagFrom(offset = this.ledger.finishedUpTo(this.next).offset): number | undefined {
     return this.endOffset < 0 || offset < 0 ? undefined : countOffsets(this.gaps, offset, this.endOffset);
-  }
-
-  /** Returns how much of `position` may be committed. */
-  committable(position: OffsetAndEpoch): OffsetAndEpoch {
-    return this.inProgress?.finishedPrefix(position) ?? position;
   }
 
   get hasRecords(): boolean {

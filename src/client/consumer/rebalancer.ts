@@ -10,8 +10,27 @@ import type { NewPartitions } from './new-partitions.ts';
 import type { RebalanceListener, StartFrom, TopicPartition } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import type { ConsumerTelemetry } from './stats.ts';
+import type { ConsumerInput } from './transaction-input.ts';
 
 type NamedPartition = PartitionId & TopicPartition;
+
+/** The parts of the consumer that a rebalance changes. */
+export interface RebalancerParts {
+  readonly cluster: Cluster;
+  readonly positions: FetchPositions;
+  readonly commits: ConsumerCommits;
+  readonly input: ConsumerInput;
+  readonly telemetry: ConsumerTelemetry;
+  /** Wakes a waiting poll. */
+  onChange(): void;
+}
+
+/** A step whose partitions return no more records. While their handlers finish, the other partitions go on. */
+interface Release {
+  readonly step: ReconciliationStep;
+  readonly states: readonly PartitionState[];
+  isDrained: boolean;
+}
 
 export class Rebalancer {
   readonly #cluster: Cluster;
@@ -27,19 +46,21 @@ export class Rebalancer {
   readonly #subscribedWallMs: number;
   /** Partitions that were lost when the cluster was restored or replaced, and have not been reassigned yet. */
   readonly #lostInReset = new Set<string>();
+  readonly #input: ConsumerInput;
+  readonly #onChange: () => void;
+  #release: Release | undefined;
+  /** The partitions for which `onAssigned` has thrown, and is called again. */
+  #unannounced: readonly PartitionState[] = [];
   #hasChanged = false;
   /** True if the next loss is due to a planned switch, before which everything was committed. */
   #isCleanSwitch = false;
   listener: RebalanceListener = {};
 
   constructor(
-    cluster: Cluster,
-    positions: FetchPositions,
+    { cluster, positions, commits, input, telemetry, onChange }: RebalancerParts,
     member: MemberStateMachine,
     from: StartFrom,
-    commits: ConsumerCommits,
     group: string,
-    telemetry: ConsumerTelemetry,
     newPartitions: NewPartitions,
   ) {
     this.#newPartitions = newPartitions;
@@ -51,6 +72,8 @@ export class Rebalancer {
     this.#member = member;
     this.#from = from;
     this.#commits = commits;
+    this.#input = input;
+    this.#onChange = onChange;
   }
 
   /**
@@ -58,21 +81,33 @@ export class Rebalancer {
    * coordinator.
    */
   async reconcile(onStep: () => void): Promise<void> {
-    while (this.#member.hasStep) {
-      const step = this.#member.begin();
-      if (step === undefined) return this.#onSettled();
+    while (this.#member.hasStep || this.#release) {
+      const step = this.#release?.step ?? this.#member.begin();
+      if (step === undefined) break;
+      if (step.kind !== 'assign') this.#release ??= this.#beginRelease(step);
+      const release = this.#release;
+      // A member that has lost its membership meanwhile has nothing to wait for, because it cannot commit.
+      if (release?.isDrained === false && this.#member.epoch >= 0) return;
+      this.#release = undefined;
       // A partition can be added only once its topic name is known. Revocation needs only the topic id.
       const named = step.kind === 'assign' ? this.#named(step.partitions) : [];
       const done = step.kind === 'assign' ? { ...step, partitions: named } : step;
       try {
-        if (step.kind === 'assign') await this.#addPartitions(named);
-        else await this.#removePartitions(step);
+        if (release) await this.#endRelease(release);
+        else await this.#addPartitions(named);
       } finally {
         this.#member.completed(done, this.#cluster.runtime.realTime.clock.monotonicMs());
         onStep();
       }
       if (done.partitions.length === 0) return;
     }
+    if (this.#unannounced.length > 0) await this.#announce([]);
+    this.#onSettled();
+  }
+
+  /** True if `reconcile` has work that the member's steps do not show. */
+  get isPending(): boolean {
+    return this.#release !== undefined || this.#unannounced.length > 0;
   }
 
   /** Suspends all partitions until the restored cluster reassigns them with its own committed offsets. */
@@ -108,6 +143,7 @@ export class Rebalancer {
   }
 
   async #addPartitions(partitions: readonly NamedPartition[]): Promise<void> {
+    const added: PartitionState[] = [];
     for (const named of partitions) {
       const { topic, topicId, partition } = named;
       // A cluster restored from a backup may have lost the group's committed offset, and resetting to
@@ -118,10 +154,11 @@ export class Rebalancer {
         : undefined;
       const insteadOfLatest = this.#newPartitions.take(named) ? 'earliest' : sinceMs;
       const isRecreated = (this.#topicIds.get(topic) ?? topicId) !== topicId;
-      this.#positions.add(topic, partition, topicId, this.#from, isRecreated, insteadOfLatest);
+      added.push(this.#positions.add(topic, partition, topicId, this.#from, isRecreated, insteadOfLatest));
     }
     for (const { topic, topicId } of partitions) this.#topicIds.set(topic, topicId);
     if (partitions.length === 0) return;
+    this.#positions.onAssigned();
     if (this.#from !== 'committed')
       warnOfDefault(
         this.#cluster.runtime.warnings,
@@ -132,7 +169,17 @@ export class Rebalancer {
     const assigned = partitions.map(toTopicPartition);
     this.#hasChanged = true;
     this.#telemetry.events.emit('assigned', { partitions: assigned });
-    await this.listener.onAssigned?.(assigned);
+    await this.#announce(added);
+  }
+
+  /** Calls `onAssigned`. If it throws, it has not run: its partitions return no records until it succeeds. */
+  async #announce(added: readonly PartitionState[]): Promise<void> {
+    const states = [...this.#unannounced, ...added];
+    this.#unannounced = states;
+    for (const state of states) state.isUnannounced = true;
+    await this.listener.onAssigned?.(states.map(toTopicPartition));
+    for (const state of states) state.isUnannounced = false;
+    this.#unannounced = [];
   }
 
   /**
@@ -147,7 +194,8 @@ export class Rebalancer {
     );
   }
 
-  async #removePartitions({ kind, partitions }: ReconciliationStep): Promise<void> {
+  #beginRelease(step: ReconciliationStep): Release {
+    const { kind, partitions } = step;
     const ids = new Set(partitions.map(({ topicId, partition }) => keyOf(topicId, partition)));
     const states = [...this.#positions.all()].filter((s) => ids.has(keyOf(s.topicId, s.partition)));
     for (const state of states) this.#positions.suspend(state);
@@ -159,18 +207,35 @@ export class Rebalancer {
     if (kind === 'lost' && !this.#isCleanSwitch)
       this.#warnOfLoss(named, hasListener || this.listener.onLost !== undefined);
     this.#isCleanSwitch = false;
+    this.#unannounced = this.#unannounced.filter(({ suspended }) => !suspended);
+    const draining = kind === 'lost' ? undefined : this.#commits.drain(states);
+    const release = { step, states, isDrained: draining === undefined };
+    void draining?.then(() => {
+      release.isDrained = true;
+      this.#onChange();
+    });
+    return release;
+  }
+
+  async #endRelease({ step, states, isDrained }: Release): Promise<void> {
+    const isLost = step.kind === 'lost' || !isDrained;
+    const named = states.map(toTopicPartition);
+    const { listener } = this;
+    let wasAnnounced = false;
     try {
-      if (kind === 'lost') {
-        for (const { inProgress } of states) inProgress?.abandon();
-        await this.listener.onLost?.(named);
-      } else {
-        await this.#commits.drainAndCommit(states);
-        await this.listener.onRevoked?.(named);
-        // Wait for in-flight commits, which could otherwise overwrite the next owner's commits.
-        await this.#commits.settled();
-      }
+      if (isLost) for (const { inProgress } of states) inProgress?.abandon();
+      else await this.#commits.commitProcessed(states);
+      const callback = isLost ? 'onLost' : 'onRevoked';
+      await listener[callback]?.(named);
+      wasAnnounced = listener[callback] !== undefined;
     } finally {
-      for (const state of states) this.#positions.remove(state);
+      // Wait for in-flight commits, which could otherwise overwrite the next owner's commits.
+      if (!isLost) await this.#commits.settled();
+      for (const state of states) {
+        this.#input.onReleased(state, wasAnnounced);
+        this.#commits.released.add(state.name);
+        this.#positions.remove(state);
+      }
     }
   }
 }

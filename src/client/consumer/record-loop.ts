@@ -15,7 +15,8 @@ import type { GroupSubscription } from './group-subscription.ts';
 import type { ConsumerRecord, DeserializationPolicy } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import { type RecordPart, SchemaLoader, undeserializable } from './schema-loader.ts';
-import type { ConsumerStats } from './stats.ts';
+import type { ConsumerStats, ConsumerTelemetry } from './stats.ts';
+import type { ConsumerInput } from './transaction-input.ts';
 
 export type ConsumerMode = 'none' | 'group' | 'assigned' | 'closed';
 
@@ -29,6 +30,7 @@ interface LoopOptions<K, V> {
 interface LoopHost {
   readonly recordsMax: number;
   readonly onDeserializationError: DeserializationPolicy;
+  readonly input: ConsumerInput;
   mode(): ConsumerMode;
   membership(): GroupSubscription | undefined;
   /** Applies pending assignment changes and detects recreated topics. */
@@ -57,10 +59,11 @@ export class RecordLoop<K, V> {
   /** Undefined if the deserializers need no preparation. */
   readonly #schemas: SchemaLoader | undefined;
   readonly #stats: ConsumerStats;
+  readonly #progress: ConsumerTelemetry['progress'];
   readonly #changes: ChangeSignal;
   readonly #host: LoopHost;
   #polling = false;
-  #polledAtMs = 0;
+  #polledAtMs = Number.NEGATIVE_INFINITY;
   #yieldAtMs = 0;
   #recordsMax = Number.POSITIVE_INFINITY;
   /**
@@ -69,6 +72,12 @@ export class RecordLoop<K, V> {
    */
   isProcessing = false;
   #hasExited = false;
+  /** The iterator whose request for a record is pending. */
+  #iterator: object | undefined;
+  /** True if the pending request for a record must end, because its iterator was closed. */
+  #isInterrupted = false;
+  /** True if records were returned since the application last requested more. */
+  #hasReturned = false;
   /** Set once the loop must end at its next request for a record. */
   #onExit: (() => void) | undefined;
   #exited: Promise<void> | undefined;
@@ -79,7 +88,7 @@ export class RecordLoop<K, V> {
     cluster: Cluster,
     positions: FetchPositions,
     { key, value, autoRecover = false }: LoopOptions<K, V>,
-    stats: ConsumerStats,
+    { stats, progress }: ConsumerTelemetry,
     changes: ChangeSignal,
     host: LoopHost,
   ) {
@@ -94,6 +103,7 @@ export class RecordLoop<K, V> {
         changes.notify(),
       );
     this.#stats = stats;
+    this.#progress = progress;
     this.#changes = changes;
     this.#host = host;
   }
@@ -120,6 +130,7 @@ export class RecordLoop<K, V> {
         }
         if (records.length > 0) {
           this.#adaptPollSize(records.length);
+          this.#hasReturned = !this.onRecord;
           return records;
         }
         // Make the next `poll` yield to the event loop, so that a tight loop of empty polls cannot starve
@@ -144,22 +155,27 @@ export class RecordLoop<K, V> {
   async next(
     isUntilEnd = false,
     signal?: AbortSignal,
+    iterator?: object,
   ): Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> {
     if (this.#host.mode() === 'closed') return this.exit();
     if (this.#onExit) {
-      this.#markProcessed();
+      this.#markProcessed(this.#nowMs());
       return this.exit();
     }
+    if (this.#hasExited) this.#warnOfExit();
     this.#hasExited = false;
     const changes = this.#changes;
     let value = this.#polling ? undefined : this.#takeBuffered();
     if (value !== undefined) return { done: false, value };
     this.#begin();
+    this.#isInterrupted = false;
+    this.#iterator = iterator;
     try {
       while (value === undefined) {
         if (isUntilEnd || !changes.isCalm) {
           await this.#reconcile();
-          if (this.#host.mode() === 'closed' || this.#host.mode() === 'none') return END;
+          if (this.#isInterrupted || this.#host.mode() === 'closed' || this.#host.mode() === 'none')
+            return END;
           throwIfAborted(signal);
           this.#throwFailure();
           const records = await this.#takeReady(1);
@@ -170,6 +186,7 @@ export class RecordLoop<K, V> {
           if (isUntilEnd && this.#positions.isAtEnd) return END;
           changes.isCalm = !isUntilEnd;
         }
+        if (this.#isInterrupted) return END;
         await changes.next(Number.POSITIVE_INFINITY, signal);
         throwIfAborted(signal);
         if (!changes.isCalm) continue;
@@ -191,6 +208,22 @@ export class RecordLoop<K, V> {
     return END;
   }
 
+  /** Ends the pending `next` of an iterator, as for a stream that is destroyed. Returns false if there is none. */
+  interrupt(iterator: object): boolean {
+    if (this.#iterator !== iterator) return false;
+    this.#isInterrupted = true;
+    this.#changes.notify();
+    return true;
+  }
+
+  /** An iterator cannot tell `break` from `throw`, and repeating the record could make a loop with `break` spin. */
+  #warnOfExit(): void {
+    if (this.#hasExited && this.isProcessing && this.#positions.hasUnprocessed)
+      this.#cluster.warnOnce(
+        'consumer: the record at which a for await loop ended counts as processed, even if the body threw; use run, which repeats it, or call commitSync() after break',
+      );
+  }
+
   /** True while the body of a `for await` loop is running. */
   get isInBody(): boolean {
     return this.isProcessing && !this.#hasExited;
@@ -209,14 +242,15 @@ export class RecordLoop<K, V> {
     const changes = this.#changes;
     const { isCalm } = changes;
     changes.isCalm = false;
-    const isQuiet = !this.#host.membership()?.member.hasStep && !this.#positions.hasError;
+    const isQuiet =
+      !this.#host.membership()?.isPending && !this.#positions.hasError && !this.#host.input.isDue;
     const nowMs = this.#nowMs();
     if (!isQuiet || !this.isOwner || nowMs >= this.#yieldAtMs) return undefined;
     this.#polledAtMs = nowMs;
     try {
       const state = this.#positions.nextWithRecords();
       if (state !== undefined && !this.#isReady(state)) return undefined;
-      if (state !== undefined) this.#markProcessed();
+      if (state !== undefined) this.#markProcessed(nowMs);
       const value = state && this.#consume(state);
       changes.isCalm = isCalm;
       if (state === undefined) return undefined;
@@ -262,15 +296,19 @@ export class RecordLoop<K, V> {
     if (mode === 'none') throw new ClientError('INVALID_STATE', 'subscribe or assign first');
     if (this.#polling) throw new ClientError('INVALID_STATE', 'another poll of this consumer is in progress');
     this.#polling = true;
-    this.#markProcessed();
+    this.#warnOfExit();
+    this.#markProcessed(this.#nowMs());
   }
 
   #end(): void {
     this.#polling = false;
+    this.#iterator = undefined;
     this.#polledAtMs = this.#nowMs();
   }
 
-  #markProcessed(): void {
+  #markProcessed(nowMs: number): void {
+    if (this.isProcessing || this.#hasReturned) this.#progress.atMs = nowMs;
+    this.#hasReturned = false;
     this.isProcessing = false;
     this.#positions.markProcessed();
   }
@@ -359,7 +397,7 @@ export class RecordLoop<K, V> {
   /** False if no heartbeat has succeeded recently, so that the partitions may have been reassigned. */
   get isOwner(): boolean {
     const member = this.#host.membership()?.member;
-    return member === undefined || this.#nowMs() < member.ownsUntilMs;
+    return member === undefined || (member.epoch >= 0 && this.#nowMs() < member.ownsUntilMs);
   }
 
   #throwFailure(): void {

@@ -9,6 +9,8 @@ import type { FetchPositions } from './fetch-positions.ts';
 export interface ConsumerTelemetry {
   readonly events: Emitter<ClientEvents>;
   readonly stats: ConsumerStats;
+  /** The time (monotonic) at which a record was last finished. */
+  readonly progress: { atMs: number | undefined };
 }
 
 export class ConsumerStats {
@@ -21,6 +23,8 @@ export class ConsumerStats {
   fetchesInFlight = 0;
   retries = 0;
   rebalances = 0;
+  handlerRetries = 0;
+  deadLetters = 0;
 
   snapshot(positions: FetchPositions): ConsumerMetrics {
     const { fetchLatencyMs, ...counts } = this;

@@ -6,29 +6,20 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
-import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { keyOf, type TopicPartition, toTopicPartition } from '../topic-partition.ts';
 import { abortable, atMostUntil, type ChangeSignal, onAbort } from '../waiting.ts';
-import type { ConsumerCommits } from './commits.ts';
-import type { FetchPositions } from './fetch-positions.ts';
 import { GroupSubscription } from './group-subscription.ts';
 import type { Subscription } from './member-state-machine.ts';
 import { type CommitIdentity, NO_MEMBER } from './offset-committer.ts';
 import type { ConsumerSettings, RebalanceListener } from './options.ts';
-import type { ConsumerMode, RecordLoop } from './record-loop.ts';
-import type { ConsumerTelemetry } from './stats.ts';
+import type { RebalancerParts } from './rebalancer.ts';
+import { type ConsumerMode, type RecordLoop, RUNNING_SHARE } from './record-loop.ts';
 
-interface Parts {
-  readonly cluster: Cluster;
+interface Parts extends RebalancerParts {
   readonly settings: ConsumerSettings;
-  readonly positions: FetchPositions;
-  readonly commits: ConsumerCommits;
-  readonly telemetry: ConsumerTelemetry;
-  readonly loop: Pick<RecordLoop<unknown, unknown>, 'isProcessing' | 'polledAtMs'>;
+  readonly loop: RecordLoop<unknown, unknown>;
   readonly changes: ChangeSignal;
-  /** Notifies the consumer that a fetch or offset lookup may be due. */
-  onChange(): void;
 }
 
 export class SubscriptionState {
@@ -40,6 +31,10 @@ export class SubscriptionState {
    * different token.
    */
   #assigning: object | undefined;
+  #unsubscribing: Promise<void> | undefined;
+  #ended = new AbortController();
+  /** Set after `close` while the member waits for a loop body before it leaves its group. */
+  leaving: Promise<void> | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -53,6 +48,11 @@ export class SubscriptionState {
     return this.#mode === 'closed';
   }
 
+  /** Fires when `unsubscribe` or `close` ends the current subscription or assignment. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
   /** The consumer's group subscription, or undefined if the consumer has not subscribed. */
   get membership(): GroupSubscription | undefined {
     return this.#membership;
@@ -64,18 +64,10 @@ export class SubscriptionState {
   }
 
   subscribe(group: string, subscription: Subscription, listener: RebalanceListener): void {
-    const { cluster, settings, positions, commits, telemetry, loop, onChange } = this.#parts;
+    const { cluster, settings, commits, loop } = this.#parts;
     this.#enter('group');
     for (const name of subscription.names) cluster.useTopic(name);
-    this.#membership ??= new GroupSubscription(
-      cluster,
-      positions,
-      telemetry,
-      { ...settings, group },
-      commits,
-      () => loop.polledAtMs,
-      onChange,
-    );
+    this.#membership ??= new GroupSubscription(this.#parts, { ...settings, group }, () => loop.polledAtMs);
     this.#membership.subscribe(subscription, listener);
     commits.schedule();
   }
@@ -107,6 +99,7 @@ export class SubscriptionState {
       if (this.#assigning !== call) return;
       positions.add(topic, partition, metadata.topicId, settings.from);
     }
+    if (partitions.length > 0) positions.onAssigned();
     commits.schedule();
     onChange();
   }
@@ -115,13 +108,22 @@ export class SubscriptionState {
   async unsubscribe(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#mode === 'closed') throw closedError('consumer');
     if (this.#mode === 'none') return;
-    this.#stopReading();
+    this.#unsubscribing ??= this.#unsubscribe(deadlineMs, signal);
+    await this.#unsubscribing;
+  }
+
+  async #unsubscribe(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { positions, changes } = this.#parts;
     try {
-      await this.#releaseAssignment(deadlineMs, signal);
+      await this.#release(deadlineMs, signal);
     } finally {
       this.#membership = undefined;
+      this.#unsubscribing = undefined;
+      this.#ended = new AbortController();
+      positions.wasAssigned = false;
+      positions.deferredSeek = undefined;
       if (!this.isClosed) this.#mode = 'none';
-      this.#parts.changes.notify();
+      changes.notify();
     }
   }
 
@@ -131,87 +133,114 @@ export class SubscriptionState {
    */
   async close(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     this.#mode = 'closed';
-    this.#stopReading();
+    this.#parts.input.isClosed = true;
     this.#parts.changes.notify();
-    await this.#releaseAssignment(deadlineMs, signal);
+    await this.#release(deadlineMs, signal);
   }
 
   /** Applies pending assignment changes and detects recreated topics. */
   async reconcile(): Promise<void> {
-    const { cluster, positions } = this.#parts;
+    const { cluster, positions, input } = this.#parts;
     // After `assign`, the consumer itself must switch to the new topic id if a topic is deleted and
     // recreated. In a group, the coordinator does that by assigning the partitions of the new topic.
     if (this.#mode === 'assigned')
       positions.followRecreatedTopics((topic) => cluster.metadata.topic(topic)?.topicId);
+    input.beforeRead();
+    // The release of all partitions has taken over from the rebalancer.
+    if (this.#ended.signal.aborted) return;
+    this.#membership?.startReading();
     await this.#membership?.reconcile();
+    // A rebalance listener may have aborted a transaction.
+    input.beforeRead();
   }
 
   #enter(mode: 'group' | 'assigned'): void {
     if (this.#mode === 'closed') throw closedError('consumer');
+    if (this.#unsubscribing) throw new ClientError('INVALID_STATE', 'await unsubscribe() first');
     if (this.#mode !== 'none' && this.#mode !== mode) {
       throw new ClientError('INVALID_STATE', 'one consumer cannot both subscribe and assign');
     }
     this.#mode = mode;
   }
 
-  #stopReading(): void {
+  /**
+   * Commits processed offsets (with `autoCommit`), calls `onRevoked`, drops all partitions and leaves the
+   * group. Every step is started, but none is awaited past the deadline (monotonic), because brokers may be
+   * unreachable.
+   */
+  async #release(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { cluster, positions, commits, input } = this.#parts;
+    const membership = this.#membership;
+    const inTime = (step: Promise<unknown>) => atMostUntil(cluster.runtime, deadlineMs, step, signal);
+    this.#warnOfUnprocessed();
     this.#markProcessed();
     this.#assigning = undefined;
-    this.#parts.commits.stopSchedule();
+    commits.stopSchedule();
+    const owned = [...positions.all()];
+    // Stop a concurrent `poll` from returning more records. The final commit below would not include them, so
+    // the partition's next owner would consume them again.
+    for (const state of owned) positions.suspend(state);
+    this.#ended.abort();
+    // A handler that fails because the client's writers have closed must not count as finished.
+    const stopListening = onAbort(signal, () => {
+      for (const { inProgress } of owned) inProgress?.abandon();
+    });
+    try {
+      const commit = () => commits.commitProcessed(owned, deadlineMs);
+      await inTime(commits.drain(owned, deadlineMs)?.then(commit) ?? commit());
+      const names = owned.map(toTopicPartition);
+      if (membership && names.length > 0) await inTime(membership.revokeAll(names));
+      await inTime(commits.settled());
+    } finally {
+      stopListening();
+      commits.reportUncommitted(owned);
+      for (const state of [...positions.all()]) {
+        input.onReleased(state, false);
+        if (membership) commits.released.add(state.name);
+        positions.remove(state);
+      }
+      if (membership) await this.#leave(membership, deadlineMs, signal);
+    }
   }
 
-  #releaseAssignment(deadlineMs: number, signal?: AbortSignal): Promise<void> {
-    const { cluster, positions, commits } = this.#parts;
-    return releaseAssignment(cluster.runtime, deadlineMs, signal, {
-      positions,
-      commits,
-      membership: this.#membership,
-    });
+  /**
+   * Leaves the group. During a loop body that happens later, so that the next owner does not run the same record at
+   * the same time. `close` cannot wait for that, because the body may be waiting for `close`.
+   */
+  async #leave(
+    membership: GroupSubscription,
+    deadlineMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const { cluster, loop } = this.#parts;
+    const { runtime } = cluster;
+    const leave = () => atMostUntil(runtime, deadlineMs, membership.leave(deadlineMs), signal);
+    if (!this.isClosed || !loop.isInBody) return await leave();
+    const nowMs = runtime.clock.monotonicMs();
+    this.leaving = atMostUntil(
+      runtime,
+      nowMs + (deadlineMs - nowMs) * RUNNING_SHARE,
+      loop.endAfterRecord(),
+      signal,
+    )
+      .then(leave)
+      .finally(() => {
+        this.leaving = undefined;
+      });
+  }
+
+  /** As in Kafka's Java client, the last poll counts as processed. That loses records if the application was interrupted. */
+  #warnOfUnprocessed(): void {
+    const { cluster, settings, positions, loop } = this.#parts;
+    if (settings.autoCommit && !loop.isProcessing && !loop.onRecord && positions.hasUnprocessed)
+      cluster.warnOnce(
+        'consumer: closing commits all records of the last poll, even unprocessed ones; use run, or call commitSync() after processing them',
+      );
   }
 
   /** Marks all returned records as processed, unless a `for await` loop is still processing one. */
   #markProcessed(): void {
     if (!this.#parts.loop.isProcessing) this.#parts.positions.markProcessed();
-  }
-}
-
-/** The parts of a consumer that `releaseAssignment` shuts down. */
-interface AssignmentParts {
-  readonly positions: FetchPositions;
-  readonly commits: ConsumerCommits;
-  readonly membership: GroupSubscription | undefined;
-}
-
-/**
- * Commits processed offsets (with `autoCommit`), calls `onRevoked`, drops all partitions and leaves the
- * group. Every step is started, but none is awaited past the deadline (monotonic), because brokers may be
- * unreachable.
- */
-async function releaseAssignment(
-  runtime: ClientRuntime,
-  deadlineMs: number,
-  signal: AbortSignal | undefined,
-  { positions, commits, membership }: AssignmentParts,
-): Promise<void> {
-  const inTime = (step: Promise<void>) => atMostUntil(runtime, deadlineMs, step, signal);
-  const owned = [...positions.all()];
-  // Stop a concurrent `poll` from returning more records. The final commit below would not include them, so
-  // the partition's next owner would consume them again.
-  for (const state of owned) positions.suspend(state);
-  // A handler that fails because the client's writers have closed must not count as finished.
-  const stopListening = onAbort(signal, () => {
-    for (const { inProgress } of owned) inProgress?.abandon();
-  });
-  try {
-    await inTime(commits.drainAndCommit(owned, deadlineMs));
-    const names = owned.map(toTopicPartition);
-    if (membership && names.length > 0) await inTime(membership.revokeAll(names));
-    await inTime(commits.settled());
-  } finally {
-    stopListening();
-    commits.reportUncommitted(owned);
-    for (const state of [...positions.all()]) positions.remove(state);
-    if (membership) await inTime(membership.leave(deadlineMs));
   }
 }
 

@@ -54,6 +54,9 @@ export class SendManyError extends ClientError {
   /** The metadata or error of each record, in the order in which the records were passed. */
   readonly results: readonly (RecordMetadata | Error)[];
 
+  /** True if any of the records is or may be in the log. `results` shows which. */
+  readonly maybeWritten: boolean;
+
   /** Creates the error. Applications normally only catch it. */
   constructor(results: readonly (RecordMetadata | Error)[], first: Error) {
     const failures = results.filter((result) => result instanceof Error).length;
@@ -63,6 +66,9 @@ export class SendManyError extends ClientError {
       { cause: first, retriable: isRetriable(first) },
     );
     this.results = results;
+    this.maybeWritten = results.some(
+      (each) => !(each instanceof Error) || (each instanceof DeliveryError && each.maybeWritten),
+    );
   }
 }
 

@@ -16,6 +16,7 @@ import { type CloseOptions, closeWithin, noteProgress, warnUnconfirmed } from '.
 import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError } from '../errors.ts';
+import { checkEvent } from '../kafkajs-hints.ts';
 import type { ProducerMetrics } from '../metrics.ts';
 import { checkedLater, type Rules, unknownOptions } from '../option-rules.ts';
 import type { TextOrBytes } from '../serde.ts';
@@ -138,6 +139,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     name: N,
     listener: (event: ClientEvents[N]) => void,
   ): () => void {
+    checkEvent(this.#cluster, 'producer', name);
     return this.#events.on(name, listener);
   }
 

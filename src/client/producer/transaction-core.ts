@@ -61,7 +61,12 @@ export class TransactionCore {
   /** True if a commit request may have taken effect, and no response has shown whether it did. */
   #mayHaveCommitted = false;
 
-  constructor(transactionalId: string) {
+  #fenceReason: string | undefined;
+  /** Returns why the producer was fenced if the client knows better than the response, which does not say. */
+  readonly #whyFenced: () => string | undefined;
+
+  constructor(transactionalId: string, whyFenced = (): string | undefined => undefined) {
+    this.#whyFenced = whyFenced;
     this.#transactionalId = transactionalId;
   }
 
@@ -90,6 +95,7 @@ export class TransactionCore {
   }
 
   commit(): void {
+    if (this.#phase === 'fenced' && this.#mayHaveCommitted) throw this.#unknownOutcome();
     this.#check('commit');
     this.#phase = this.#phase === 'open' ? 'flushing' : 'committing';
   }
@@ -168,6 +174,10 @@ export class TransactionCore {
     return this.#hasContent && this.#phase !== 'fenced';
   }
 
+  get isFenced(): boolean {
+    return this.#phase === 'fenced';
+  }
+
   get isStale(): boolean {
     return this.#isStale;
   }
@@ -183,7 +193,8 @@ export class TransactionCore {
       const message = `${this.#name}: the ${step} was not confirmed by the coordinator`;
       return new ClientError('TRANSACTION_UNFINISHED', message, { cause: error, retriable: true });
     }
-    this.#mayHaveCommitted = false;
+    // The successor's epoch hides whether an earlier attempt has committed.
+    this.#mayHaveCommitted &&= step === 'commit' && isFenced(error);
     const isAbortable = error.code === 'TRANSACTION_ABORTABLE' || error.code === 'INVALID_TXN_STATE';
     this.#phase = step === 'commit' && isAbortable ? 'failed' : 'fenced';
     // The response has no message, and the standard text of this code suggests a fault of the caller.
@@ -191,7 +202,8 @@ export class TransactionCore {
     this.#cause = isGone
       ? new KafkaError(error.code, 'it is no longer open at the coordinator, as after a planned switch')
       : error;
-    return this.#illegal();
+    if (isFenced(error)) this.#fenceReason = this.#whyFenced();
+    return this.#mayHaveCommitted ? this.#unknownOutcome() : this.#illegal();
   }
 
   /** Fails the transaction after a failed send or offset commit. Returns true if this changed its state. */
@@ -199,7 +211,19 @@ export class TransactionCore {
     if (this.#phase !== 'open' && this.#phase !== 'flushing') return false;
     this.#phase = isFenced(error) ? 'fenced' : 'failed';
     this.#cause = error;
+    if (this.#phase === 'fenced') this.#fenceReason = this.#whyFenced();
     return true;
+  }
+
+  /** Returns the error that explains a failed send best: `TRANSACTION_FENCED` if that is its cause. */
+  explain(error: unknown): unknown {
+    const isRaw = !(error instanceof ClientError && error.code.startsWith('TRANSACTION_'));
+    return this.#phase === 'fenced' && isRaw && isFenced(error) ? this.#illegal() : error;
+  }
+
+  #unknownOutcome(): ClientError {
+    const message = `${this.#name} may have committed before the producer was fenced; create a new producer`;
+    return new ClientError('TRANSACTION_OUTCOME_UNKNOWN', message, { cause: this.#cause });
   }
 
   get #name(): string {
@@ -220,7 +244,7 @@ export class TransactionCore {
     if (this.#phase === 'fenced')
       return new ClientError(
         'TRANSACTION_FENCED',
-        `${this.#name} cannot continue because the producer was fenced${why}`,
+        `${this.#name} cannot continue because the producer was fenced${this.#fenceReason ? `: ${this.#fenceReason}` : why}`,
         {
           cause,
         },
@@ -231,7 +255,8 @@ export class TransactionCore {
   }
 }
 
-function isFenced(error: unknown): boolean {
+/** True if the error or one of its causes says that the coordinator has fenced the producer. */
+export function isFenced(error: unknown): boolean {
   for (let each = error; each instanceof Error; each = each.cause)
     if (each instanceof KafkaError && FENCED.has(each.code)) return true;
   return false;

@@ -3,7 +3,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { type CloseOptions, closeWithin, warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import type { Consumer } from '../consumer/consumer.ts';
+import type { Consumed } from '../consumer/offset-committer.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { TextOrBytes } from '../serde.ts';
@@ -20,13 +20,22 @@ import { type ProducerLimits, type ProducerOptions, producerSettings } from './o
 import { Producer, type SendOptions } from './producer.ts';
 import type { ProducerRecord, RecordMetadata } from './record.ts';
 import { type ProducerIdentity, TransactionCore, type TransactionStep } from './transaction-core.ts';
+import { TransactionInputs } from './transaction-inputs.ts';
 import { clusterResetError, TransactionRequests } from './transaction-requests.ts';
 
-/** The producer methods available to the callback of `transaction`. */
+/** The producer methods available to the callback of `transaction`. They fail with `INVALID_STATE` once it has ended. */
 export type Transaction<K = TextOrBytes, V = TextOrBytes> = Pick<
   TransactionalProducer<K, V>,
   'ready' | 'send' | 'sendMany' | 'sendOffsets' | 'acknowledge'
 >;
+
+/** A `Consumer`, as the argument of `sendOffsets`. */
+export interface OffsetSource {
+  /** @internal */
+  consumed(offsets?: readonly PartitionOffset[], transaction?: TransactionInputs): Consumed;
+}
+
+const IN_DOUBT = ['TRANSACTION_UNFINISHED', 'TRANSACTION_OUTCOME_UNKNOWN'];
 
 /** @internal Identifies an open transaction in requests. */
 export interface OpenTransaction extends ProducerIdentity {
@@ -55,6 +64,9 @@ export const ENLIST: unique symbol = Symbol('enlist');
  * });
  * ```
  *
+ * If a transaction does not commit, the next read of its consumer returns to the input that was not committed. The
+ * option `transaction` of `consumer.run` also handles the errors for you.
+ *
  * After `TRANSACTION_FAILED`, abort the transaction. After `TRANSACTION_UNFINISHED`, repeat the call. After
  * `TRANSACTION_FENCED`, create a new producer. After `TRANSACTION_OUTCOME_UNKNOWN`, call `abort`, and find out
  * whether the transaction committed before you repeat it.
@@ -67,6 +79,9 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   readonly #transactionalId: string;
   readonly #core: TransactionCore;
   readonly #requests: TransactionRequests;
+  readonly #inputs: TransactionInputs;
+  /** The time (monotonic) at which the current transaction began. */
+  #begunAtMs = 0;
   /** Resolves once the offsets and acknowledgements that were sent so far are stored or have failed. */
   #offsets: Promise<void> = Promise.resolve();
   /** Resolves once the latest call of `begin`, `commit` or `abort` has ended. */
@@ -83,7 +98,13 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     this.#cluster = cluster;
     this.#limits = limits;
     this.#transactionalId = transactionalId ?? '';
-    this.#core = new TransactionCore(this.#transactionalId);
+    this.#inputs = new TransactionInputs(cluster);
+    const { clock } = cluster.runtime.realTime;
+    this.#core = new TransactionCore(this.#transactionalId, () =>
+      clock.monotonicMs() - this.#begunAtMs >= limits.transactionTimeoutMs
+        ? `the transaction was open for longer than ${limits.transactionTimeoutMs} ms (transactionTimeoutMs)`
+        : undefined,
+    );
     this.#requests = new TransactionRequests(cluster, this.#transactionalId, limits);
   }
 
@@ -96,9 +117,10 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   transaction<T>(run: (tx: Transaction<K, V>) => T | Promise<T>, options?: CallOptions): Promise<T> {
     return this.#limited(options, async (signal) => {
       await this.begin({ signal });
-      const running = (async () => run(this))();
+      const handle = new TransactionHandle(this);
+      const running = (async () => run(handle.tx))();
       try {
-        const result = await abortable(running, signal);
+        const result = await abortable(running, signal).finally(() => handle.end());
         await this.commit({ signal });
         return result;
       } catch (error) {
@@ -106,10 +128,12 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         this.#unwinding = Promise.allSettled([running, this.#core.allows('abort') && this.abort()]).then(
           () => {
             this.#unwinding = undefined;
+            // The callback may have read more input since the abort.
+            if (!this.#core.allows('commit')) this.#inputs.onEnd('aborted');
           },
         );
         await untilAborted(this.#unwinding, signal);
-        throw error;
+        throw this.#core.explain(error);
       }
     });
   }
@@ -124,8 +148,17 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     return this.#limited(options, async (signal) => {
       if (this.#unwinding) await abortable(this.#unwinding, signal);
       if (this.#closing) throw closedError('producer');
-      this.#core.begin();
-      await this.#execute(signal);
+      const isRepeated = !this.#core.allows('begin') && !this.#core.isFenced;
+      try {
+        this.#core.begin();
+        this.#inputs.onBegin();
+        await this.#execute(signal);
+      } catch (error) {
+        // The application may have read the input before it began.
+        if (!isRepeated) this.#inputs.onEnd('aborted');
+        throw error;
+      }
+      this.#begunAtMs = this.#cluster.runtime.realTime.clock.monotonicMs();
     });
   }
 
@@ -146,8 +179,10 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         await this.#execute(signal);
       } catch (error) {
         for (const each of participants) each.onEnd(asError(error));
+        this.#inputs.onEnd(IN_DOUBT.includes(Object(error).code) ? 'unknown' : 'aborted');
         throw error;
       }
+      this.#inputs.onEnd('committed');
       for (const each of participants) each.onEnd();
     });
   }
@@ -160,6 +195,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    */
   abort(options?: CallOptions): Promise<void> {
     return this.#limited(options, async (signal) => {
+      if (this.#core.isFenced || this.#core.allows('abort')) this.#inputs.onEnd('aborted');
       this.#core.abort();
       this.#dropParticipants(new ClientError('ABORTED', 'the transaction was aborted'));
       await this.#execute(signal);
@@ -200,13 +236,13 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    * `offsets` is invalid or belongs to a partition that is not assigned
    */
   sendOffsets(
-    consumer: Pick<Consumer, 'consumed'>,
+    consumer: OffsetSource,
     offsets?: readonly PartitionOffset[],
     options?: CallOptions,
   ): Promise<void> {
     const before = this.#offsets;
     const send = async ({ signal }: Abortable) => {
-      const consumed = consumer.consumed(offsets);
+      const consumed = consumer.consumed(offsets, this.#inputs);
       if (consumed.commits.length === 0) return;
       this.#core.add();
       // Send offset commits one at a time, so that a retry cannot overwrite a later commit.
@@ -299,6 +335,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     // `flush` resolves, so a transaction with a failed send is never committed.
     sent.catch((error: unknown) => {
       if (!this.#core.fail(error)) return;
+      if (this.#core.isFenced) this.#inputs.onEnd('aborted');
       this.discard(asError(error));
       this.#dropParticipants(asError(error));
     });
@@ -362,5 +399,31 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     return this.#requests.end(this.#core.producer, step === 'commit', signal, () =>
       this.#core.unconfirmed(step),
     );
+  }
+}
+
+/** The `tx` of one callback. It ends with that callback, so that a late call cannot join the next transaction. */
+class TransactionHandle<K, V> {
+  readonly tx: Transaction<K, V>;
+  #isOpen = true;
+
+  constructor(producer: Transaction<K, V>) {
+    const ended = () =>
+      new ClientError('INVALID_STATE', 'the transaction has ended; await every call inside its callback');
+    const whileOpen = <T>(call: () => Promise<T>) => (this.#isOpen ? call() : Promise.reject(ended()));
+    this.tx = {
+      ready: (...args) => whileOpen(() => producer.ready(...args)),
+      send: (...args) => whileOpen(() => producer.send(...args)),
+      sendMany: (...args) => whileOpen(() => producer.sendMany(...args)),
+      sendOffsets: (...args) => whileOpen(() => producer.sendOffsets(...args)),
+      acknowledge: (job) => {
+        if (!this.#isOpen) throw ended();
+        producer.acknowledge(job);
+      },
+    };
+  }
+
+  end(): void {
+    this.#isOpen = false;
   }
 }

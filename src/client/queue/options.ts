@@ -1,5 +1,6 @@
 /** Validates the options of queues and workers, so that a mistake fails at the call that contains it. */
 
+import { BACKOFF_RULES } from '../backoff-option.ts';
 import {
   between,
   check,
@@ -32,15 +33,7 @@ const rateLimit = table({ jobs: integer(1, INT_MAX), intervalMs: integer(100, 7 
   'intervalMs',
 ]);
 export const attempts = integer(1, 10_000);
-export const backoff = table(
-  {
-    type: oneOf('fixed', 'exponential'),
-    delayMs: integer(0, 365 * DAY_MS),
-    delayMsMax: integer(0, 365 * DAY_MS),
-    jitter: between(0, 1, 'a number from 0 to 1'),
-  },
-  ['type', 'delayMs'],
-);
+export const backoff = table(BACKOFF_RULES, ['type', 'delayMs']);
 export const SETTINGS: Rules<QueueSettings> = {
   attempts,
   backoff,

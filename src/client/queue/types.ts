@@ -1,6 +1,7 @@
 /** The public types of job queues. */
 
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { Backoff } from '../backoff-option.ts';
 import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
@@ -28,17 +29,7 @@ export interface QueueOptions<V = unknown, R = unknown> {
   readonly replicationFactor?: number;
 }
 
-/** The delay between a failed attempt and the next one. */
-export interface Backoff {
-  /** With `exponential`, the delay doubles after each attempt. */
-  readonly type: 'fixed' | 'exponential';
-  /** The delay after the first attempt, in milliseconds. */
-  readonly delayMs: number;
-  /** The longest delay, in milliseconds. Default one hour, or `delayMs` if that is longer. */
-  readonly delayMsMax?: number;
-  /** The largest fraction by which a delay is lengthened at random, from 0 to 1. Default 0.2. */
-  readonly jitter?: number;
-}
+export type { Backoff };
 
 /** A limit on the jobs that all workers of a queue start together. */
 export interface RateLimit {

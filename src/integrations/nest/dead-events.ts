@@ -1,6 +1,7 @@
 /** Without an inbox, a service retries an event in memory, and then moves it to the topic `GROUP.dead-events`. */
 
 import { ensureTopic } from '../../client/ensure-topic.ts';
+import { isUnrecoverable } from '../../client/errors.ts';
 import { sendFitted } from '../../client/fitted-send.ts';
 import { ClientError, type Deserializer, type Producer } from '../../client/node.ts';
 import { lenientText } from '../../client/queue/replies.ts';
@@ -25,7 +26,6 @@ import {
   type EventTarget,
   positionOf,
 } from './event-reader.ts';
-import { isUnrecoverable } from './failures.ts';
 import type { MessageRecord } from './messages.ts';
 
 const ATTEMPT_MS_MAX = 300_000;

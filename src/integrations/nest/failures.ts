@@ -1,11 +1,7 @@
 /** Converts what a Nest handler throws to the error that a queue expects. It does no I/O. */
 
-import { UnrecoverableError } from '../../client/errors.ts';
+import { isUnrecoverable, UnrecoverableError } from '../../client/errors.ts';
 import { errorText } from '../../client/share/delivery.ts';
-
-/** Also compares the name, because an application may contain several copies of this package. */
-export const isUnrecoverable = (error: Error): boolean =>
-  error instanceof UnrecoverableError || error.name === 'UnrecoverableError';
 
 /** Returns the error that decides about a retry. A pattern can have several handlers, and any of them can ask for one. */
 export function failureOf(thrown: readonly unknown[]): Error {

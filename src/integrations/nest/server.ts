@@ -1,5 +1,6 @@
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
 import { ensureTopic } from '../../client/ensure-topic.ts';
+import { isUnrecoverable } from '../../client/errors.ts';
 import { withLimits } from '../../client/limits.ts';
 import {
   type Admin,
@@ -27,7 +28,7 @@ import { topicOf } from '../../protocol/topics/nest-names.ts';
 import { checkGrants, createReplyTopic, type Needs, readerGrants, replierGrants } from './access.ts';
 import { DeadEvents } from './dead-events.ts';
 import { BACKOFF_MS_MAX, type EventHost, EventReader } from './event-reader.ts';
-import { failureOf, isUnrecoverable } from './failures.ts';
+import { failureOf } from './failures.ts';
 import { beforeModuleDestroy, collectThrown } from './hooks.ts';
 import { Inbox } from './inbox.ts';
 import { type MessageRecord, OdradekContext, queueOf, type Reply, type Request } from './messages.ts';

@@ -1,7 +1,7 @@
 /** Prepares a task to become active: fences its previous owner, finds its offsets and restores its stores. */
 
+import type { OffsetAndEpoch } from '../../client/consumer/ledger.ts';
 import { fetchCommitted, fetchEpochEnd } from '../../client/consumer/offset-resolver.ts';
-import type { OffsetAndEpoch } from '../../client/consumer/partition-state.ts';
 import { keyOf, partitionName, type TopicPartition } from '../../client/topic-partition.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';

@@ -3,7 +3,7 @@
 // Virtual time does not wait for a module to load.
 import '../../../src/client/admin/operations.ts';
 import '../../../src/client/admin/queues/keys.ts';
-import '../../../src/client/consumer/runner.ts';
+import '../../../src/client/consumer/run/runner.ts';
 import '../../../src/client/security.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import type { TransactionalProducer, WorkerJobContext } from '../../../src/client/index.ts';

@@ -5,7 +5,7 @@
 
 // A module that loads on demand would race virtual time.
 import '../../../src/client/admin/queues/queues.ts';
-import '../../../src/client/consumer/runner.ts';
+import '../../../src/client/consumer/run/runner.ts';
 import '../../../src/client/queue/engine.ts';
 import '../../../src/client/security.ts';
 import '../../../src/schemas/registry/formats/avro/index.ts';

@@ -1,7 +1,7 @@
 /** Where `autoRecover` ends, and the outages of a schema registry. */
 
 import { describe, expect, test } from 'vitest';
-import '../../../src/client/consumer/runner.ts';
+import '../../../src/client/consumer/run/runner.ts';
 import '../../../src/client/security.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { type Deserializer, json, OdradekClient } from '../../../src/client/index.ts';

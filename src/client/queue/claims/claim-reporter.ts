@@ -3,7 +3,7 @@
 import { backoffMs } from '../../../platform/time/retry.ts';
 import type { ChangeArgs, ClaimableJobView } from '../../../protocol/queues/job-calls.ts';
 import { STACKS_HEADER, textBytes } from '../../../protocol/queues/job-tracking.ts';
-import { ClientError, isRetriable, UnrecoverableError } from '../../errors.ts';
+import { ClientError, isRetriable, isUnrecoverable, UnrecoverableError } from '../../errors.ts';
 import { errorText } from '../../share/delivery.ts';
 import type { QueueContext } from '../context.ts';
 import { lenientText } from '../replies.ts';
@@ -16,7 +16,6 @@ import {
   type AttemptHost,
   cancelledError,
   errorOf,
-  isUnrecoverable,
   type Outcome,
   type Postponement,
   type Reporter,

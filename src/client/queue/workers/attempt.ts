@@ -8,7 +8,7 @@ import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
 import { JOB_PROGRESS_BYTES_MAX } from '../../../protocol/messages/update-jobs.ts';
 import type { Time } from '../../cluster/rpc.ts';
 import type { Emitter } from '../../emitter.ts';
-import { ClientError, UnrecoverableError } from '../../errors.ts';
+import { ClientError } from '../../errors.ts';
 import { type OnLoss, stringifyExact } from '../../exact-json.ts';
 import { shown } from '../../option-rules.ts';
 import { errorText } from '../../share/delivery.ts';
@@ -303,10 +303,6 @@ function progressText(value: unknown, onLoss: OnLoss): string {
 
 export const cancelledError = (id: string): ClientError =>
   new ClientError('JOB_CANCELLED', `the job ${id} was cancelled or replaced`);
-
-/** Also compares the name, because an application may contain several copies of this package. */
-export const isUnrecoverable = (error: Error | undefined): boolean =>
-  error instanceof UnrecoverableError || error?.name === 'UnrecoverableError';
 
 export const errorOf = (thrown: unknown): Error =>
   thrown instanceof Error ? thrown : new Error(errorText(thrown), { cause: thrown });

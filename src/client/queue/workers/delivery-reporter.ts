@@ -7,7 +7,7 @@ import { JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
 import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../../protocol/queues/delay-headers.ts';
 import { JOB_NAME_HEADER, trackingOf } from '../../../protocol/queues/job-tracking.ts';
 import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
-import { ClientError } from '../../errors.ts';
+import { ClientError, isUnrecoverable } from '../../errors.ts';
 import {
   ENLIST,
   type Transaction,
@@ -26,7 +26,6 @@ import {
   type AttemptHost,
   cancelledError,
   errorOf,
-  isUnrecoverable,
   type Outcome,
   type Postponement,
   type Reporter,

@@ -2,7 +2,7 @@
 
 import { uuidFrom } from '../../../protocol/bytes/uuid.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
-import { ClientError, closedError } from '../../errors.ts';
+import { closedError } from '../../errors.ts';
 import { type Transaction, TransactionalProducer } from '../../producer/transactional-producer.ts';
 
 /** Every transactional id takes space in the cluster's metadata until it expires. */
@@ -28,7 +28,7 @@ export class TransactionPool {
   async run<T>(body: (tx: Transaction) => T | Promise<T>): Promise<T> {
     const id = await this.#takeId();
     try {
-      return await this.#producer(id).transaction((tx) => runScoped(tx, body));
+      return await this.#producer(id).transaction(body);
     } catch (error) {
       // The producer may be fenced or unsure of its commit. Its successor resolves both when it initializes.
       await this.#producers.get(id)?.close({ timeoutMs: 0 });
@@ -61,25 +61,5 @@ export class TransactionPool {
       this.#producers.get(transactionalId) ?? new TransactionalProducer(this.#cluster, options);
     this.#producers.set(transactionalId, producer);
     return producer;
-  }
-}
-
-/** Calls `body` with a transaction that ends with it, so that a late call cannot join another job's transaction. */
-async function runScoped<T>(tx: Transaction, body: (tx: Transaction) => T | Promise<T>): Promise<T> {
-  let isOpen = true;
-  const open = (): Transaction => {
-    if (isOpen) return tx;
-    throw new ClientError('INVALID_STATE', 'the transaction has ended; await every call inside its callback');
-  };
-  try {
-    return await body({
-      ready: (...args) => open().ready(...args),
-      send: (...args) => open().send(...args),
-      sendMany: (...args) => open().sendMany(...args),
-      sendOffsets: (...args) => open().sendOffsets(...args),
-      acknowledge: (job) => open().acknowledge(job),
-    });
-  } finally {
-    isOpen = false;
   }
 }

@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import type { RecordHandler, RunOptions } from '../../src/client/consumer/options.ts';
-import { string } from '../../src/client/serde.ts';
-import { sleep } from '../../src/platform/time/retry.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
-import { P0, setUp } from './support/consuming.ts';
-import { simulated } from './support/simulated.ts';
+import { Consumer } from '../../../src/client/consumer/consumer.ts';
+import type { RecordHandler, RunOptions } from '../../../src/client/consumer/run/types.ts';
+import { string } from '../../../src/client/serde.ts';
+import { sleep } from '../../../src/platform/time/retry.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { P0, setUp } from '../support/consuming.ts';
+import { simulated } from '../support/simulated.ts';
 
 /** Runs a consumer whose handlers finish on command. Each character of `keys` is a record's key; `-` is null. */
 async function running(keys: string, options: RunOptions, settings: Parameters<typeof setUp>[0] = {}) {

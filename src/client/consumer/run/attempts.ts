@@ -1,0 +1,248 @@
+/** Calls the handler of `consumer.run`, and decides what follows a failure: a retry, a dead letter or the end of the run. */
+
+import { asError } from '../../../platform/as-error.ts';
+import { backoffMs } from '../../../platform/time/retry.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { ClientError, isUnrecoverable } from '../../errors.ts';
+import type { TopicPartition } from '../../topic-partition.ts';
+import type { ConsumerTracer } from '../../tracing.ts';
+import type { ConsumerRecord, ConsumerSettings } from '../options.ts';
+import type { ConsumerTelemetry } from '../stats.ts';
+import { DeadLetterTopic } from './dead-letters.ts';
+import type { CallOutput, OutputRecord } from './output.ts';
+import type { OutputCommitter } from './output-committer.ts';
+import type { Call, Task } from './partition-tasks.ts';
+import { type RunSettings, retryDelayMs } from './settings.ts';
+
+type AnyRecord = ConsumerRecord<unknown, unknown>;
+
+/** A handler of any kind. It gets a record or a batch, and the context that the options of `run` imply. */
+export type Handler = (input: AnyRecord | AnyRecord[], context: object) => unknown;
+
+export interface AttemptHost {
+  readonly cluster: Cluster;
+  readonly settings: ConsumerSettings;
+  readonly telemetry: ConsumerTelemetry;
+  readonly tracer: ConsumerTracer | undefined;
+}
+
+const WRITE_BACKOFF_MS = { min: 1_000, max: 30_000 };
+
+export class Attempts {
+  readonly #host: AttemptHost;
+  readonly #settings: RunSettings;
+  readonly #handler: Handler;
+  readonly #committer: OutputCommitter | undefined;
+  readonly #deadLetters: DeadLetterTopic | undefined;
+  /** The output of the calls that have ended and are about to be marked as handled. */
+  readonly #outputs = new WeakMap<Call, readonly OutputRecord[]>();
+
+  constructor(
+    host: AttemptHost,
+    settings: RunSettings,
+    handler: Handler,
+    committer: OutputCommitter | undefined,
+  ) {
+    const { cluster, tracer } = host;
+    const { deadLetterTopic } = settings;
+    this.#host = host;
+    this.#settings = settings;
+    this.#committer = committer;
+    if (deadLetterTopic)
+      this.#deadLetters = new DeadLetterTopic(cluster, deadLetterTopic, host.settings.group);
+    // The span of a batch continues the trace of its first record.
+    const traced: Handler = tracer
+      ? (input, context) => tracer.process([input].flat()[0] as AnyRecord, () => handler(input, context))
+      : handler;
+    // A handler starts when another one ends, and must not inherit its async context.
+    const isolate = cluster.runtime.captureContext?.();
+    this.#handler = isolate ? (input, context) => isolate(() => traced(input, context)) : traced;
+  }
+
+  /** True if a record of this partition can become a dead letter. One of the dead letter topic would circle forever. */
+  canBury({ topic }: TopicPartition): boolean {
+    return this.#deadLetters !== undefined && this.#deadLetters.name !== topic;
+  }
+
+  /** Calls the handler, or writes a dead letter. The caller awaits the result, and reports how that ends. */
+  start(call: Call): unknown {
+    const first = call.tasks[0] as Task;
+    if (first.death) return this.#bury(call, first, first.death.error);
+    return this.#committer
+      ? this.#callWithOutput(call, this.#committer.newOutput())
+      : this.#call(call, undefined);
+  }
+
+  #call(call: Call, output: CallOutput | undefined): unknown {
+    const { tasks } = call;
+    const first = tasks[0] as Task;
+    const context: Record<string, unknown> = {
+      get signal() {
+        return call.signal;
+      },
+      attempt: first.failures + 1,
+    };
+    if (output) context.tx = output.tx;
+    if (!this.#settings.batch) return this.#handler(first.record as AnyRecord, context);
+    context.finish = (record: AnyRecord) => this.#finish(call, record, output);
+    return this.#handler(
+      tasks.map(({ record }) => record as AnyRecord),
+      context,
+    );
+  }
+
+  async #callWithOutput(call: Call, output: CallOutput): Promise<void> {
+    let failure: Error | undefined;
+    try {
+      await this.#call(call, output);
+    } finally {
+      call.hasEnded = true;
+      failure = await output.end();
+    }
+    if (failure) throw failure;
+    this.#outputs.set(call, output.take());
+  }
+
+  #finish(call: Call, record: AnyRecord, output: CallOutput | undefined): void {
+    const { tasks } = call;
+    const { partition } = tasks[0] as Task;
+    if (call.hasEnded || partition.isAbandoned)
+      throw new ClientError('INVALID_STATE', 'finish: the handler or its assignment has ended');
+    const isOwn = record?.topic === partition.state.topic && record.partition === partition.state.partition;
+    const isIt = (task: Task | undefined) => isOwn && task?.offset === record.offset;
+    const count = (isIt(tasks[call.handled]) ? call.handled : tasks.findIndex(isIt)) + 1;
+    if (count === 0) throw new ClientError('INVALID_STATE', 'finish: the record is not in this batch');
+    // Output must commit with its input. The last record therefore waits for whatever the handler still sends, and
+    // the others wait while a schema loads. Their progress then counts at the next call.
+    const safeCount = output ? Math.min(count, tasks.length - 1) : count;
+    if (safeCount < count || output?.isComplete === false || count <= call.handled) return;
+    this.#onHandled(call, count, output?.take());
+  }
+
+  onReturned(call: Call): void {
+    call.hasEnded = true;
+    // A handler may return early when its signal fires, so that return does not count as success.
+    if (call.tasks[0]?.partition.isAbandoned) return;
+    this.#onHandled(call, call.tasks.length, this.#committer && this.#outputs.get(call));
+  }
+
+  #onHandled(call: Call, count: number, output: readonly OutputRecord[] | undefined): void {
+    const first = call.tasks[0] as Task;
+    first.partition.onHandled(call, count, output);
+    if (this.#committer) this.#committer.wake();
+    else this.onFinished(first.death ? [first] : undefined);
+  }
+
+  /** Notes that records are finished, and reports those among `tasks` that have become dead letters. */
+  onFinished(tasks: readonly Task[] | undefined): void {
+    const { cluster, telemetry, settings } = this.#host;
+    if (tasks?.length !== 0) telemetry.progress.atMs = cluster.runtime.realTime.clock.monotonicMs();
+    for (const { death, offset, partition: owner } of tasks ?? []) {
+      if (!death) continue;
+      const { topic, partition } = owner.state;
+      const { error } = death;
+      telemetry.stats.deadLetters++;
+      const hasListener = telemetry.events.emit('deadLetter', { topic, partition, offset, error });
+      cluster.runtime[hasListener ? 'logger' : 'warnings'].warn(
+        {
+          group: settings.group,
+          topic,
+          partition,
+          offset,
+          deadLetterTopic: this.#deadLetters?.name,
+          err: error,
+        },
+        'A record failed permanently and was moved to the dead letter topic',
+      );
+    }
+  }
+
+  /** Returns the tasks to try again, or undefined if the run must end with the error. */
+  onThrown(call: Call, thrown: unknown): readonly Task[] | undefined {
+    call.hasEnded = true;
+    const { attempts, backoff } = this.#settings;
+    const { random, realTime } = this.#host.cluster.runtime;
+    const { partition } = call.tasks[0] as Task;
+    if (partition.isAbandoned) return [];
+    const tasks = call.tasks.slice(call.handled);
+    const [first] = tasks;
+    // The handler finished all its records before it threw, so there is nothing to retry. The error must still show.
+    if (first === undefined) return undefined;
+    const error = asError(thrown);
+    first.error = error;
+    first.dueAtMs = realTime.clock.monotonicMs();
+    if (first.death) {
+      first.dueAtMs += backoffMs(++first.death.failedWrites, WRITE_BACKOFF_MS.min, WRITE_BACKOFF_MS.max);
+      this.#warnOfWrite(first, error);
+    } else if (++first.failures < attempts && !isUnrecoverable(error)) {
+      const delayMs = retryDelayMs(backoff, first.failures, random.float());
+      first.dueAtMs += delayMs;
+      this.#onRetry(first, error, delayMs);
+    } else if (!this.canBury(partition.state)) return undefined;
+    else if (tasks.length > 1) {
+      this.#onRetry(first, error, 0);
+      first.failures = 0;
+      for (const task of tasks) Object.assign(task, { isAlone: true, dueAtMs: 0 });
+    } else {
+      first.death = { error, failedWrites: 0 };
+      first.isAlone = true;
+      // A drain cancels the tasks that have an error, but this one can still be finished.
+      first.error = undefined;
+    }
+    return tasks;
+  }
+
+  /** Replaces output that the cluster has rejected with a dead letter. Returns false if that is not possible. */
+  async replaceOutput(task: Task, error: Error): Promise<boolean> {
+    // The output of a batch cannot be attributed to one of its records.
+    if (this.#settings.batch || task.death || !this.canBury(task.partition.state)) return false;
+    task.failures++;
+    task.output = await this.#deadLetters?.output(task, error);
+    task.death = { error, failedWrites: 0 };
+    return true;
+  }
+
+  async close(): Promise<void> {
+    await this.#deadLetters?.close();
+  }
+
+  async #bury(call: Call, task: Task, error: Error): Promise<void> {
+    const topic = this.#deadLetters as DeadLetterTopic;
+    if (this.#committer) this.#outputs.set(call, await topic.output(task, error));
+    else await topic.send(task, error, call.signal);
+  }
+
+  #onRetry({ offset, failures: attempts, partition: owner }: Task, error: Error, delayMs: number): void {
+    const { cluster, telemetry, settings } = this.#host;
+    const { topic, partition } = owner.state;
+    telemetry.stats.handlerRetries++;
+    const hasListener = telemetry.events.emit('handlerRetry', {
+      topic,
+      partition,
+      offset,
+      error,
+      attempts,
+      delayMs,
+    });
+    cluster.runtime[hasListener ? 'logger' : 'warnings'].warn(
+      { group: settings.group, topic, partition, offset, attempts, delayMs, err: error },
+      'A handler failed, and its record will be tried again',
+    );
+  }
+
+  #warnOfWrite({ offset, partition: owner }: Task, error: Error): void {
+    const { cluster, settings } = this.#host;
+    const { topic, partition } = owner.state;
+    cluster.runtime.warnings.warn(
+      {
+        group: settings.group,
+        topic,
+        partition,
+        offset,
+        deadLetterTopic: this.#deadLetters?.name,
+        err: error,
+      },
+      'A dead letter cannot be written; its record waits, and the write will be repeated',
+    );
+  }
+}

@@ -1,0 +1,64 @@
+/** Feeds a Node.js `Writable` from `consumer.run`. A record is finished when the callback of its write is called. */
+
+import { ClientError } from '../../errors.ts';
+import type { ConsumerRecord } from '../options.ts';
+import type { BatchContext, RecordSink } from './types.ts';
+
+export const isSink = (target: unknown): target is RecordSink<unknown, unknown> =>
+  ['write', 'on', 'off'].every((method) => typeof Object(target)[method] === 'function');
+
+export class SinkFeeder {
+  readonly #sink: RecordSink<unknown, unknown>;
+  readonly #onFailure: (error: Error) => void;
+  /** Fails the batches in progress, because a destroyed stream need not call the callback of its current write. */
+  readonly #rejections = new Set<(error: Error) => void>();
+
+  constructor(sink: RecordSink<unknown, unknown>, onFailure: (error: Error) => void) {
+    this.#sink = sink;
+    this.#onFailure = onFailure;
+  }
+
+  open(): void {
+    this.#sink.on('error', this.#onEnd);
+    this.#sink.on('close', this.#onEnd);
+  }
+
+  close(hasFailed: boolean): void {
+    // A stream emits its error after the callback of the write, and the rejection of `run` has reported it already.
+    if (!hasFailed) this.#sink.off('error', this.#onEnd);
+    this.#sink.off('close', this.#onEnd);
+  }
+
+  /** The handler. It writes a whole batch at once, so that the stream can combine the writes. */
+  readonly write = (
+    records: readonly ConsumerRecord<unknown, unknown>[],
+    { signal, finish }: BatchContext<unknown, unknown>,
+  ): Promise<void> =>
+    new Promise((resolve, reject) => {
+      let written = 0;
+      const fail = (error: Error) => {
+        this.#rejections.delete(fail);
+        reject(error);
+      };
+      const onWritten = (error: Error | null | undefined) => {
+        if (!this.#rejections.has(fail)) return;
+        if (error || signal.aborted) return fail(error ?? signal.reason);
+        finish(records[written++] as ConsumerRecord<unknown, unknown>);
+        if (written < records.length) return;
+        this.#rejections.delete(fail);
+        resolve();
+      };
+      this.#rejections.add(fail);
+      try {
+        for (const record of records) this.#sink.write(record, onWritten);
+      } catch (error) {
+        fail(error as Error);
+      }
+    });
+
+  readonly #onEnd = (cause?: unknown): void => {
+    const error = cause instanceof Error ? cause : new ClientError('CLOSED', 'the stream of run has closed');
+    this.#onFailure(error);
+    for (const fail of this.#rejections) fail(error);
+  };
+}

@@ -1,0 +1,100 @@
+import { Writable } from 'node:stream';
+import { expect, test } from 'vitest';
+import { NEVER, range, scene } from './scene.ts';
+
+const offsetsOf = (records: readonly { offset: number }[]) => records.map(({ offset }) => offset);
+
+test('a batch starts when it is full, or when its first record has waited', async () => {
+  const { app, start, write, wait } = await scene(5);
+  const { consumer } = app('a', { pollRecordsMax: 2 });
+  const batches: number[][] = [];
+  consumer.subscribe('in');
+  await start(
+    consumer.run((records) => batches.push(offsetsOf(records)), { batch: { size: 3, waitMs: 10_000 } }),
+  );
+  expect(batches).toEqual([range(3)]);
+  await write([5, 6]);
+  await wait(1_000);
+  expect(batches).toEqual([range(3), range(6, 3)]);
+  await wait(10_000);
+  expect(batches[2]).toEqual([6]);
+});
+
+test('a batch has the records of one partition', async () => {
+  const { app, start } = await scene(6, { partitions: 2 });
+  const { consumer } = app('a');
+  const batches: string[] = [];
+  consumer.subscribe('in');
+  await start(
+    consumer.run((records) => batches.push(records.map(({ value }) => value).join()), { batch: {} }),
+  );
+  expect(batches.sort()).toEqual(['0,2,4', '1,3,5']);
+});
+
+test('close commits only the finished part of a batch, and later progress is rejected', async () => {
+  const { app, start, run, committed } = await scene(300);
+  const { client, consumer } = app('a');
+  let finishAll = () => {};
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (records, { finish }) => {
+      finish(records[19] as never);
+      finishAll = () => finish(records[299] as never);
+      return NEVER;
+    },
+    { batch: {} },
+  );
+  await start(running);
+  await run(client.close({ timeoutMs: 5_000 }));
+  expect(await committed()).toBe(20);
+  expect(finishAll).toThrow(/has ended/);
+});
+
+test('a retry gets the unfinished records, and only the one that fails alone becomes a dead letter', async () => {
+  const { app, start, output } = await scene(5);
+  const { consumer } = app('a');
+  const batches: string[] = [];
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (records, { finish }) => {
+      batches.push(offsetsOf(records).join(''));
+      if (records[0]?.offset === 0) finish(records[1] as never);
+      if (offsetsOf(records).includes(3)) throw new Error('no');
+    },
+    { batch: {}, attempts: 2, deadLetterTopic: 'dead' },
+  );
+  await start(running, 6_000);
+  expect([batches, await output('dead')]).toEqual([['01234', '234', '2', '3', '3', '4'], [3]]);
+});
+
+test.each(['fails', 'is destroyed'])('only written records are committed if the stream %s', async (how) => {
+  const { app, start, run, committed } = await scene(100);
+  const { consumer } = app('a');
+  const error = new Error('the disk is full');
+  const sink = new Writable({
+    objectMode: true,
+    write({ offset }, _, done) {
+      if (offset < 20) void Promise.resolve().then(() => done());
+      else if (how === 'fails') done(error);
+      else this.destroy(error);
+    },
+  });
+  consumer.subscribe('in');
+  const result = await start(consumer.run(sink));
+  await new Promise((resolve) => setImmediate(resolve));
+  await run(consumer.close());
+  expect([await committed(), result.outcome]).toEqual([20, error]);
+});
+
+test.each([
+  [{ batch: {}, orderBy: 'key' }, /one partition/],
+  [{ batch: 100 }, /batch must be/],
+  [{ attempts: 0 }, /attempts must be/],
+  [{ deadLetterTopic: 'a b' }, /topic name/],
+  [{ transaction: { transactionalId: '' } }, /transactionalId/],
+  [{ partitionsConsumedConcurrently: 2 }, /write concurrency/],
+])('run rejects %j', async (options, message) => {
+  const { consumer } = (await scene(0)).app('a');
+  consumer.subscribe('in');
+  await expect(consumer.run(() => {}, options as never)).rejects.toThrow(message);
+});
