@@ -16,12 +16,17 @@ export async function sendFitted(
     await send(Number.POSITIVE_INFINITY);
   } catch (error) {
     if (!hasCode(error, ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'])) throw error;
-    const configs = await admin.describeConfigs({ topic }).catch((cause: unknown) => {
-      if (cause instanceof KafkaError && cause.code === 'TOPIC_AUTHORIZATION_FAILED') return [];
-      throw cause;
-    });
-    await send(Number(configs.find(({ name }) => name === 'max.message.bytes')?.value ?? 0));
+    await send(await messageBytesMaxOf(admin, topic));
   }
+}
+
+/** Returns the `max.message.bytes` of a topic, or 0 if the principal may not read that config. */
+export async function messageBytesMaxOf(admin: Admin, topic: string): Promise<number> {
+  const configs = await admin.describeConfigs({ topic }).catch((cause: unknown) => {
+    if (cause instanceof KafkaError && cause.code === 'TOPIC_AUTHORIZATION_FAILED') return [];
+    throw cause;
+  });
+  return Number(configs.find(({ name }) => name === 'max.message.bytes')?.value ?? 0);
 }
 
 /** True if the error or one of its causes has one of the codes. */

@@ -192,10 +192,17 @@ export class Attempts {
     return tasks;
   }
 
-  /** Replaces output that the cluster has rejected with a dead letter. Returns false if that is not possible. */
+  /** Replaces output that the cluster has rejected with a dead letter, or with a shorter one. Returns false if it cannot. */
   async replaceOutput(task: Task, error: Error): Promise<boolean> {
+    const { death } = task;
+    if (death) {
+      if (death.isFitted) return false;
+      task.output = await this.#deadLetters?.fittedOutput(task, death.error);
+      death.isFitted = true;
+      return true;
+    }
     // The output of a batch cannot be attributed to one of its records.
-    if (this.#settings.batch || task.death || !this.canBury(task.partition.state)) return false;
+    if (this.#settings.batch || !this.canBury(task.partition.state)) return false;
     task.failures++;
     task.output = await this.#deadLetters?.output(task, error);
     task.death = { error, failedWrites: 0 };

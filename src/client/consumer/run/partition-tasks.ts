@@ -42,7 +42,7 @@ export class Task implements UnfinishedRecord, LaneItem {
   /** True after its batch has failed permanently. It then runs in a batch of its own, which shows if it is the cause. */
   isAlone = false;
   /** Set once it has failed permanently. Only its dead letter is attempted from then on. */
-  death: { readonly error: Error; failedWrites: number } | undefined = undefined;
+  death: { readonly error: Error; failedWrites: number; isFitted?: true } | undefined = undefined;
   /** The output of its handler. For a batch, the last of the records that finished together has it. */
   output: readonly OutputRecord[] | undefined = undefined;
   readonly sequence: number;
