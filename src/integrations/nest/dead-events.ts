@@ -1,21 +1,24 @@
-/** Without an inbox, a service retries an event in memory, and then moves it to the topic `GROUP.dead-events`. */
+/**
+ * Without an inbox, a service retries an event in memory, and then moves it to the topic `GROUP.dead-events`.
+ *
+ * All of that is one handler call of `consumer.run`, whose own retries and dead letters would change what a service
+ * observes. Here, an event has one span for all attempts, and keeps its share of `concurrency` during a backoff. A dead
+ * event that cannot be written is retried after `retryBackoffMs`, and shows in Nest's log and in `checkHealth`.
+ */
 
-import { ensureTopic } from '../../client/ensure-topic.ts';
+import {
+  deadLetterOf,
+  ensureDeadLetterTopic,
+  writeDeadLetter,
+} from '../../client/consumer/run/dead-letters.ts';
 import { isUnrecoverable } from '../../client/errors.ts';
-import { sendFitted } from '../../client/fitted-send.ts';
 import { ClientError, type Deserializer, type Producer } from '../../client/node.ts';
 import { lenientText } from '../../client/queue/replies.ts';
-import { errorWithCauses, errorWithStack } from '../../client/queue/workers/error-report.ts';
+import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
 import { asError } from '../../platform/as-error.ts';
 import { captureContext } from '../../platform/process/async-context.ts';
 import { atMost, backoffMs } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
-import {
-  DEAD_LETTER_BYTES_MAX,
-  DEAD_LETTER_HEADER,
-  splitStack,
-} from '../../protocol/queues/dead-letter-headers.ts';
-import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
 import { deadEventsOf } from '../../protocol/topics/nest-names.ts';
 import type { Grant } from './access.ts';
 import {
@@ -57,9 +60,7 @@ export class DeadEvents implements EventTarget {
   }
 
   createTopics(): Promise<void> {
-    return ensureTopic(this.#host.client, this.#topic, 'toWrite', {
-      'max.message.bytes': DEAD_LETTER_BYTES_MAX,
-    });
+    return ensureDeadLetterTopic(this.#host.client.admin(), this.#topic);
   }
 
   async take(record: EventRecord, control: EventControl): Promise<void> {
@@ -105,23 +106,14 @@ export class DeadEvents implements EventTarget {
 
   async #move(record: EventRecord, error: Error, { store }: EventControl): Promise<void> {
     const { client, group, logger } = this.#host;
-    const { topic, partition, offset, key, value, headers } = record;
-    const [message, stack] = splitStack(errorWithStack(error));
-    // The header names are those of KIP-1191, as in the dead letters of queues. The message comes last.
-    const fields = { topic, partition, offset, group, ...(stack && { stack }), message };
-    const added = Object.entries(fields).map(([name, text]) => ({
-      key: DEAD_LETTER_HEADER[name as keyof typeof fields],
-      value: new TextEncoder().encode(String(text)),
-    }));
-    const letter = { topic: this.#topic, key, value, headers: [...headers, ...added] };
-    const shortened = [DEAD_LETTER_HEADER.stack, DEAD_LETTER_HEADER.message];
-    await store(this.#topic, async () => {
-      await this.createTopics();
-      await sendFitted(client.admin(), this.#topic, (bytesMax) =>
-        this.#producer.send(withErrorFitted(letter, bytesMax, shortened)),
-      );
-    });
-    logger.error(`The event ${positionOf(record)} failed and was moved to ${this.#topic}: ${message}`);
+    const { topic, partition, offset } = record;
+    const letter = deadLetterOf(this.#topic, record, { topic, partition, offset, group }, error);
+    await store(this.#topic, () =>
+      writeDeadLetter(client.admin(), letter, (fitted) => this.#producer.send(fitted)),
+    );
+    logger.error(
+      `The event ${positionOf(record)} failed and was moved to ${this.#topic}: ${errorWithCauses(error)}`,
+    );
     this.#host.onDead();
   }
 }

@@ -124,6 +124,44 @@ describe.each([
   });
 });
 
+describe('without an inbox', () => {
+  const start = (group: string, options: object, route: Route) =>
+    startService({ client: { bootstrap: cluster.bootstrap, tracing: openTelemetry() }, group, ...options }, [
+      route,
+    ]);
+
+  test('a dead event has one span for all attempts, a log line for each, and these headers', async () => {
+    const route: Route = [EventPattern('lost'), () => Promise.reject(new Error('no'))];
+    await using app = await start('lost', { attempts: 3, retryBackoffMs: 5 }, route);
+    await app.emit('lost', new OdradekRecord(1, { key: 'k' }));
+    await expect
+      .poll(() => app.logged.filter((line) => line.startsWith('The event')))
+      .toEqual([
+        'The event lost-0@0 failed; retrying in 5 ms: no',
+        'The event lost-0@0 failed; retrying in 10 ms: no',
+        'The event lost-0@0 failed and was moved to lost.dead-events: no',
+      ]);
+    await expect.poll(() => errorsOf('process lost')).toEqual(['no']);
+    const letter = await cluster.client().get('lost.dead-events', 'k');
+    expect(letter?.headers.map(({ key }) => key).filter((key) => key.startsWith('__dlq.'))).toEqual(
+      ['topic', 'partition', 'offset', 'group', 'stack', 'message'].map((name) => `__dlq.errors.${name}`),
+    );
+  });
+
+  test('with a concurrency of 1, no other key overtakes an event in its backoff', async () => {
+    const client = cluster.client();
+    await client.admin().createTopic({ name: 'serial', partitions: 1 });
+    await client.producer().sendMany(['a', 'b'].map((key) => ({ topic: 'serial', key, value: `"${key}"` })));
+    const calls: string[] = [];
+    const handle = (name: string) => calls.push(name) === 1 && Promise.reject(refused());
+    await using _app = await start('serial', { concurrency: 1, retryBackoffMs: 200 }, [
+      EventPattern('serial'),
+      handle,
+    ]);
+    await expect.poll(() => calls).toEqual(['a', 'a', 'b']);
+  });
+});
+
 describe('an inbox', () => {
   const start = (group: string, ...routes: Route[]) =>
     startService({ client: { bootstrap: cluster.bootstrap }, group, inbox: { attempts: 1 } }, routes);
