@@ -62,11 +62,11 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   TOKEN_UNAVAILABLE:
     'The client retries. If the error persists, check sasl.token and the server that it calls. Return null for a signed-out user.',
   TRANSACTION_FAILED:
-    "See the cause. Abort the transaction, as transaction() does, and retry it. A consumer's next poll returns the aborted input again.",
+    'See the cause. Abort the transaction, as transaction() does, and retry it. Records that were polled inside it are read again. Send those from before it again, or call seekToCommitted().',
   TRANSACTION_FENCED:
-    "Close this producer and create a new one. A consumer's next poll returns the aborted input again. Give each running instance its own transactionalId, or raise transactionTimeoutMs.",
+    'Close this producer, create a new one and call seekToCommitted() of its consumer. Give each running instance its own transactionalId, or raise transactionTimeoutMs.',
   TRANSACTION_OUTCOME_UNKNOWN:
-    'Call abort(), as transaction() does; it cannot undo a commit. Then poll again, which resumes from the committed offsets. For other input, check the output before you retry.',
+    'Call abort(), as transaction() does; it cannot undo a commit. Then call seekToCommitted() of its consumer. For other input, check the output before you retry.',
   TRANSACTION_UNFINISHED:
     'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
 };

@@ -32,7 +32,7 @@ import {
   ChangeSignal,
 } from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
-import { FetchPositions, type SeekTarget } from './fetch-positions.ts';
+import { FetchPositions, SEEK_WITHOUT_PARTITIONS, type SeekTarget } from './fetch-positions.ts';
 import { Fetcher } from './fetcher.ts';
 import { type ConsumerHealth, progressOf } from './health.ts';
 import type { Consumed } from './offset-committer.ts';
@@ -160,7 +160,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       identity: () => this.#subscription.identity,
       isInBody: () => this.#loop.isInBody,
     });
-    this.#input = new ConsumerInput(cluster, this.#positions);
+    this.#input = new ConsumerInput(cluster, this.#settings, this.#positions, this.#telemetry.stats);
     this.#loop = new RecordLoop(cluster, this.#positions, options, this.#telemetry, this.#changes, {
       input: this.#input,
       recordsMax: limits.pollRecordsMax,
@@ -298,6 +298,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
           `poll: the timeout must be a number of milliseconds, not ${shown(waitMs)}`,
         )
       : this.#beginRead();
+    this.#input.onPoll();
     const polling = problem ? Promise.reject(problem) : this.#loop.poll(Number(waitMs), signal);
     return this.#tracer?.poll(polling, this.#cluster.runtime.clock.wallMs()) ?? polling;
   }
@@ -463,8 +464,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   seek(to: PartitionOffset): void {
     const state = this.#state(to);
     checkOffset('seek', to.offset);
-    this.#beforeSeek(state, to.offset);
-    this.#positions.seek(state, to.offset, to.leaderEpoch ?? -1);
+    if (this.#beforeSeek(state, to.offset)) this.#positions.seek(state, to.offset, to.leaderEpoch ?? -1);
     this.#work();
   }
 
@@ -514,7 +514,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     for (const [i, partition] of partitions.entries()) {
       const offset = found[i]?.offset;
       const state = this.#state(partition);
-      this.#beforeSeek(state, offset);
+      if (!this.#beforeSeek(state, offset)) continue;
       if (offset === undefined) this.#positions.seekTo(state, 'latest');
       else this.#positions.seek(state, offset);
     }
@@ -768,19 +768,18 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     throw new ClientError('INVALID_STATE', `${partitionName(partition)} is not assigned to this consumer`);
   }
 
-  #beforeSeek(state: PartitionState, offset = -1): void {
-    state.inProgress?.onSeek(offset);
-    this.#input.beforeSeek(state);
+  /** Returns false if the position must stay, because it leads to `offset` and to records that are not finished. */
+  #beforeSeek(state: PartitionState, offset = -1): boolean {
+    if (state.inProgress?.onSeek(offset) === false) return false;
+    this.#input.beforeSeek(state, offset);
+    return true;
   }
 
   #seekTo(partitions: readonly TopicPartition[] | undefined, target: SeekTarget): void {
     const positions = this.#positions;
     if (partitions === undefined && positions.size === 0 && target !== 'committed') {
-      if (!positions.wasAssigned) positions.deferredSeek = target;
-      else
-        this.#cluster.warnOnce(
-          'consumer: a seek has no effect while no partition is assigned; seek in onAssigned',
-        );
+      if (!positions.wasAssigned) positions.deferredSeek = { target, applied: new Set(), untilMs: undefined };
+      else this.#cluster.warnOnce(SEEK_WITHOUT_PARTITIONS);
     }
     for (const partition of partitions ?? this.assignment()) {
       const state = this.#state(partition);

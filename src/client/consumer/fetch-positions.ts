@@ -38,13 +38,24 @@ import { Pauses } from './pauses.ts';
 /** A position that must be looked up. A number is a timestamp. */
 export type SeekTarget = ResetStrategy | 'committed' | number;
 
+export const SEEK_WITHOUT_PARTITIONS =
+  'consumer: a seek has no effect while no partition is assigned; seek in onAssigned';
+
+/** A seek that was made before any partition was assigned. It applies to the first assignment. */
+interface DeferredSeek {
+  readonly target: SeekTarget;
+  /** The names of the partitions that it has moved. */
+  readonly applied: Set<string>;
+  /** The time (monotonic) at which the first assignment of a group member counts as complete. */
+  untilMs: number | undefined;
+}
+
 export class FetchPositions {
   /** Called for each batch of a transaction that is returned to the application. */
   onTransactional: ((state: PartitionState) => void) | undefined;
   /** Called before a position is reset because its records have been deleted. */
   onExpired: ((state: PartitionState) => void) | undefined;
-  /** The target of a seek that was made before any partition was assigned. It applies to the first assignment. */
-  deferredSeek: SeekTarget | undefined;
+  deferredSeek: DeferredSeek | undefined;
   /** True once a partition has been assigned. */
   wasAssigned = false;
   readonly pauses = new Pauses();
@@ -107,16 +118,12 @@ export class FetchPositions {
     state.isRecreated = isRecreated;
     state.insteadOfLatest = insteadOfLatest;
     state.paused = this.pauses.isPaused(topic);
-    if (this.deferredSeek !== undefined) this.seekTo(state, this.deferredSeek);
+    if (this.deferredSeek?.applied.has(state.name) === false) this.seekTo(state, this.deferredSeek.target);
+    this.deferredSeek?.applied.add(state.name);
+    this.wasAssigned = true;
     this.#partitions.set(keyOf(topic, partition), state);
     this.#restartRotation();
     return state;
-  }
-
-  /** Ends an assignment that has added partitions. */
-  onAssigned(): void {
-    this.wasAssigned = true;
-    this.deferredSeek = undefined;
   }
 
   remove(state: PartitionState): void {

@@ -35,12 +35,17 @@ export class Ledger {
   readonly unfinished = new Set<UnfinishedRecord>();
   /** The offset after the last record that was handed to the application, or -1 if there is none. */
   handedEnd = -1;
-  /** The position to which an aborted transaction returns: the start of the records that no commit has covered. */
+  /** The position when the current transaction began. */
+  atBegin = UNKNOWN;
+  /** The start of the records that no manual commit or transaction has covered. */
   uncommitted = UNKNOWN;
   /** The position that the open transaction commits. */
   sent = UNKNOWN;
-  /** True if the application read on while these uncommitted records may have belonged to an aborted transaction. */
+  /** True if the uncommitted records may have been the input of an aborted transaction. */
   mayBeAborted = false;
+  /** False if a seek has put a record of `unfinished` behind one with a higher offset. */
+  isOrdered = true;
+  #lastTaken = -1;
   /** The highest manual commit that unfinished records have held back. */
   #heldBack = UNKNOWN;
 
@@ -49,10 +54,19 @@ export class Ledger {
     return this.handedEnd > Math.max(this.uncommitted.offset, this.sent.offset);
   }
 
+  take(record: UnfinishedRecord): void {
+    this.isOrdered = this.unfinished.size === 0 || (this.isOrdered && record.offset > this.#lastTaken);
+    this.#lastTaken = record.offset;
+    this.unfinished.add(record);
+  }
+
   /** Returns `position`, or that of the first unfinished record if it is lower. */
   finishedUpTo(position: OffsetAndEpoch): OffsetAndEpoch {
     let first = position;
-    for (const record of this.unfinished) if (record.position.offset < first.offset) first = record.position;
+    for (const record of this.unfinished) {
+      if (record.position.offset < first.offset) first = record.position;
+      if (this.isOrdered) break;
+    }
     return first;
   }
 
@@ -86,6 +100,7 @@ export class Ledger {
    */
   onPosition(at: OffsetAndEpoch): void {
     this.done = at;
+    if (at.offset < this.atBegin.offset) this.atBegin = at;
     this.#heldBack = UNKNOWN;
     this.handedEnd = Math.min(this.handedEnd, at.offset);
     if (this.handedEnd > this.uncommitted.offset) return;

@@ -70,8 +70,11 @@ export interface RecordsInProgress {
   drain(timeoutMs: number): Promise<void>;
   /** Starts no more handlers, and fires the signal of the running ones. */
   abandon(): void;
-  /** Discards the records that have not started, except overtaken ones below the new position, which may be -1. */
-  onSeek(offset: number): void;
+  /**
+   * Discards the records that have not started, except overtaken ones below the new position, which may be -1. Returns
+   * false if the position must stay.
+   */
+  onSeek(offset: number): boolean;
   onPauseChanged(): void;
 }
 

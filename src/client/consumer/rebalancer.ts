@@ -4,13 +4,16 @@ import { warnOfDefault } from '../../platform/editions.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { keyOf, toTopicPartition } from '../topic-partition.ts';
 import type { ConsumerCommits } from './commits.ts';
-import type { FetchPositions } from './fetch-positions.ts';
+import { type FetchPositions, SEEK_WITHOUT_PARTITIONS } from './fetch-positions.ts';
 import type { MemberStateMachine, PartitionId, ReconciliationStep } from './member-state-machine.ts';
 import type { NewPartitions } from './new-partitions.ts';
 import type { RebalanceListener, StartFrom, TopicPartition } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 import type { ConsumerInput } from './transaction-input.ts';
+
+/** A new member's partitions arrive in several steps, as their owners release them, each after a heartbeat. */
+const FIRST_ASSIGNMENT_MS = 10_000;
 
 type NamedPartition = PartitionId & TopicPartition;
 
@@ -81,6 +84,7 @@ export class Rebalancer {
    * coordinator.
    */
   async reconcile(onStep: () => void): Promise<void> {
+    this.#expireDeferredSeek();
     while (this.#member.hasStep || this.#release) {
       const step = this.#release?.step ?? this.#member.begin();
       if (step === undefined) break;
@@ -103,6 +107,17 @@ export class Rebalancer {
     }
     if (this.#unannounced.length > 0) await this.#announce([]);
     this.#onSettled();
+  }
+
+  /** A member that takes over partitions much later must not skip or repeat the records of their last owner. */
+  #expireDeferredSeek(): void {
+    const seek = this.#positions.deferredSeek;
+    if (seek === undefined || this.#member.epoch < 0) return;
+    const nowMs = this.#cluster.runtime.clock.monotonicMs();
+    seek.untilMs ??= nowMs + FIRST_ASSIGNMENT_MS;
+    if (nowMs < seek.untilMs) return;
+    this.#positions.deferredSeek = undefined;
+    if (seek.applied.size === 0) this.#cluster.warnOnce(SEEK_WITHOUT_PARTITIONS);
   }
 
   /** True if `reconcile` has work that the member's steps do not show. */
@@ -158,7 +173,6 @@ export class Rebalancer {
     }
     for (const { topic, topicId } of partitions) this.#topicIds.set(topic, topicId);
     if (partitions.length === 0) return;
-    this.#positions.onAssigned();
     if (this.#from !== 'committed')
       warnOfDefault(
         this.#cluster.runtime.warnings,

@@ -99,7 +99,7 @@ export class SubscriptionState {
       if (this.#assigning !== call) return;
       positions.add(topic, partition, metadata.topicId, settings.from);
     }
-    if (partitions.length > 0) positions.onAssigned();
+    if (partitions.length > 0) positions.deferredSeek = undefined;
     commits.schedule();
     onChange();
   }
@@ -113,13 +113,14 @@ export class SubscriptionState {
   }
 
   async #unsubscribe(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const { positions, changes } = this.#parts;
+    const { positions, commits, changes } = this.#parts;
     try {
       await this.#release(deadlineMs, signal);
     } finally {
       this.#membership = undefined;
       this.#unsubscribing = undefined;
       this.#ended = new AbortController();
+      commits.released.clear();
       positions.wasAssigned = false;
       positions.deferredSeek = undefined;
       if (!this.isClosed) this.#mode = 'none';
@@ -133,7 +134,7 @@ export class SubscriptionState {
    */
   async close(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     this.#mode = 'closed';
-    this.#parts.input.isClosed = true;
+    this.#parts.input.close();
     this.#parts.changes.notify();
     await this.#release(deadlineMs, signal);
   }
@@ -196,7 +197,6 @@ export class SubscriptionState {
       commits.reportUncommitted(owned);
       for (const state of [...positions.all()]) {
         input.onReleased(state, false);
-        if (membership) commits.released.add(state.name);
         positions.remove(state);
       }
       if (membership) await this.#leave(membership, deadlineMs, signal);

@@ -1,23 +1,27 @@
 /**
  * The side of a consumer that feeds transactions through `sendOffsets`. It keeps their input and output together:
  *
- * - After an abort, the next read returns to the first uncommitted record. The rewind waits for that read, so an
- *   application can also repeat the transaction with the records that it still has.
- * - If a partition with uncommitted records goes to another member, `sendOffsets` fails until that rewind.
+ * - An abort undoes the reads of its transaction: the next read returns those records again. The rewind waits for that
+ *   read, so an application can also repeat the transaction with the records that it still has.
+ * - Records from before the transaction stay with the application, which may be keeping them for a retry, or skipping
+ *   them on purpose. They are read again only if the producer is fenced, or if `sendOffsets` rejects them.
+ * - If a partition with uncommitted records goes to another member, `sendOffsets` fails until the next read.
  */
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import {
+  candidatesOf,
   type InputOutcome,
   type TransactionInput,
-  type TransactionInputs,
-  transactionCounts,
+  TransactionInputs,
 } from '../producer/transaction-inputs.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import { UNKNOWN } from './ledger.ts';
 import type { Commit } from './offset-committer.ts';
+import type { ConsumerSettings } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
+import type { ConsumerStats } from './stats.ts';
 
 /** A partition that was released while the application had uncommitted records of it. */
 interface Released {
@@ -28,43 +32,82 @@ interface Released {
   readonly wasAnnounced: boolean;
 }
 
+/** What the next read must undo of a transaction that has not committed. */
+interface Rewind {
+  /** True if it also covers the records from before the transaction. */
+  isWhole: boolean;
+  /** True if the offsets that were sent may have been committed. */
+  isInDoubt: boolean;
+}
+
 export class ConsumerInput implements TransactionInput {
   isClosed = false;
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
-  /** The outcome of the last transaction, until the consumer has rewound or has joined another one. */
-  #failed: Exclude<InputOutcome, 'committed'> | undefined;
+  readonly #stats: ConsumerStats;
+  readonly #canJoin: boolean;
+  #rewind: Rewind | undefined;
   #released: Released | undefined;
-  #abortsSeen = transactionCounts.aborted;
-  #lastRewind = '';
+  /** The `recordCount` at the first abort of a producer that does not know this consumer. */
+  #suspectCount: number | undefined;
+  #lastStarts = '';
 
-  constructor(cluster: Cluster, positions: FetchPositions) {
+  constructor(cluster: Cluster, settings: ConsumerSettings, positions: FetchPositions, stats: ConsumerStats) {
     this.#cluster = cluster;
     this.#positions = positions;
+    this.#stats = stats;
+    this.#canJoin = settings.group !== undefined && !settings.autoCommit;
+    if (this.#canJoin) candidatesOf(cluster).add(this);
+  }
+
+  get recordCount(): number {
+    return this.#stats.recordsConsumed;
   }
 
   /** True if `beforeRead` has work to do. This is checked for every record, so it must be cheap. */
   get isDue(): boolean {
-    return this.#failed !== undefined || this.#abortsSeen !== transactionCounts.aborted;
+    return this.#rewind !== undefined;
   }
 
-  beforeRead(): void {
-    if (!this.isDue) return;
-    this.#abortsSeen = transactionCounts.aborted;
-    if (this.#failed) this.#rewind();
-    // A producer learns of its consumer only in `sendOffsets`, so the abort may yet turn out to concern these records.
-    else for (const { ledger } of this.#positions.all()) ledger.mayBeAborted ||= ledger.hasUncommitted;
+  close(): void {
+    this.isClosed = true;
+    candidatesOf(this.#cluster).delete(this);
   }
 
-  /** A seek after an abort replaces the rewind of its partition, for example to skip a record. */
-  beforeSeek({ ledger }: PartitionState): void {
-    if (this.isDue || ledger.mayBeAborted) ledger.onPosition(UNKNOWN);
+  /** Called within the application's call of `poll`. */
+  onPoll(): void {
+    const { calling } = TransactionInputs;
+    if (this.#canJoin && calling?.add(this) && this.#isSuspect) this.#plan(true);
+  }
+
+  /** A seek after an abort, or past all returned records, replaces the rewind. That is how to skip a record. */
+  beforeSeek({ ledger }: PartitionState, offset: number): void {
+    if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
+    ledger.mayBeAborted = false;
   }
 
   onReleased(state: PartitionState, wasAnnounced: boolean): void {
     if (!state.ledger.hasUncommitted) return;
-    const isOnlyAnnounced = wasAnnounced && this.#released?.wasAnnounced !== false;
-    this.#released = { name: state.name, begun: transactionCounts.begun, wasAnnounced: isOnlyAnnounced };
+    this.#released = {
+      name: state.name,
+      begun: TransactionInputs.begun,
+      wasAnnounced: wasAnnounced && this.#released?.wasAnnounced !== false,
+    };
+  }
+
+  onSuspicion(): void {
+    if (!this.#isSuspect) this.#suspectCount = this.recordCount;
+    for (const { ledger } of this.#positions.all()) ledger.mayBeAborted ||= ledger.hasUncommitted;
+  }
+
+  get #isSuspect(): boolean {
+    return [...this.#positions.all()].some(({ ledger }) => ledger.mayBeAborted);
+  }
+
+  onBegin(): void {
+    // The records of the aborted transaction before this one are still to be read again.
+    if (this.#rewind) return;
+    for (const { ledger, next } of this.#positions.all()) ledger.atBegin = next;
   }
 
   /**
@@ -73,59 +116,82 @@ export class ConsumerInput implements TransactionInput {
    * @throws ClientError `TRANSACTION_FAILED` if they would leave out input of this or an aborted transaction
    */
   join(transaction: TransactionInputs, commits: readonly Commit[], isExplicit: boolean): void {
-    const ledgers = Array.from(this.#positions.all(), ({ ledger }) => ledger);
-    if (transaction.add(this) && ledgers.some(({ mayBeAborted }) => mayBeAborted))
-      throw failed('the consumer has read past the input of an aborted transaction');
+    if (transaction.add(this) && this.#isSuspect && this.recordCount !== this.#suspectCount)
+      throw this.#reject('the consumer has read past the input of an aborted transaction');
     const released = this.#released;
     if (released && (released.begun >= transaction.number || !(released.wasAnnounced || isExplicit)))
-      throw failed(`the consumer has lost ${released.name}, whose records it had returned`);
+      throw this.#reject(`the consumer has lost ${released.name}, whose records it had returned`);
+    if (released && !isExplicit)
+      this.#cluster.warnOnce(
+        'consumer: a partition was released with uncommitted records; unless onRevoked and onLost discard them, their output is committed twice',
+      );
     this.#released = undefined;
-    this.#failed = undefined;
-    this.#abortsSeen = transactionCounts.aborted;
-    for (const ledger of ledgers) ledger.mayBeAborted = false;
+    this.#rewind = undefined;
+    for (const { ledger } of this.#positions.all()) ledger.mayBeAborted = false;
     for (const commit of commits) {
       const state = this.#positions.get(commit);
       if (state) state.ledger.sent = { offset: commit.offset, leaderEpoch: commit.leaderEpoch };
     }
   }
 
-  onEnd(outcome: InputOutcome): void {
-    if (outcome !== 'committed' && this.#failed !== 'unknown') this.#failed = outcome;
-    // A repeated `commit` can still confirm the offsets of a transaction whose outcome is unknown.
-    if (outcome === 'unknown' || (outcome === 'aborted' && this.#failed === 'unknown')) return;
-    for (const { ledger } of this.#positions.all()) {
-      if (ledger.sent === UNKNOWN) continue;
-      if (outcome === 'aborted') ledger.sent = UNKNOWN;
-      else {
-        ledger.onCommitted(ledger.sent);
-        this.#failed = undefined;
-      }
-    }
+  #reject(why: string): ClientError {
+    this.#plan(true);
+    return new ClientError(
+      'TRANSACTION_FAILED',
+      `${why}; abort, discard the records that you hold, and poll again`,
+    );
   }
 
-  #rewind(): void {
-    this.#failed = undefined;
-    this.#released = undefined;
-    const starts: string[] = [];
-    for (const state of this.#positions.all()) {
-      const { ledger } = state;
-      const { uncommitted, sent, handedEnd } = ledger;
-      ledger.sent = UNKNOWN;
-      if (handedEnd <= uncommitted.offset || state.inProgress) continue;
-      starts.push(`${state.name}@${uncommitted.offset}`);
-      // Only the coordinator knows whether offsets that are still in doubt were committed.
-      if (sent !== UNKNOWN) this.#positions.seekTo(state, 'committed');
-      else this.#positions.seek(state, uncommitted.offset, uncommitted.leaderEpoch);
+  #plan(isWhole: boolean): Rewind {
+    this.#rewind ??= { isWhole, isInDoubt: false };
+    this.#rewind.isWhole ||= isWhole;
+    return this.#rewind;
+  }
+
+  onEnd(outcome: InputOutcome): void {
+    const ledgers = Array.from(this.#positions.all(), ({ ledger }) => ledger);
+    if (outcome === 'committed') {
+      const sent = ledgers.filter((ledger) => ledger.sent !== UNKNOWN);
+      for (const ledger of sent) ledger.onCommitted(ledger.sent);
+      if (sent.length > 0) this.#rewind = undefined;
+      return;
     }
+    const rewind = this.#plan(outcome === 'fenced');
+    rewind.isInDoubt ||= outcome === 'unknown';
+    // A repeated `commit` can still confirm the offsets of a transaction whose outcome is unknown.
+    if (!rewind.isInDoubt) for (const ledger of ledgers) ledger.sent = UNKNOWN;
+  }
+
+  beforeRead(): void {
+    if (!this.#rewind) return;
+    const { isWhole } = this.#rewind;
+    this.#rewind = undefined;
+    if (isWhole) this.#released = undefined;
+    const starts = [...this.#positions.all()].flatMap((state) => this.#rewindPartition(state, isWhole));
+    this.onBegin();
     if (starts.length === 0) return;
     this.#cluster.runtime.logger.info({ starts }, 'Reading the input of an aborted transaction again');
-    if (starts.join() === this.#lastRewind)
+    if (starts.join() === this.#lastStarts)
       this.#cluster.warnOnce(
         'consumer: transactions keep aborting, so the same input is read again; to skip a record, seek past it after the abort',
       );
-    this.#lastRewind = starts.join();
+    this.#lastStarts = starts.join();
+  }
+
+  /** Returns the new position as text, if it has changed. */
+  #rewindPartition(state: PartitionState, isWhole: boolean): string | [] {
+    const { uncommitted, atBegin, sent, handedEnd } = state.ledger;
+    if (handedEnd <= uncommitted.offset || state.inProgress) return [];
+    const start = isWhole || atBegin.offset <= uncommitted.offset ? uncommitted : atBegin;
+    if (start !== uncommitted)
+      this.#cluster.warnOnce(
+        'consumer: records that were read before a transaction are not read again after its abort; send them again, call seekToCommitted(), or poll inside the transaction',
+      );
+    if (handedEnd <= start.offset) return [];
+    state.ledger.sent = UNKNOWN;
+    // Only the coordinator knows whether offsets that are still in doubt were committed.
+    if (sent !== UNKNOWN) this.#positions.seekTo(state, 'committed');
+    else this.#positions.seek(state, start.offset, start.leaderEpoch);
+    return `${state.name}@${start.offset}`;
   }
 }
-
-const failed = (why: string): ClientError =>
-  new ClientError('TRANSACTION_FAILED', `${why}; abort, discard the records that you hold, and poll again`);

@@ -1,46 +1,85 @@
-/** Tells the consumers that feed a transactional producer how its transactions end. It does no I/O. */
+/**
+ * Tells the consumers that feed a transactional producer when its transactions begin and end. It does no I/O.
+ *
+ * A consumer is known to feed a producer once it is passed to `sendOffsets`, or if a callback of `transaction` polls it
+ * before its first `await`. Until then, it only learns of aborts in its client during which it has returned records.
+ */
 
-export type InputOutcome = 'committed' | 'aborted' | 'unknown';
+/** `fenced` is an abort after which the application needs a new producer. */
+export type InputOutcome = 'committed' | 'aborted' | 'fenced' | 'unknown';
 
-/** A consumer whose offsets a producer has sent. `consumer/transaction-input.ts` implements it. */
+/** A consumer whose offsets can join a transaction. `consumer/transaction-input.ts` implements it. */
 export interface TransactionInput {
   readonly isClosed: boolean;
+  /** The number of records that it has returned. */
+  readonly recordCount: number;
+  onBegin(): void;
   onEnd(outcome: InputOutcome): void;
+  /** A transaction has aborted whose input may have come from this consumer. */
+  onSuspicion(): void;
 }
 
-/** Counts the transactions of the process, which orders them with the reads of consumers of any client. */
-export const transactionCounts = { begun: 0, aborted: 0 };
+/** The open consumers of each client that have a group and commit manually. */
+const candidates = new WeakMap<object, Set<TransactionInput>>();
 
-/** The clients in which a transaction has aborted. A fenced producer's successor must know that too. */
-const clientsWithAborts = new WeakSet<object>();
+export function candidatesOf(client: object): Set<TransactionInput> {
+  const inputs = candidates.get(client) ?? new Set();
+  candidates.set(client, inputs);
+  return inputs;
+}
 
 export class TransactionInputs {
-  /** The value of `transactionCounts.begun` for the current transaction. */
+  /** The number of transactions that have begun in this process. It orders them with the events of consumers. */
+  static begun = 0;
+  /** The producer whose callback is in its first, synchronous part. */
+  static calling: TransactionInputs | undefined;
+  /** The value of `begun` for the current transaction. */
   number = 0;
-  readonly #client: object;
+  readonly #candidates: ReadonlySet<TransactionInput>;
   readonly #inputs = new Set<TransactionInput>();
+  /** The `recordCount` of each candidate when the current transaction began. */
+  readonly #counts = new Map<TransactionInput, number>();
 
   constructor(client: object) {
-    this.#client = client;
+    this.#candidates = candidatesOf(client);
   }
 
   onBegin(): void {
-    this.number = ++transactionCounts.begun;
+    this.number = ++TransactionInputs.begun;
+    for (const input of this.#inputs) input.onBegin();
+    this.#counts.clear();
+    for (const input of this.#candidates) this.#counts.set(input, input.recordCount);
   }
 
-  /** Returns true if `input` is new to this producer, and may have missed an abort. */
+  call<T>(callback: () => T): T {
+    const outer = TransactionInputs.calling;
+    TransactionInputs.calling = this;
+    try {
+      return callback();
+    } finally {
+      TransactionInputs.calling = outer;
+    }
+  }
+
+  /** Returns true if `input` is new to this producer. */
   add(input: TransactionInput): boolean {
     if (this.#inputs.has(input)) return false;
     for (const each of this.#inputs) if (each.isClosed) this.#inputs.delete(each);
     this.#inputs.add(input);
-    return clientsWithAborts.has(this.#client);
+    if (!this.#hasRead(input)) input.onBegin();
+    return true;
   }
 
   onEnd(outcome: InputOutcome): void {
-    if (outcome === 'aborted') {
-      transactionCounts.aborted++;
-      clientsWithAborts.add(this.#client);
-    }
     for (const input of this.#inputs) input.onEnd(outcome);
+    for (const input of this.#candidates) {
+      const isSuspect = outcome === 'fenced' || (outcome === 'aborted' && this.#hasRead(input));
+      if (isSuspect && !this.#inputs.has(input)) input.onSuspicion();
+    }
+  }
+
+  /** True if a consumer of this client has returned records since the transaction began. */
+  #hasRead(input: TransactionInput): boolean {
+    return this.#candidates.has(input) && input.recordCount > (this.#counts.get(input) ?? 0);
   }
 }

@@ -64,8 +64,8 @@ export const ENLIST: unique symbol = Symbol('enlist');
  * });
  * ```
  *
- * If a transaction does not commit, the next read of its consumer returns to the input that was not committed. The
- * option `transaction` of `consumer.run` also handles the errors for you.
+ * An abort undoes the polls of its transaction, so the consumer returns those records again. The option `transaction`
+ * of `consumer.run` also handles the errors for you.
  *
  * After `TRANSACTION_FAILED`, abort the transaction. After `TRANSACTION_UNFINISHED`, repeat the call. After
  * `TRANSACTION_FENCED`, create a new producer. After `TRANSACTION_OUTCOME_UNKNOWN`, call `abort`, and find out
@@ -118,7 +118,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     return this.#limited(options, async (signal) => {
       await this.begin({ signal });
       const handle = new TransactionHandle(this);
-      const running = (async () => run(handle.tx))();
+      const running = (async () => this.#inputs.call(() => run(handle.tx)))();
       try {
         const result = await abortable(running, signal).finally(() => handle.end());
         await this.commit({ signal });
@@ -129,7 +129,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
           () => {
             this.#unwinding = undefined;
             // The callback may have read more input since the abort.
-            if (!this.#core.allows('commit')) this.#inputs.onEnd('aborted');
+            if (!this.#core.allows('commit')) this.#onAborted();
           },
         );
         await untilAborted(this.#unwinding, signal);
@@ -155,7 +155,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         await this.#execute(signal);
       } catch (error) {
         // The application may have read the input before it began.
-        if (!isRepeated) this.#inputs.onEnd('aborted');
+        if (!isRepeated) this.#onAborted();
         throw error;
       }
       this.#begunAtMs = this.#cluster.runtime.realTime.clock.monotonicMs();
@@ -179,7 +179,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         await this.#execute(signal);
       } catch (error) {
         for (const each of participants) each.onEnd(asError(error));
-        this.#inputs.onEnd(IN_DOUBT.includes(Object(error).code) ? 'unknown' : 'aborted');
+        if (IN_DOUBT.includes(Object(error).code)) this.#inputs.onEnd('unknown');
+        if (!this.#core.allows('commit')) this.#onAborted();
         throw error;
       }
       this.#inputs.onEnd('committed');
@@ -195,7 +196,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    */
   abort(options?: CallOptions): Promise<void> {
     return this.#limited(options, async (signal) => {
-      if (this.#core.isFenced || this.#core.allows('abort')) this.#inputs.onEnd('aborted');
+      if (this.#core.isFenced || this.#core.allows('abort')) this.#onAborted();
       this.#core.abort();
       this.#dropParticipants(new ClientError('ABORTED', 'the transaction was aborted'));
       await this.#execute(signal);
@@ -268,6 +269,10 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     this.#participants.push(enlist.call(jobOrRecord));
   }
 
+  #onAborted(): void {
+    this.#inputs.onEnd(this.#core.isFenced ? 'fenced' : 'aborted');
+  }
+
   #prepareParticipants(): void {
     if (this.#participants.length === 0) return;
     const { producerId, producerEpoch } = this.#core.producer;
@@ -335,7 +340,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     // `flush` resolves, so a transaction with a failed send is never committed.
     sent.catch((error: unknown) => {
       if (!this.#core.fail(error)) return;
-      if (this.#core.isFenced) this.#inputs.onEnd('aborted');
+      if (this.#core.isFenced) this.#onAborted();
       this.discard(asError(error));
       this.#dropParticipants(asError(error));
     });

@@ -360,3 +360,47 @@ test('header returns the last value of a name', () => {
   const record = { headers: [...headers, { key: 'empty', value: null }] };
   expect(['attempt', 'empty', 'other'].map((name) => header(record, name))).toEqual(['2', null, undefined]);
 });
+
+test('two handlers that seek to their records skip nothing', async () => {
+  const { app, start } = await scene(12, { keyOf: (i) => (i < 8 ? 'a' : 'b') });
+  const { consumer, sleep } = app('a');
+  const done = new Set<number>();
+  const failing = new Set([0, 8]);
+  consumer.subscribe('in');
+  const handler = async ({ offset }: { offset: number }) => {
+    await sleep(100 + offset);
+    if (failing.delete(offset)) consumer.seek({ ...IN, offset });
+    else done.add(offset);
+  };
+  await start(consumer.run(handler, { concurrency: 4, orderBy: 'key' }), 10_000);
+  expect(sorted([...done])).toEqual(range(12));
+});
+
+test('the early seek of a member without partitions does not apply when it takes over later', async () => {
+  const { app, start, run, wait, write } = await scene(0);
+  const [a, b] = [app('a'), app('b')];
+  const seen: number[] = [];
+  a.consumer.pause();
+  a.consumer.subscribe('in');
+  await start(a.consumer.run(() => {}));
+  b.consumer.subscribe('in');
+  b.consumer.seekToEnd();
+  await start(
+    b.consumer.run(({ offset }) => seen.push(offset)),
+    20_000,
+  );
+  await write(range(3));
+  await run(a.consumer.close());
+  await wait(10_000);
+  expect([seen, b.messages()]).toEqual([range(3), [matching(/seek has no effect/)]]);
+});
+
+test('offsets can be committed after unsubscribe', async () => {
+  const { app, run, committed } = await scene(5);
+  const { consumer } = app('a', { autoCommit: false });
+  consumer.subscribe('in');
+  await run(consumer.poll(5_000));
+  await run(consumer.unsubscribe());
+  await run(consumer.commitSync([{ ...IN, offset: 4 }]));
+  expect(await committed()).toBe(4);
+});

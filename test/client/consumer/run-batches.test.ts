@@ -98,3 +98,13 @@ test.each([
   consumer.subscribe('in');
   await expect(consumer.run(() => {}, options as never)).rejects.toThrow(message);
 });
+
+test('a sink that confirms out of order gets only its written prefix committed', async () => {
+  const { app, start, committed } = await scene(10);
+  const { consumer, sleep } = app('a');
+  const write = ({ offset }: { offset: number }, done: (error?: Error) => void) =>
+    sleep(offset === 2 ? 500 : 10).then(() => done(offset === 2 ? new Error('no') : undefined));
+  consumer.subscribe('in');
+  await start(consumer.run({ write, on: () => {}, off: () => {} }));
+  expect(await committed()).toBe(2);
+});

@@ -130,3 +130,33 @@ test('each output exists once through a freeze, a kill, rebalances and a slow ne
   await wait(120_000);
   expect([a.result.outcome, sorted(await output())]).toEqual([undefined, range(600)]);
 });
+
+test('only the record whose output a node rejects becomes a dead letter, not the rest of its batch', async () => {
+  const { app, start, run, admin, output } = await scene(10);
+  await run(admin.createTopic({ name: 'table', partitions: 1, configs: { 'cleanup.policy': 'compact' } }));
+  const { consumer } = app('a');
+  consumer.subscribe('in');
+  const running = consumer.run(
+    ({ offset, key, value }, { tx }) => tx.send({ topic: 'table', key: offset === 6 ? null : key, value }),
+    { transaction: {}, deadLetterTopic: 'dead' },
+  );
+  await start(running, 10_000);
+  expect([await output('table'), await output('dead')]).toEqual([range(10).toSpliced(6, 1), [6]]);
+});
+
+test('a handler that seeks to its record and throws gets it once more, not twice', async () => {
+  const { app, start, output } = await scene(4);
+  const { consumer } = app('a');
+  const failing = new Set([1]);
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (record, context) => {
+      if (!failing.delete(record.offset)) return copy(record, context);
+      consumer.seek(record);
+      throw new Error('no');
+    },
+    { transaction: {}, attempts: 3 },
+  );
+  await start(running, 6_000);
+  expect(await output()).toEqual(range(4));
+});

@@ -151,3 +151,63 @@ test.each(['inside', 'before'])('a rebalance between two polls %s a transaction 
   await sim.start(Promise.resolve());
   expect(await copyAll()).toEqual(range(40));
 });
+
+test('the first poll after the first abort returns the aborted input', async () => {
+  const { run, poll, fail } = await copying(20);
+  await fail(poll);
+  expect((await run(poll()))[0]?.offset).toBe(0);
+});
+
+test('a first transaction that aborts before its producer knows the consumer loses nothing', async () => {
+  const { run, producer, consumer, poll, send, copyAll } = await copying(30);
+  await run(producer.begin());
+  await run(poll());
+  await run(producer.abort());
+  await run(producer.begin());
+  await run(send(producer, await run(poll())));
+  await expect(run(producer.sendOffsets(consumer))).rejects.toThrow(/read past the input/);
+  await run(producer.abort());
+  expect(await copyAll()).toEqual(range(30));
+});
+
+test('records from before an aborted transaction stay with the application, which gets a warning', async () => {
+  const { run, producer, consumer, poll, send, output, messages } = await copying(30);
+  let held: { value: string | null }[] = [];
+  for (let i = 0; i < 4; i++) {
+    held.push(...(await run(poll())));
+    const attempt = producer.transaction(async (tx) => {
+      await send(tx, held);
+      if (i === 1) throw new Error('no');
+      await tx.sendOffsets(consumer);
+    });
+    if (await run(attempt.then(() => true).catch(() => false))) held = [];
+  }
+  expect([await output(), messages()]).toEqual([range(30), [expect.stringMatching(/not read again/)]]);
+});
+
+test('records from before a transaction are read again if its producer is fenced', async () => {
+  const { run, setup, producer, newProducer, poll, send, copy, copyAll } = await copying(30);
+  await run(producer.transaction(copy));
+  await run(setup.producer({ transactionalId: 't' }).transaction(() => {}));
+  const records = await run(poll());
+  await expect(run(producer.transaction((tx) => send(tx, records)))).rejects.toThrow(/fenced/);
+  expect(await copyAll(newProducer())).toEqual(range(30));
+});
+
+test('a callback can skip all its records with a seek before it throws', async () => {
+  const { consumer, poll, copyAll, fail } = await copying(30);
+  await fail(async () => consumer.seek({ ...IN, offset: (await poll()).length }));
+  expect(await copyAll()).toEqual(range(30, 10));
+});
+
+test('the abort of an unrelated producer does not make a seek skip input', async () => {
+  const { client, consumer, poll, copyAll, fail } = await copying(30);
+  const other = client.producer({ transactionalId: 'other' });
+  await fail(async () => {
+    await other.begin();
+    await poll();
+    await other.abort();
+    consumer.seek({ ...IN, offset: 5 });
+  });
+  expect(await copyAll()).toEqual(range(30));
+});

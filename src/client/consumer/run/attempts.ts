@@ -129,8 +129,8 @@ export class Attempts {
   #onHandled(call: Call, count: number, output: readonly OutputRecord[] | undefined): void {
     const first = call.tasks[0] as Task;
     first.partition.onHandled(call, count, output);
-    if (this.#committer) this.#committer.wake();
-    else this.onFinished(first.death ? [first] : undefined);
+    if (!this.#committer) this.onFinished(first.death ? [first] : undefined);
+    else if (first.partition.hasOutput) this.#committer.wake();
   }
 
   /** Notes that records are finished, and reports those among `tasks` that have become dead letters. */

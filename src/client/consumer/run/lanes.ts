@@ -84,7 +84,12 @@ export class Lanes<Item extends LaneItem> {
       return;
     }
     // Older records go first, because the oldest unfinished record holds back the committed offset.
-    const index = this.#ready.findIndex((other) => other.sequence > sequence);
-    this.#ready.splice(index < 0 ? this.#ready.length : index, 0, { lane, sequence });
+    let low = 0;
+    for (let high = this.#ready.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if ((this.#ready[middle]?.sequence ?? 0) > sequence) high = middle;
+      else low = middle + 1;
+    }
+    this.#ready.splice(low, 0, { lane, sequence });
   }
 }

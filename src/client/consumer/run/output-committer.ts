@@ -29,6 +29,8 @@ import type { RunTransactionOptions } from './types.ts';
 
 /** The shortest time between the starts of two transactions, as in Kafka Streams. */
 const INTERVAL_MS = 100;
+/** The size of the records after which a transaction takes no more. A timeout or a rejected record lowers it. */
+const TRANSACTION_BYTES_MAX = 8 * 2 ** 20;
 const BACKOFF_MS_MAX = 5_000;
 /** The open transaction of a killed process holds up its partitions, and the readers of its output, for this long. */
 const TRANSACTION_TIMEOUT_MS = 10_000;
@@ -44,6 +46,7 @@ const ABORTABLE = [
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'UNKNOWN_PRODUCER_ID',
 ];
+const REBALANCED = ['COMMIT_FAILED', 'ILLEGAL_GENERATION', 'UNKNOWN_MEMBER_ID'];
 /** The errors that are the fault of a single record. */
 const REJECTED_RECORD = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD', 'INVALID_TIMESTAMP'];
 
@@ -77,6 +80,9 @@ export class OutputCommitter {
   readonly #stop = new AbortController();
   #producer: TransactionalProducer | undefined;
   #loop: Promise<void> | undefined;
+  #bytesMax = TRANSACTION_BYTES_MAX;
+  /** The index of the partition that goes first, so that each gets its turn when the size is limited. */
+  #turn = 0;
 
   /** @throws ClientError `INVALID_CONFIG` for an invalid option */
   constructor(host: CommitterHost, options: RunTransactionOptions<never, never>) {
@@ -123,36 +129,29 @@ export class OutputCommitter {
     await Promise.resolve();
     for (let failures = 0; !signal.aborted && (!this.#producer || this.#parts().length > 0); ) {
       const sinceMs = clock.monotonicMs();
-      failures = (await this.#commit(sinceMs)) ? 0 : failures + 1;
+      const outcome = await this.#commit(sinceMs);
+      failures = outcome === 'failed' ? failures + 1 : 0;
       const delayMs = backoffMs(failures, INTERVAL_MS, BACKOFF_MS_MAX) - (clock.monotonicMs() - sinceMs);
-      if (delayMs > 0) await sleep(timers, delayMs, signal);
+      if (delayMs > 0 && outcome !== 'partial') await sleep(timers, delayMs, signal);
     }
     this.#loop = undefined;
   }
 
   #parts(): Part[] {
-    return this.#host.partitions().flatMap((partition): Part | [] => {
-      const { state } = partition;
-      const tasks: Task[] = [];
-      let position = state.next;
-      let isBlocked = false;
-      for (const task of partition.unfinished) {
-        isBlocked ||= task.state !== 'handled';
-        if (!isBlocked) tasks.push(task);
-        else if (task.position.offset < position.offset) position = task.position;
-      }
-      // Without records, the position still moves past markers, and the start of a new group must be stored.
-      const hasNews = tasks.length > 0 || (position.offset !== state.committed && !state.suspended);
-      const last = tasks.at(-1);
-      // The lookup for a seek is pending. A partition that is being released would never complete it.
-      if (position.offset < 0 && last && state.suspended)
-        position = { offset: last.offset + 1, leaderEpoch: -1 };
-      return hasNews && position.offset >= 0 && !partition.isAbandoned ? { partition, tasks, position } : [];
-    });
+    const partitions = this.#host.partitions().filter(({ isAbandoned }) => !isAbandoned);
+    const parts: Part[] = [];
+    let leftBytes = this.#bytesMax;
+    for (let i = 0; i < partitions.length && leftBytes > 0; i++) {
+      const part = partOf(partitions[(this.#turn + i) % partitions.length] as PartitionTasks, leftBytes);
+      if (part === undefined) continue;
+      parts.push(part);
+      leftBytes -= bytesOf([part]);
+    }
+    return parts;
   }
 
-  /** Runs one transaction. Returns false if it has failed and can be repeated. */
-  async #commit(sinceMs: number): Promise<boolean> {
+  /** Runs one transaction. After `partial`, the next one can take the rest at once. */
+  async #commit(sinceMs: number): Promise<'committed' | 'partial' | 'failed'> {
     const { cluster, commits } = this.#host;
     let parts: Part[] = [];
     this.#producer ??= new TransactionalProducer(cluster, this.#options);
@@ -167,16 +166,18 @@ export class OutputCommitter {
         { signal: this.#stop.signal },
       );
     } catch (error) {
-      await this.#onFailure(asError(error), parts, sinceMs);
-      return false;
+      return this.#onFailure(asError(error), parts, sinceMs);
     }
+    const isPartial = bytesOf(parts) >= this.#bytesMax;
+    if (isPartial) this.#bytesMax = Math.min(TRANSACTION_BYTES_MAX, this.#bytesMax * 2);
+    this.#turn++;
     for (const { partition, tasks, position } of parts) {
       partition.state.committed = position.offset;
       partition.state.ledger.onCommitted(position);
       partition.onCommitted(tasks);
       this.#host.onCommitted(tasks);
     }
-    return true;
+    return isPartial ? 'partial' : 'committed';
   }
 
   async #write(tx: Transaction, parts: readonly Part[]): Promise<void> {
@@ -200,38 +201,73 @@ export class OutputCommitter {
   }
 
   /** Prepares the next transaction, or throws if that would fail in the same way. */
-  async #onFailure(error: Error, parts: readonly Part[], sinceMs: number): Promise<void> {
+  async #onFailure(error: Error, parts: readonly Part[], sinceMs: number): Promise<'partial' | 'failed'> {
     const { cluster, group } = this.#host;
     const { transactionalId, transactionTimeoutMs } = this.#options;
     const isInDoubt = hasCode(error, ['TRANSACTION_UNFINISHED', 'TRANSACTION_OUTCOME_UNKNOWN']);
     if (isInDoubt) for (const { partition } of parts) this.#host.rewind(partition);
-    if (this.#stop.signal.aborted) return;
+    if (this.#stop.signal.aborted) return 'failed';
     const hasTimedOut = cluster.runtime.realTime.clock.monotonicMs() - sinceMs >= transactionTimeoutMs;
     // Taking the id back would fence the other process in turn.
     if (isFenced(error) && this.#hasOwnId && !hasTimedOut) throw error;
     const tasks = parts.flatMap((part) => part.tasks);
-    const [rejected, cause] = rejectionIn(error, tasks) ?? [];
-    const isReplaced = rejected && cause && (await this.#host.onRejected(rejected, cause));
-    if (!isReplaced && (cluster.closed || isPermanent(cause ?? error))) throw cause ?? error;
+    const writers = tasks.filter(({ output }) => output?.length);
+    const rejection = rejectionIn(error);
+    if (hasTimedOut || rejection) this.#bytesMax = Math.max(1, bytesOf(parts) / 4);
+    // A node rejects a whole batch, so smaller transactions must first show whose record is the cause.
+    const isRejected =
+      rejection && (writers.length > 1 || (await this.#host.onRejected(writers[0] as Task, rejection)));
+    if (!isRejected && (cluster.closed || rejection || isPermanent(error))) throw rejection ?? error;
     for (const task of tasks) task.error = error;
     const { logger, warnings } = cluster.runtime;
-    (isReplaced || hasCode(error, ['COMMIT_FAILED', 'ILLEGAL_GENERATION', 'UNKNOWN_MEMBER_ID'])
-      ? logger
-      : warnings
-    ).warn({ group, transactionalId, err: error }, 'A transaction failed and will be repeated');
+    (isRejected || hasCode(error, REBALANCED) ? logger : warnings).warn(
+      { group, transactionalId, err: error },
+      'A transaction failed and will be repeated',
+    );
     // A new producer ends whatever the old one has left open when it initializes.
     await this.#producer?.close({ timeoutMs: 0 });
     this.#producer = undefined;
+    return isRejected ? 'partial' : 'failed';
   }
 }
 
-/** Returns the task whose output the cluster has rejected, and the reason. */
-function rejectionIn(error: Error, tasks: readonly Task[]): [Task, Error] | undefined {
-  if (!(error instanceof SendManyError)) return undefined;
-  const index = error.results.findIndex((result) => hasCode(result, REJECTED_RECORD));
-  const task = tasks.flatMap((each) => (each.output ?? []).map(() => each))[index];
-  return task && [task, error.results[index] as Error];
+/** Returns the handled tasks at the front of a ledger, up to the call that reaches `bytesMax`, if there is news. */
+function partOf(partition: PartitionTasks, bytesMax: number): Part | undefined {
+  const { state } = partition;
+  const tasks: Task[] = [];
+  let position = state.next;
+  let bytes = 0;
+  let isComplete = false;
+  for (const task of partition.unfinished) {
+    isComplete ||= task.state !== 'handled';
+    if (isComplete) {
+      if (task.position.offset < position.offset) position = task.position;
+      if (state.ledger.isOrdered) break;
+      continue;
+    }
+    tasks.push(task);
+    bytes += task.sizeBytes;
+    // The last task of a batch has the output of all of them.
+    isComplete = bytes >= bytesMax && task.output !== undefined;
+  }
+  const last = tasks.at(-1);
+  // Without records, the position still moves past markers, and the start of a new group must be stored.
+  if (!last && (position.offset === state.committed || state.suspended)) return undefined;
+  if (position.offset >= 0) return { partition, tasks, position };
+  // The lookup for a seek is pending. A partition that is being released would never complete it.
+  const rest = [...partition.unfinished].slice(tasks.length).map((task) => task.position.offset);
+  const offset = rest.reduce((lowest, each) => Math.min(lowest, each), (last?.offset ?? 0) + 1);
+  return last && state.suspended ? { partition, tasks, position: { offset, leaderEpoch: -1 } } : undefined;
 }
+
+const bytesOf = (parts: readonly Part[]): number =>
+  parts.reduce((sum, { tasks }) => tasks.reduce((bytes, { sizeBytes }) => bytes + sizeBytes, sum), 0);
+
+/** Returns the error of a record that the cluster has rejected for its content. */
+const rejectionIn = (error: Error): Error | undefined =>
+  error instanceof SendManyError
+    ? (error.results.find((result) => hasCode(result, REJECTED_RECORD)) as Error | undefined)
+    : undefined;
 
 function isPermanent(error: Error): boolean {
   if (isFenced(error) || hasCode(error, ABORTABLE)) return false;

@@ -41,6 +41,8 @@ export class Task implements UnfinishedRecord, LaneItem {
   dueAtMs = 0;
   /** True after its batch has failed permanently. It then runs in a batch of its own, which shows if it is the cause. */
   isAlone = false;
+  /** True if a seek has moved the position before it while it was running. A retry would then handle it twice. */
+  isReadAgain = false;
   /** Set once it has failed permanently. Only its dead letter is attempted from then on. */
   death: { readonly error: Error; failedWrites: number; isFitted?: true } | undefined = undefined;
   /** The output of its handler. For a batch, the last of the records that finished together has it. */
@@ -108,8 +110,8 @@ const STARTING_SHARE = 0.5;
 export interface PartitionHost {
   readonly runtime: ClientRuntime;
   isFull(partition: PartitionTasks): boolean;
-  /** Looks at the parked lanes again, because their first task was cancelled or may start now. */
-  wake(): void;
+  /** Looks at its parked lanes again, because their first task was cancelled or may start now. */
+  wake(partition: PartitionTasks): void;
 }
 
 export class PartitionTasks implements RecordsInProgress {
@@ -140,15 +142,32 @@ export class PartitionTasks implements RecordsInProgress {
     return this.phase === 'abandoned';
   }
 
+  /** True if a transaction can commit the oldest task. */
+  get hasOutput(): boolean {
+    const [first] = this.unfinished;
+    return first?.state === 'handled';
+  }
+
   /** The tasks in the ledger, oldest first. */
   get unfinished(): Set<Task> {
     return this.state.ledger.unfinished as Set<Task>;
   }
 
-  /** Adds a new task, or one that waits for a retry. */
   add(task: Task): void {
+    this.state.ledger.take(task);
+    this.#wait(task);
+  }
+
+  /** Queues the tasks of a failed call again, and returns those that wait now. */
+  retry(tasks: readonly Task[]): Task[] {
+    for (const task of tasks)
+      if (task.isReadAgain) this.unfinished.delete(task);
+      else this.#wait(task);
+    return tasks.filter(({ isWaiting }) => isWaiting);
+  }
+
+  #wait(task: Task): void {
     task.state = 'waiting';
-    this.unfinished.add(task);
     this.waiting.add(task);
     this.heldBytes += task.sizeBytes;
   }
@@ -180,7 +199,7 @@ export class PartitionTasks implements RecordsInProgress {
     }
   }
 
-  /** Ends a call. Its remaining tasks are left to the next reader, unless `add` has queued them for a retry. */
+  /** Ends a call. Its remaining tasks are left to the next reader, unless `retry` has queued them for a retry. */
   end(call: Call): void {
     this.#calls.delete(call);
     for (const task of call.tasks) {
@@ -201,24 +220,32 @@ export class PartitionTasks implements RecordsInProgress {
   /** Cancels the waiting tasks that follow `sequence`, or all of them. */
   cancelWaiting(sequence = -1): void {
     for (const task of this.waiting) if (task.sequence > sequence) this.#stopWaiting(task, 'left');
-    this.#host.wake();
+    this.#host.wake(this);
     this.#notifyIfIdle();
   }
 
-  onSeek(offset: number): void {
+  onSeek(offset: number): boolean {
+    const running = [...this.#calls].flatMap(({ tasks, handled }) => tasks.slice(handled));
+    // A handler that seeks to its record, or past it, does not mean to skip the earlier records of other keys.
+    const isOwn = running.some((task) => task.offset === offset || task.offset === offset - 1);
+    const { next } = this.state;
+    const stays = isOwn && next.offset >= 0 && next.offset < offset;
+    for (const task of running) task.isReadAgain = task.offset >= (stays ? next.offset : offset);
+    if (stays) return false;
     for (const task of this.unfinished) {
       // Later records have overtaken this one, and the new position would not read it again.
-      if (task.offset < offset && task.sequence < this.#lastStarted) continue;
+      if (task.offset < offset && (isOwn || task.sequence < this.#lastStarted)) continue;
       if (task.isWaiting) this.#stopWaiting(task, 'left');
       if (task.state === 'left') this.unfinished.delete(task);
     }
-    this.#host.wake();
+    this.#host.wake(this);
     this.#notifyIfIdle();
+    return true;
   }
 
   onPauseChanged(): void {
     if (this.phase === 'draining') this.#cancelBlocked();
-    this.#host.wake();
+    this.#host.wake(this);
   }
 
   drain(timeoutMs: number): Promise<void> {
@@ -257,8 +284,10 @@ export class PartitionTasks implements RecordsInProgress {
 
   /** Cancels the first task that has failed or is paused, and all later ones, because no commit can pass it. */
   #cancelBlocked(): void {
+    let first = Number.POSITIVE_INFINITY;
     for (const task of this.waiting)
-      if (this.state.paused || task.error) this.cancelWaiting(task.sequence - 1);
+      if (this.state.paused || task.error) first = Math.min(first, task.sequence);
+    if (Number.isFinite(first)) this.cancelWaiting(first - 1);
     this.#notifyIfIdle();
   }
 
@@ -270,8 +299,7 @@ export class PartitionTasks implements RecordsInProgress {
 
   get #isIdle(): boolean {
     if (this.isAbandoned) return true;
-    const [first] = this.unfinished;
-    return this.waiting.size + this.#calls.size === 0 && first?.state !== 'handled';
+    return this.waiting.size + this.#calls.size === 0 && !this.hasOutput;
   }
 
   #notifyIfIdle(): void {

@@ -8,7 +8,7 @@ import type { Timer } from '../../../platform/ports.ts';
 import { murmur2 } from '../../../protocol/keys/murmur2.ts';
 import type { ClientRuntime } from '../../cluster/rpc.ts';
 import { ClientError, DeserializationError } from '../../errors.ts';
-import type { ChangeSignal } from '../../waiting.ts';
+import { type ChangeSignal, onAbort } from '../../waiting.ts';
 import type { ConsumerCommits } from '../commits.ts';
 import type { FetchPositions } from '../fetch-positions.ts';
 import type { PartitionState } from '../partition-state.ts';
@@ -44,7 +44,7 @@ export class Runner implements PartitionHost {
   readonly #feeder: SinkFeeder | undefined;
   readonly #lanes = new Lanes<Task>();
   /** The lanes whose first task may not start yet. A lane of a paused partition has no timer. */
-  readonly #parked = new Map<Lane<Task>, Timer | undefined>();
+  readonly #parked = new Map<Lane<Task>, { readonly first: Task; readonly timer: Timer | undefined }>();
   readonly #partitions = new WeakMap<PartitionState, PartitionTasks>();
   /** The running calls, oldest first. */
   readonly #calls = new Set<Call>();
@@ -106,7 +106,7 @@ export class Runner implements PartitionHost {
     const { loop, commits, ended, mode } = this.#host;
     commits.isTransactional = this.#committer !== undefined;
     loop.onRecord = (state, record, data) => void this.#add(state, data, record);
-    ended.addEventListener('abort', () => this.#stopPolling.abort());
+    const stopListening = onAbort(ended, () => this.#stopPolling.abort());
     this.#feeder?.open();
     try {
       while (!ended.aborted && !this.#failure) {
@@ -121,6 +121,7 @@ export class Runner implements PartitionHost {
     } catch (error) {
       if (!ended.aborted && mode() !== 'closed') this.#failure ??= { error };
     }
+    stopListening();
     loop.onRecord = undefined;
     await this.#finish();
     if (this.#failure) throw this.#failure.error;
@@ -221,9 +222,14 @@ export class Runner implements PartitionHost {
     return heldBytes * this.#host.positions.size >= this.#host.settings.limits.prefetchBytesMax;
   }
 
-  wake(): void {
-    if (this.#parked.size === 0) return;
-    for (const lane of this.#parked.keys()) this.#unpark(lane);
+  wake(partition: PartitionTasks): void {
+    const count = this.#parked.size;
+    for (const [lane, { first, timer }] of this.#parked) {
+      if (first.partition !== partition) continue;
+      if (!first.isWaiting || (timer === undefined && !partition.state.paused) || this.#isFilled(first))
+        this.#unpark(lane);
+    }
+    if (this.#parked.size === count) return;
     // The caller may be the application, which does not expect a handler to start within its call.
     this.runtime.timers.soon(() => this.#startCalls());
   }
@@ -240,20 +246,18 @@ export class Runner implements PartitionHost {
     );
   }
 
-  #park(lane: Lane<Task>, delayMs: number | undefined): void {
+  #park(lane: Lane<Task>, first: Task, delayMs: number | undefined): void {
     const onDue = () => {
       this.#unpark(lane);
       this.#startCalls();
     };
     const { timers } = this.runtime.realTime;
-    this.#parked.set(
-      lane,
-      delayMs === undefined ? undefined : timers.set(Math.min(delayMs, TIMER_MS_MAX), onDue),
-    );
+    const timer = delayMs === undefined ? undefined : timers.set(Math.min(delayMs, TIMER_MS_MAX), onDue);
+    this.#parked.set(lane, { first, timer });
   }
 
   #unpark(lane: Lane<Task>): void {
-    const timer = this.#parked.get(lane);
+    const timer = this.#parked.get(lane)?.timer;
     if (timer !== undefined) this.runtime.realTime.timers.clear(timer);
     if (this.#parked.delete(lane)) this.#lanes.release(lane);
   }
@@ -271,8 +275,9 @@ export class Runner implements PartitionHost {
       const lane = this.#lanes.take() as Lane<Task>;
       const { first } = lane;
       if (first === undefined) this.#lanes.release(lane);
-      else if (first.partition.state.paused) this.#park(lane, undefined);
-      else if (nowMs < first.dueAtMs && !this.#isFilled(first)) this.#park(lane, first.dueAtMs - nowMs);
+      else if (first.partition.state.paused) this.#park(lane, first, undefined);
+      else if (nowMs < first.dueAtMs && !this.#isFilled(first))
+        this.#park(lane, first, first.dueAtMs - nowMs);
       else void this.#call(lane, first.partition, new Call(this.#nextTasks(lane, first), nowMs));
     }
   }
@@ -301,10 +306,7 @@ export class Runner implements PartitionHost {
     } catch (error) {
       const again = this.#attempts.onThrown(call, error);
       if (again === undefined) this.#fail(error);
-      else if (!this.#failure) {
-        for (const task of again) partition.add(task);
-        lane.putBack(again);
-      }
+      else if (!this.#failure) lane.putBack(partition.retry(again));
     }
     partition.end(call);
     if (partition.isAtPoison) this.#host.changes.notify();

@@ -40,17 +40,19 @@ export class SinkFeeder {
         this.#rejections.delete(fail);
         reject(error);
       };
-      const onWritten = (error: Error | null | undefined) => {
+      const isWritten = records.map(() => false);
+      const onWritten = (index: number, error: Error | null | undefined) => {
         if (!this.#rejections.has(fail)) return;
         if (error || signal.aborted) return fail(error ?? signal.reason);
-        finish(records[written++] as ConsumerRecord<unknown, unknown>);
+        isWritten[index] = true;
+        while (isWritten[written]) finish(records[written++] as ConsumerRecord<unknown, unknown>);
         if (written < records.length) return;
         this.#rejections.delete(fail);
         resolve();
       };
       this.#rejections.add(fail);
       try {
-        for (const record of records) this.#sink.write(record, onWritten);
+        for (const [i, record] of records.entries()) this.#sink.write(record, (error) => onWritten(i, error));
       } catch (error) {
         fail(error as Error);
       }
