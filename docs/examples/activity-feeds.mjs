@@ -32,21 +32,25 @@ async function fanOut(table, order) {
   const [follows, feeds] = await Promise.all([load('follows'), load(table)]);
   const consumer = client.consumer({ group: table, key: string, value: json() });
   consumer.subscribe('posts');
-  for (let count = 0; count < POSTS; ) {
+  let count = 0;
+  async function addToFeeds(posts) {
     const changed = new Set();
-    for (const { key: author, value: post } of await consumer.poll()) {
+    for (const { key: author, value: post } of posts) {
       for (const reader of PEOPLE.filter((name) => follows[name].includes(author))) {
+        // A batch can be repeated, so a post may already be in the feed.
         const others = (feeds[reader] ?? []).filter(({ id }) => id !== post.id);
         feeds[reader] = [...others, { author, ...post }].sort(order).slice(0, 3);
         changed.add(reader);
       }
-      count += 1;
     }
-    // The next poll marks these posts as processed, so write their feeds first.
+    // The posts are committed only after this handler has written their feeds.
     await producer.sendMany(
       [...changed].map((reader) => ({ topic: table, key: reader, value: feeds[reader] })),
     );
+    count += posts.length;
+    if (count === POSTS) void consumer.close();
   }
+  await consumer.run(addToFeeds, { batch: {} });
 }
 
 const random = (below) => Math.floor(Math.random() * below);

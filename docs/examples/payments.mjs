@@ -8,7 +8,7 @@ import { startCluster } from 'odradek/testing';
 
 const ACCOUNTS = ['Ada', 'Bob', 'Cem', 'Dot'];
 const TRANSFERS = 10_000;
-const KILL_AFTER_ENTRIES = 7_000;
+const TRANSFERS_PER_BOOKKEEPER = 4_000;
 
 const [, program, bootstrap] = process.argv;
 if (bootstrap) await keepBooks(new Odradek({ edition: 2027, bootstrap }));
@@ -17,18 +17,13 @@ else await main();
 /** Turns each transfer into a debit and a credit entry. Runs in the child process that gets killed. */
 async function keepBooks(client) {
   process.once('disconnect', () => process.exit());
-  const consumer = client.consumer({ group: 'bookkeeping', autoCommit: false, value: json() });
+  const consumer = client.consumer({ group: 'bookkeeping', value: json() });
   consumer.subscribe('transfers');
-  // A restarted process uses the same id, which aborts any transaction that this process left open.
-  const producer = client.producer({ transactionalId: 'bookkeeper-1', value: json() });
-  for (;;) {
-    await producer.transaction(async (tx) => {
-      const transfers = await consumer.poll();
-      await tx.sendMany(transfers.flatMap(({ value }) => entriesOf(value)));
-      // The ledger entries and the consumer's offsets are committed atomically.
-      await tx.sendOffsets(consumer);
-    });
-  }
+  // The ledger entries and the consumer's offsets are committed atomically.
+  await consumer.run(({ value }, { tx }) => tx.sendMany(entriesOf(value)), {
+    // A restarted process uses the same id, which aborts any transaction that this process left open.
+    transaction: { transactionalId: 'bookkeeper-1', value: json() },
+  });
 }
 
 async function main() {
@@ -37,7 +32,9 @@ async function main() {
     return { from: ACCOUNTS[i % 4], to: ACCOUNTS[(i + 1 + (i % 3)) % 4], cents: 1 + (i % 997) };
   });
   const producer = cluster.client().producer({ value: json() });
-  await producer.sendMany(transfers.map((value) => ({ topic: 'transfers', value })));
+  const unsent = transfers.map((value) => ({ topic: 'transfers', value }));
+  const sendMore = () => producer.sendMany(unsent.splice(0, TRANSFERS_PER_BOOKKEEPER));
+  await sendMore();
 
   let bookkeeper;
   const employ = () => {
@@ -50,7 +47,8 @@ async function main() {
   for await (const entry of consumer) {
     ledger.push(entry);
     if (ledger.length === 2 * TRANSFERS) break;
-    if (ledger.length % KILL_AFTER_ENTRIES > 0) continue;
+    if (ledger.length % (2 * TRANSFERS_PER_BOOKKEEPER) > 0) continue;
+    await sendMore(); // The bookkeeper is busy with these when it is killed.
     console.log(`${ledger.length} entries: the bookkeeper is killed, and another one takes over`);
     bookkeeper.kill('SIGKILL');
   }

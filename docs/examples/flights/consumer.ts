@@ -4,13 +4,12 @@
  */
 
 import { json, Odradek, string } from '../../../src/client/node.ts';
-import { AirportConsumer } from './airport-consumer.ts';
+import { BATCH_SIZE, countDepartures } from './airports.ts';
 import type { ConsumerArguments, ConsumerProgress } from './consumer-process.ts';
 import type { Flight } from './flights.ts';
 import { runRefunds } from './refunds.ts';
 
 const REPORT_INTERVAL_MS = 50;
-const POLL_RECORDS_MAX = 5000;
 
 const { bootstrap, group, topic, name } = JSON.parse(process.argv[2] ?? '{}') as ConsumerArguments;
 const stop = new AbortController();
@@ -23,31 +22,30 @@ const client = new Odradek({ edition: 2027, bootstrap, clientId: name });
 const consumer = client.consumer({
   // If a consumer is killed during a coordinator failover, only the session timeout detects it.
   sessionTimeoutMs: 6_000,
-
   group,
   key: string,
   value: json<Flight>(),
-  autoCommit: false,
-  pollRecordsMax: POLL_RECORDS_MAX,
+  pollRecordsMax: BATCH_SIZE,
 });
-const airports = new AirportConsumer(consumer);
-let reportedMs = 0;
+consumer.subscribe(topic);
+stop.signal.addEventListener('abort', () => void consumer.close());
+
 let tasks = 0;
+const reporter = setInterval(() => {
+  const progress: ConsumerProgress = {
+    consumed: consumer.metrics().recordsConsumed,
+    partitions: consumer.assignment().map(({ partition }) => partition),
+    tasks,
+  };
+  process.send?.(progress);
+}, REPORT_INTERVAL_MS);
+
 try {
   const refunds = runRefunds(client, topic, stop.signal, (active) => {
     tasks = active;
   });
-  const totals = airports.run(topic, stop.signal, () => {
-    if (performance.now() - reportedMs < REPORT_INTERVAL_MS) return;
-    reportedMs = performance.now();
-    const progress: ConsumerProgress = {
-      consumed: airports.consumed,
-      partitions: airports.partitions,
-      tasks,
-    };
-    process.send?.(progress);
-  });
-  await Promise.all([totals, refunds]);
+  await Promise.all([countDepartures(consumer), refunds]);
+  clearInterval(reporter);
   await client.close();
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : error}\n`);

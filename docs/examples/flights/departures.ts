@@ -8,10 +8,7 @@ export interface AirportDepartures {
   delayWorst: number;
 }
 
-/**
- * Departure totals by airport. They are serialized into the metadata of an offset commit, so that the offset
- * and the totals up to it are stored atomically.
- */
+/** Departure totals by airport. */
 export class Departures {
   readonly airports = new Map<string, AirportDepartures>();
 

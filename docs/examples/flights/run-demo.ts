@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cell, table } from '../../../src/cli/output.ts';
 import { type Admin, json, Odradek, string } from '../../../src/client/node.ts';
+import { BATCH_SIZE, countedDepartures, SUBTOTALS } from './airports.ts';
 import { Departures } from './departures.ts';
 import { FlightFacts } from './flight-facts.ts';
 import { type Flight, readFlights } from './flights.ts';
@@ -31,6 +32,8 @@ const WATCH_MS = 50;
 const SILENT_MS = 1_500;
 /** Without any progress for this long the demo gives up. */
 const STUCK_MS = 60_000;
+/** The time limit of reading the whole log for the check. */
+const READ_MS = 300_000;
 const PARTITION_LIST = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }));
 
 /**
@@ -83,6 +86,7 @@ class Demo {
   async prepare(): Promise<void> {
     await this.#admin.createTopic({ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3 });
     this.#screen.event(`created topic ${TOPIC}: ${PARTITIONS} partitions, replication factor 3, min ISR 2`);
+    await this.#admin.createTopic({ name: SUBTOTALS });
     await createRefundTopics(this.#client);
     for (let number = 1; number <= CONSUMERS; number++) {
       const { bootstrap } = this.#stage.cluster;
@@ -96,7 +100,9 @@ class Demo {
         this.#stage.consumers.every(({ progress }) => progress.partitions.length > 0 && progress.tasks > 0)
       );
     });
-    this.#screen.event(`${CONSUMERS} consumer processes share the partitions in group ${GROUP}`);
+    this.#screen.event(
+      `${CONSUMERS} consumer processes share the partitions in group ${GROUP}, and count the flights in transactions`,
+    );
     this.#screen.event(
       `they also run a streams job that queues a claim for each delay of ${REFUND_DELAY_MINUTES / 60} hours, and workers that pay it`,
     );
@@ -122,6 +128,11 @@ class Demo {
       `the workers to pay all ${claims} claims; the killed consumer's locks (${LOCK_MS / 1000} s) and transactions (10 s) must expire first`,
       async () => (await paidRefunds(this.#client)).length >= claims,
     );
+    // An open transaction of the killed consumer hides the subtotals that follow it.
+    await this.#until(
+      "the killed consumer's last transaction to expire",
+      async () => (await countedDepartures(this.#client)).total >= this.#facts.count,
+    );
     this.#screen.event('the workers have paid all claims; stopping the consumers');
     await Promise.all(this.#stage.consumers.map((consumer) => consumer.stop()));
   }
@@ -130,6 +141,7 @@ class Demo {
   async check(): Promise<void> {
     this.#screen.event('reading the whole log again to compare it with the source file');
     const log = await this.#readLog();
+    this.#results = await countedDepartures(this.#client);
     const wrong = [
       ...log.problems(),
       ...this.#facts.departures.differences(this.#results).map((text) => `result of ${text}`),
@@ -146,7 +158,9 @@ class Demo {
     this.#screen.event(
       `checked: ${log.records} records in the log, every row of the file exactly once, in order per airport`,
     );
-    this.#screen.event("checked: the group's results equal the totals of the file");
+    this.#screen.event(
+      'checked: the group counted each flight exactly once, so its totals equal those of the file',
+    );
     this.#screen.event(
       `checked: the streams job and the queue paid each of the ${paid.length} claims exactly once`,
     );
@@ -200,14 +214,12 @@ class Demo {
     return topic?.partitions.map(({ leader }) => leader) ?? [];
   }
 
-  /** Resolves once the group has committed the end of every partition; its results are then complete. */
+  /** Resolves once the group has committed the end of every partition. */
   async #untilCommitted(): Promise<void> {
     const ends = await this.#admin.listOffsets(PARTITION_LIST, 'latest');
     await this.#until('the group to commit everything', async () => {
       const committed = await this.#admin.fetchOffsets(GROUP);
       this.#committed = committed.reduce((sum, { offset }) => sum + offset, 0);
-      this.#results = new Departures();
-      for (const { metadata } of committed) this.#results.merge(Departures.fromText(metadata ?? ''));
       return ends.every(
         ({ partition, offset }) =>
           offset === 0 || committed.some((each) => each.partition === partition && each.offset === offset),
@@ -217,26 +229,11 @@ class Demo {
 
   async #readLog(): Promise<LogCheck> {
     const check = new LogCheck(this.#facts);
-    const ends = await this.#admin.listOffsets(PARTITION_LIST, 'latest');
-    let left = ends.reduce((sum, { offset }) => sum + offset, 0);
-    await using consumer = this.#client.consumer({
-      key: string,
-      value: json<Flight>(),
-      autoOffsetReset: 'earliest',
-      pollRecordsMax: 5000,
-    });
+    await using consumer = this.#client.consumer({ key: string, value: json<Flight>(), from: 'earliest' });
     await consumer.assign(PARTITION_LIST);
-    let progressMs = performance.now();
-    while (left > 0) {
-      const records = await consumer.poll();
-      for (const { partition, offset, key, value } of records) {
-        if (value) check.add(value, { partition, offset, key: key ?? '' });
-      }
-      left -= records.length;
-      if (records.length > 0) progressMs = performance.now();
-      else if (performance.now() - progressMs > STUCK_MS)
-        throw new Error(`${left} records can't be read from the log`);
-      this.#screen.status(`read ${check.records} records`);
+    for await (const { partition, offset, key, value } of consumer.untilEnd({ timeoutMs: READ_MS })) {
+      if (value) check.add(value, { partition, offset, key: key ?? '' });
+      if (check.records % BATCH_SIZE === 0) this.#screen.status(`read ${check.records} records`);
     }
     return check;
   }

@@ -6,11 +6,10 @@ export async function totalsOf(client, count) {
   const consumer = client.consumer({ group: 'totals', key: string, value: json() });
   consumer.subscribe('orders');
   const totals = {};
-  for await (const { key, value } of consumer) {
+  await consumer.run(({ key, value }) => {
     totals[key] = (totals[key] ?? 0) + value.amount;
     count -= 1;
-    if (count === 0) break;
-  }
-  await consumer.close();
+    if (count === 0) void consumer.close(); // not awaited, because close waits for this handler
+  });
   return totals;
 }
