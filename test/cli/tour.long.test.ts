@@ -75,5 +75,8 @@ async function runClientExample(): Promise<string> {
     .replace("'odradek'", JSON.stringify(join(root, 'dist/client/node.js')))
     .replace('127.0.0.1:7001', `127.0.0.1:${basePort + 1}`);
   writeFileSync(file, source);
-  return (await promisify(execFile)(process.execPath, [file])).stdout;
+  const running = promisify(execFile)(process.execPath, [file]);
+  running.child.stdout?.once('data', () => running.child.kill('SIGINT'));
+  const { stdout, stderr } = await running;
+  return stdout + stderr;
 }

@@ -9,14 +9,11 @@ import { TEST_TIMEOUT_MS } from '../patience.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
-/** The programs of the guides, in their order: the second reads what the first wrote. */
+/** The programs of the guides, except those that run until a signal, which `consumer-guides.long.test.ts` has. */
 function programs(): string[] {
   const guide = [
     'produce',
-    'consume',
     'ways-to-read',
-    'consumer-groups',
-    'transactions',
     'error-handling',
     'schemas',
     'admin',
@@ -50,8 +47,7 @@ test('the programs of the client guide run as written', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, consumed, receipts, skipped, loaded, shared, invoiced, failed, withSchema, admin, queued] =
-    output;
+  const [produced, loaded, failed, withSchema, admin, queued] = output;
   expect(output.at(-1)).toBe('ada/1 tea\n');
   expect(output.at(-2)).toBe('7 [ 8, 7 ]\n');
   expect(output.at(-3)).toBe('completed 1 { page: 3 } /reports/report-42.pdf\n');
@@ -59,17 +55,7 @@ test('the programs of the client guide run as written', async () => {
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
-  expect(consumed?.trim().split('\n').sort()).toEqual([
-    'ada owes 40',
-    'bob owes 7',
-    'bob owes 8',
-    'bob owes 9',
-  ]);
-  expect(receipts?.match(/(?<=bob gets a receipt for )\d/g)).toEqual(['7', '8', '9']);
-  expect(skipped).toBe('event 1\nevent 3\n');
   expect(loaded).toBe('tea costs 4\n');
-  expect(shared).toBe('reads 3 partitions\n');
-  expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(14);
+  expect(output).toHaveLength(9);
 });
