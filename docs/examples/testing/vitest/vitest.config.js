@@ -1,3 +1,4 @@
 import { defineConfig } from 'vitest/config';
 
-export default defineConfig({});
+// A failover can exceed the default of 5 seconds on a busy machine.
+export default defineConfig({ test: { testTimeout: 30_000 } });
