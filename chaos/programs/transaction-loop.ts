@@ -1,0 +1,111 @@
+/** The style that copies its input with `poll`, `producer.transaction` and `sendOffsets`. */
+
+import type { TopicPartition, Transaction, TransactionalProducer } from '../../src/client/index.ts';
+import { type AppConsumer, type AppRecord, dropsRest, type Handler, HandlerError } from './handler.ts';
+import { type AppProcess, ignore } from './process.ts';
+import type { TransactionStyle } from './program.ts';
+
+export const TRANSACTION_TIMEOUT_MS = 5_000;
+const POLL_MS = 400;
+const RETRY_MS = 10;
+/** The errors after which a producer cannot begin another transaction. */
+const FATAL = [
+  'TRANSACTION_FENCED',
+  'TRANSACTION_UNFINISHED',
+  'TRANSACTION_OUTCOME_UNKNOWN',
+  'INVALID_STATE',
+];
+/** A plain commit would commit input without its output. */
+const COMMITS = ['commit', 'commitOwn'] as const;
+
+export class TransactionLoop {
+  readonly #process: AppProcess;
+  readonly #style: TransactionStyle;
+  #producer: TransactionalProducer | undefined;
+  #handler: Handler | undefined;
+  /** The records that were polled before the next transaction. */
+  #held: AppRecord[] = [];
+
+  constructor(process: AppProcess, style: TransactionStyle) {
+    this.#process = process;
+    this.#style = style;
+  }
+
+  /** Called by a rebalance listener. The client expects it to discard the records of these partitions. */
+  onReleased(partitions: readonly TopicPartition[], discards: boolean): void {
+    const isReleased = (record: AppRecord) =>
+      partitions.some(({ partition }) => partition === record.partition);
+    if (discards) this.#held = this.#held.filter((record) => !isReleased(record));
+    for (const record of this.#held.filter(isReleased))
+      this.#handler?.inputOf(record).repeatWarnings.push(this.#process.warned('must discard'));
+  }
+
+  async run(consumer: AppConsumer, handler: Handler): Promise<void> {
+    const { polls, pollsBefore, recovery } = this.#style;
+    this.#handler = handler;
+    while (!consumer.closed) {
+      this.#held = [];
+      for (let i = 0; pollsBefore && i < polls; i++) {
+        const records = await consumer.poll(POLL_MS).catch(() => this.#process.sleep(RETRY_MS));
+        this.#held.push(...(records ?? []));
+      }
+      let error = await this.#transact(consumer, handler);
+      if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords')
+        error = await this.#transact(consumer, handler);
+      if (error) await this.#recover(consumer, error);
+    }
+  }
+
+  /** Returns the error if the transaction has failed. */
+  async #transact(consumer: AppConsumer, handler: Handler): Promise<Error | undefined> {
+    const { polls, pollsBefore, callTimeoutMs } = this.#style;
+    const { client, machine, note } = this.#process;
+    this.#producer ??= client.producer({
+      transactionalId: machine.name,
+      transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
+    });
+    const held = this.#held;
+    const body = async (tx: Transaction) => {
+      if (pollsBefore) await this.#copy(held, tx, handler);
+      else for (let i = 0; i < polls; i++) await this.#copy(await consumer.poll(POLL_MS), tx, handler);
+      await tx.sendOffsets(consumer);
+    };
+    try {
+      await this.#producer.transaction(body, callTimeoutMs ? { timeoutMs: callTimeoutMs } : undefined);
+      note('commits a transaction');
+      return undefined;
+    } catch (error) {
+      note(`fails a transaction: ${Object(error).code ?? ''} ${Object(error).message}`);
+      return error as Error;
+    }
+  }
+
+  /** Removes the records from `records` that a seek makes the consumer return again. */
+  async #copy(records: AppRecord[], tx: Transaction, handler: Handler): Promise<void> {
+    if (this.#style.isParallel) {
+      // A seek would return to records that other branches are sending.
+      const without = [...COMMITS, 'seekBack', 'skip'] as const;
+      await Promise.all(records.map((record) => handler.handle(record, { tx, without })));
+      return;
+    }
+    for (let i = 0; i < records.length; i++) {
+      const record = records[i] as AppRecord;
+      const { partition } = record;
+      const outcome = await handler.handle(record, { tx, without: COMMITS });
+      if (!dropsRest(outcome)) continue;
+      const from = outcome === 'again' ? i-- : i + 1;
+      records.push(...records.splice(from).filter((each) => each.partition !== partition));
+    }
+  }
+
+  async #recover(consumer: AppConsumer, error: Error): Promise<void> {
+    const { recovery } = this.#style;
+    this.#held = [];
+    if (recovery === 'newProducer' || FATAL.includes(Object(error).code)) {
+      await this.#producer?.close({ timeoutMs: 1_000 }).catch(ignore);
+      this.#producer = undefined;
+    }
+    if (recovery === 'seekToCommitted') consumer.seekToCommitted();
+    await this.#process.sleep(RETRY_MS);
+  }
+}
