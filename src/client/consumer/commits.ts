@@ -29,8 +29,8 @@ const RENEWAL_MS = 3_600_000;
 /** What the commits need to know of the rest of the consumer. */
 interface CommitHost {
   identity(): CommitIdentity | undefined;
-  /** True while the body of a `for await` loop is running. */
-  isInBody(): boolean;
+  /** True while the body of a `for await` loop is running, or after the loop has exited early. */
+  isProcessing(): boolean;
 }
 
 export class ConsumerCommits {
@@ -92,9 +92,9 @@ export class ConsumerCommits {
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined, signal);
   }
 
-  /** True if the consumer is releasing its partitions in the middle of a loop body, whose record is unfinished. */
+  /** True if the consumer is releasing its partitions while the record of a loop body may be unfinished. */
   get #isInterrupted(): boolean {
-    return this.#host.isInBody() && [...this.#positions.all()].some(({ suspended }) => suspended);
+    return this.#host.isProcessing() && [...this.#positions.all()].some(({ suspended }) => suspended);
   }
 
   /**
@@ -110,7 +110,10 @@ export class ConsumerCommits {
     return offsets.filter(isOwned).map((at) => {
       const state = this.#positions.get(at);
       if (!state?.inProgress || !(at.offset >= 0)) return at;
-      const allowed = state.ledger.allowed({ offset: at.offset, leaderEpoch: at.leaderEpoch ?? -1 });
+      const allowed = state.ledger.allowed(
+        { offset: at.offset, leaderEpoch: at.leaderEpoch ?? -1 },
+        state.next,
+      );
       if (allowed.offset < at.offset)
         this.#cluster.warnOnce(
           'consumer: a commit stops before an unfinished record, and a later one adds the rest',

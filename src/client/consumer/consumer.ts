@@ -158,7 +158,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     );
     this.#commits = new ConsumerCommits(cluster, this.#positions, this.#settings, {
       identity: () => this.#subscription.identity,
-      isInBody: () => this.#loop.isInBody,
+      isProcessing: () => this.#loop.isProcessing,
     });
     this.#input = new ConsumerInput(cluster, this.#settings, this.#positions, this.#telemetry.stats);
     this.#loop = new RecordLoop(cluster, this.#positions, options, this.#telemetry, this.#changes, {

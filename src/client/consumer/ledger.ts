@@ -72,13 +72,15 @@ export class Ledger {
 
   /**
    * Returns how much of an explicit commit is safe. A handler may commit its own records, and so declares them
-   * finished. The part that other records hold back is added to the next explicit commit.
+   * finished. The part that other records hold back is added to the next explicit commit. `next` is the position.
    */
-  allowed(wanted: OffsetAndEpoch): OffsetAndEpoch {
+  allowed(wanted: OffsetAndEpoch, next: OffsetAndEpoch): OffsetAndEpoch {
     const records = [...this.unfinished];
     const own = records.find(({ offset, call }) => call && offset === wanted.offset - 1)?.call;
     const goal = this.#heldBack.offset > wanted.offset ? this.#heldBack : wanted;
-    let first = goal;
+    // After a seek back, the records from the position on are unfinished, although `run` has not taken them again.
+    const isBehind = own !== undefined && next.offset >= 0 && next.offset < goal.offset;
+    let first = isBehind ? next : goal;
     for (const { offset, position, call } of records) {
       const isDeclared = call !== undefined && call === own && offset < wanted.offset;
       if (!isDeclared && offset < goal.offset && position.offset < first.offset) first = position;

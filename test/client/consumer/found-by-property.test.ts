@@ -1,0 +1,78 @@
+/** The faults that the generated programs of `chaos/programs/` have found, each as a short script. */
+
+import { getEventListeners } from 'node:events';
+import { expect, test, vi } from 'vitest';
+import { IN, range, scene, sorted } from './scene.ts';
+
+test('a commit in onRevoked omits the record at which the body of a closed loop threw', async () => {
+  const { run, app, committed } = await scene(5);
+  const { consumer } = app('a');
+  consumer.subscribe('in', { onRevoked: () => consumer.commitSync() });
+  const read = async () => {
+    for await (const { offset } of consumer) if (offset === 2) throw new Error('no');
+  };
+  await expect(run(read())).rejects.toThrow('no');
+  await run(consumer.close());
+  expect(await committed()).toBe(2);
+});
+
+test.each([0, 20])(
+  'two handlers that seek to their records %i ms apart both get them again',
+  async (gapMs) => {
+    const { app, start } = await scene(6);
+    const { consumer, sleep } = app('a');
+    const sought = new Set<number>();
+    const processed = new Set<number>();
+    consumer.subscribe('in');
+    const first = sleep(1_000);
+    const handle = async ({ offset }: { offset: number }) => {
+      if (offset > 1 || sought.has(offset)) return processed.add(offset);
+      sought.add(offset);
+      await first;
+      if (offset === 1 && gapMs > 0) await sleep(gapMs);
+      consumer.seek({ ...IN, offset });
+      return sleep(100);
+    };
+    await start(consumer.run(handle, { concurrency: 2, orderBy: 'none' }));
+    expect(sorted([...processed])).toEqual(range(6));
+  },
+);
+
+test('the commit of a handler does not pass a record to which another one has returned', async () => {
+  const { app, start, committed } = await scene(2);
+  const { consumer, sleep } = app('a', { autoCommit: false });
+  consumer.subscribe('in');
+  const handle = async ({ offset }: { offset: number }) => {
+    await sleep(10 + 10 * offset);
+    if (offset === 1) return consumer.commitSync([{ ...IN, offset: 2 }]);
+    consumer.pause();
+    consumer.seek({ ...IN, offset });
+  };
+  await start(consumer.run(handle, { concurrency: 2, orderBy: 'none' }));
+  expect(await committed()).toBe(0);
+});
+
+test('sendOffsets warns if it relies on a listener to have discarded polled records', async () => {
+  const { run, app, start } = await scene(4, { partitions: 2 });
+  const { client, consumer, messages } = app('a', { autoCommit: false });
+  consumer.subscribe('in', { onRevoked: () => {} });
+  for (let count = 0; count < 4; ) count += (await run(consumer.poll())).length;
+  const other = app('b').consumer;
+  other.subscribe('in');
+  await start(other.run(() => {}));
+  while (consumer.assignment().length === 2) await run(consumer.poll());
+  await run(client.producer({ transactionalId: 't' }).transaction((tx) => tx.sendOffsets(consumer)));
+  expect(messages()).toContainEqual(expect.stringContaining('must discard'));
+});
+
+test('a run that has failed leaves no listener behind', async () => {
+  const { app, start } = await scene(1);
+  const { consumer } = app('a');
+  consumer.subscribe('in');
+  const added = vi.spyOn(AbortSignal.prototype, 'addEventListener');
+  for (let i = 0; i < 5; i++) await start(consumer.run(() => Promise.reject(new Error('no'))));
+  const counts = added.mock.contexts.map(
+    (signal) => getEventListeners(signal as AbortSignal, 'abort').length,
+  );
+  expect(Math.max(...counts)).toBeLessThan(5);
+});
