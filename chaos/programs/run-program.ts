@@ -106,7 +106,8 @@ class ProgramRun implements Stage {
   onDelivery(input: Input, process: AppProcess): Act | undefined {
     if (this.isCalm) return undefined;
     const { acts, faults, inputs } = this.#program;
-    const isOwn = (first: number, span = 1) => input.id >= first % inputs && input.id < (first % inputs) + span;
+    const isOwn = (first: number, span = 1) =>
+      input.id >= first % inputs && input.id < (first % inputs) + span;
     let earlier = this.#deliveries.get(input) ?? 0;
     this.#deliveries.set(input, earlier + 1);
     if (earlier === 0)
@@ -201,8 +202,7 @@ class ProgramRun implements Stage {
     const plan = this.#plans.get(name) as MemberPlan;
     const atEnd = (step: () => void) => this.#after(durationMs, step);
     const restart = () => {
-      if (this.#exit(member))
-        atEnd(() => this.isCalm || this.#join(name, plan));
+      if (this.#exit(member)) atEnd(() => this.isCalm || this.#join(name, plan));
     };
     process.note(`fault: ${kind} for ${durationMs} ms`);
     if (kind === 'join') this.#join(`${name}-${this.#plans.size}`, plan);
