@@ -2,6 +2,7 @@
 
 import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
+import type { CallOptions, Transaction } from '../../../src/client/index.ts';
 import { IN, range, scene, sorted } from './scene.ts';
 
 test('a commit in onRevoked omits the record at which the body of a closed loop threw', async () => {
@@ -75,4 +76,67 @@ test('a run that has failed leaves no listener behind', async () => {
     (signal) => getEventListeners(signal as AbortSignal, 'abort').length,
   );
   expect(Math.max(...counts)).toBeLessThan(5);
+});
+
+/** An application that copies six records in transactions, two with each poll. */
+async function copying() {
+  const sim = await scene(6);
+  const app = sim.app('a', { autoCommit: false, pollRecordsMax: 2 });
+  const { client, consumer } = app;
+  consumer.subscribe('in');
+  const producer = client.producer({ transactionalId: 't' });
+  const poll = () => consumer.poll(3_000);
+  const copy = async (tx: Transaction, records: readonly { value: string | null }[]) => {
+    await tx.sendMany(records.map(({ value }) => ({ topic: 'out', value })));
+    await tx.sendOffsets(consumer);
+  };
+  const attempt = (body: (tx: Transaction) => unknown, options?: CallOptions) =>
+    sim.run(producer.transaction(body, options)).catch(() => {});
+  const copyRest = async () => {
+    for (let i = 0; i < 5; i++) await attempt(async (tx) => copy(tx, await poll()));
+    return sorted(await sim.output());
+  };
+  return { ...sim, ...app, poll, copy, attempt, copyRest };
+}
+
+const fail = () => Promise.reject(new Error('no'));
+
+test('a seek to retry a later record does not skip the input of an aborted first transaction', async () => {
+  const { consumer, poll, attempt, copyRest } = await copying();
+  await attempt(() => poll().then(fail));
+  await attempt(async (tx) => {
+    const [first] = await poll();
+    consumer.seek({ ...IN, offset: first?.offset as number });
+    await tx.sendOffsets(consumer);
+  });
+  expect(await copyRest()).toEqual(range(6));
+});
+
+test.each(['first', 'later'])(
+  'the abort of another producer does not make a seek in a %s transaction a skip',
+  async (which) => {
+    const { client, consumer, poll, copy, attempt, copyRest } = await copying();
+    if (which === 'later') await attempt(async (tx) => copy(tx, await poll()));
+    await attempt(async () => {
+      const [, second] = await poll();
+      await client
+        .producer({ transactionalId: 'other' })
+        .transaction(fail)
+        .catch(() => {});
+      consumer.seek({ ...IN, offset: second?.offset as number });
+      await fail();
+    });
+    expect(await copyRest()).toEqual(range(6));
+  },
+);
+
+test('the input of a transaction that timed out behind a running callback is read again', async () => {
+  const { run, poll, sleep, copy, attempt, copyRest } = await copying();
+  await attempt(async (tx) => copy(tx, await poll()));
+  await attempt(() => sleep(10_000), { timeoutMs: 100 });
+  await run(poll());
+  await attempt(() => {}, { timeoutMs: 100 });
+  const records = await run(poll());
+  await attempt((tx) => copy(tx, records));
+  expect(await copyRest()).toEqual(range(6));
 });
