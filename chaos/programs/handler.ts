@@ -14,7 +14,7 @@ export const TOPICS = { input: 'in', output: 'out', dead: 'dead' } as const;
 export interface Stage {
   readonly oracle: Oracle;
   readonly isTransactional: boolean;
-  /** Once this is true, handlers and listeners behave well. */
+  /** Once this is true, handlers and listeners behave well, and records take no time. */
   readonly isCalm: boolean;
   /** Starts the faults of an input, and returns the act of this delivery. */
   onDelivery(input: Input, process: AppProcess): Act | undefined;
@@ -74,7 +74,7 @@ export class Handler {
     this.#started.add(input);
     this.#process.note(`gets ${input}${act ? `: ${act.kind}` : ''}`);
     try {
-      await this.#process.sleep(this.#plan.workMs + (act?.afterMs ?? 0));
+      await this.#process.sleep(this.#stage.isCalm ? 0 : this.#plan.workMs + (act?.afterMs ?? 0));
       return await this.#perform(input, act, call, seeksBefore);
     } catch (error) {
       input.hasFailed = true;

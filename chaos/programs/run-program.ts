@@ -25,7 +25,7 @@ export interface ProgramOptions {
   /** Resolves once pending dynamic imports have completed. Virtual time stands still meanwhile. */
   readonly importsSettled: () => Promise<unknown>;
   /** Called with each step of the members. */
-  readonly onNote?: (line: string) => void;
+  readonly onNote?: ((line: string) => void) | undefined;
 }
 
 /**

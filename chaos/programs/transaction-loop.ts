@@ -8,6 +8,8 @@ import type { TransactionStyle } from './program.ts';
 export const TRANSACTION_TIMEOUT_MS = 5_000;
 const POLL_MS = 400;
 const RETRY_MS = 10;
+/** A producer begins no transaction while an earlier callback hangs, so it is replaced after this many timeouts. */
+const TIMEOUTS_MAX = 3;
 /** The errors after which a producer cannot begin another transaction. */
 const FATAL = [
   'TRANSACTION_FENCED',
@@ -25,6 +27,7 @@ export class TransactionLoop {
   #handler: Handler | undefined;
   /** The records that were polled before the next transaction. */
   #held: AppRecord[] = [];
+  #timeouts = 0;
 
   constructor(process: AppProcess, style: TransactionStyle) {
     this.#process = process;
@@ -51,13 +54,13 @@ export class TransactionLoop {
       }
       let error = await this.#transact(consumer, handler);
       if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords')
-        error = await this.#transact(consumer, handler);
+        error = await this.#transact(consumer, handler, true);
       if (error) await this.#recover(consumer, error);
     }
   }
 
   /** Returns the error if the transaction has failed. */
-  async #transact(consumer: AppConsumer, handler: Handler): Promise<Error | undefined> {
+  async #transact(consumer: AppConsumer, handler: Handler, isRepeat = false): Promise<Error | undefined> {
     const { polls, pollsBefore, callTimeoutMs } = this.#style;
     const { client, machine, note } = this.#process;
     this.#producer ??= client.producer({
@@ -66,7 +69,7 @@ export class TransactionLoop {
     });
     const held = this.#held;
     const body = async (tx: Transaction) => {
-      if (pollsBefore) await this.#copy(held, tx, handler);
+      if (pollsBefore) await this.#copy(held, tx, handler, isRepeat);
       else for (let i = 0; i < polls; i++) await this.#copy(await consumer.poll(POLL_MS), tx, handler);
       await tx.sendOffsets(consumer);
     };
@@ -81,7 +84,7 @@ export class TransactionLoop {
   }
 
   /** Removes the records from `records` that a seek makes the consumer return again. */
-  async #copy(records: AppRecord[], tx: Transaction, handler: Handler): Promise<void> {
+  async #copy(records: AppRecord[], tx: Transaction, handler: Handler, isRepeat = false): Promise<void> {
     if (this.#style.isParallel) {
       // A seek would return to records that other branches are sending.
       const without = [...COMMITS, 'seekBack', 'skip'] as const;
@@ -93,6 +96,9 @@ export class TransactionLoop {
       const { partition } = record;
       const outcome = await handler.handle(record, { tx, without: COMMITS });
       if (!dropsRest(outcome)) continue;
+      // A seek between an abort and the next read is the documented way to skip the aborted records before it.
+      for (const earlier of isRepeat ? records.slice(0, i + Number(outcome === 'skipped')) : [])
+        if (earlier.partition === partition) handler.inputOf(earlier).isSkipped = true;
       const from = outcome === 'again' ? i-- : i + 1;
       records.push(...records.splice(from).filter((each) => each.partition !== partition));
     }
@@ -101,7 +107,9 @@ export class TransactionLoop {
   async #recover(consumer: AppConsumer, error: Error): Promise<void> {
     const { recovery } = this.#style;
     this.#held = [];
-    if (recovery === 'newProducer' || FATAL.includes(Object(error).code)) {
+    const { code } = Object(error);
+    const isHanging = code === 'TIMED_OUT' && ++this.#timeouts % TIMEOUTS_MAX === 0;
+    if (recovery === 'newProducer' || isHanging || FATAL.includes(code)) {
       await this.#producer?.close({ timeoutMs: 1_000 }).catch(ignore);
       this.#producer = undefined;
     }
