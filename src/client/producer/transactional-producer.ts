@@ -146,7 +146,12 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    */
   begin(options?: CallOptions): Promise<void> {
     return this.#limited(options, async (signal) => {
-      if (this.#unwinding) await abortable(this.#unwinding, signal);
+      if (this.#unwinding)
+        await abortable(this.#unwinding, signal).catch((error: unknown) => {
+          // The application may have read the input before it began.
+          this.#onAborted();
+          throw error;
+        });
       if (this.#closing) throw closedError('producer');
       const isRepeated = !this.#core.allows('begin') && !this.#core.isFenced;
       try {

@@ -63,7 +63,7 @@ test('sendOffsets warns if it relies on a listener to have discarded polled reco
   await start(other.run(() => {}));
   while (consumer.assignment().length === 2) await run(consumer.poll());
   await run(client.producer({ transactionalId: 't' }).transaction((tx) => tx.sendOffsets(consumer)));
-  expect(messages()).toContainEqual(expect.stringContaining('must discard'));
+  expect(messages()).toContainEqual(expect.stringContaining('their output is committed twice'));
 });
 
 test('a run that has failed leaves no listener behind', async () => {
