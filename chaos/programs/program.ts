@@ -26,8 +26,11 @@ export interface TransactionStyle {
   readonly pollsBefore: boolean;
   /** Handles the records in the branches of a `Promise.all`. */
   readonly isParallel: boolean;
-  /** What follows a failure. `sameRecords` first repeats the transaction with the records that were polled before it. */
-  readonly recovery: 'seekToCommitted' | 'pollAgain' | 'sameRecords' | 'newProducer';
+  /**
+   * What follows a failure. If a handler has thrown, `sameRecords` repeats the transaction with the records that were
+   * polled before it, and `keepRecords` adds the next polls to them.
+   */
+  readonly recovery: 'seekToCommitted' | 'pollAgain' | 'sameRecords' | 'keepRecords' | 'newProducer';
   /** The option `timeoutMs` of `producer.transaction`. */
   readonly callTimeoutMs?: number;
 }
@@ -136,7 +139,7 @@ const transactionStyle = plain<TransactionStyle>({
   polls: oneOf(1, 2, 4),
   pollsBefore: fc.boolean(),
   isParallel: fc.boolean(),
-  recovery: oneOf('seekToCommitted', 'pollAgain', 'sameRecords', 'newProducer'),
+  recovery: oneOf('seekToCommitted', 'pollAgain', 'sameRecords', 'keepRecords', 'newProducer'),
   callTimeoutMs: oneOf(undefined, undefined, 2_500),
 });
 

@@ -40,14 +40,16 @@ export class TransactionLoop {
       partitions.some(({ partition }) => partition === record.partition);
     if (discards) this.#held = this.#held.filter((record) => !isReleased(record));
     for (const record of this.#held.filter(isReleased))
-      this.#handler?.inputOf(record).repeatWarnings.push(this.#process.warned('must discard'));
+      this.#handler
+        ?.inputOf(record)
+        .repeatWarnings.push(this.#process.warned('their output is committed twice'));
   }
 
   async run(consumer: AppConsumer, handler: Handler): Promise<void> {
     const { polls, pollsBefore, recovery } = this.#style;
     this.#handler = handler;
+    this.#held = [];
     while (!consumer.closed) {
-      this.#held = [];
       for (let i = 0; pollsBefore && i < polls; i++) {
         const records = await consumer.poll(POLL_MS).catch(() => this.#process.sleep(RETRY_MS));
         this.#held.push(...(records ?? []));
@@ -55,7 +57,9 @@ export class TransactionLoop {
       let error = await this.#transact(consumer, handler);
       if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords')
         error = await this.#transact(consumer, handler, true);
-      if (error) await this.#recover(consumer, error);
+      if (error instanceof HandlerError && recovery === 'keepRecords') continue;
+      if (error) await this.#recover(consumer, handler, error);
+      this.#held = [];
     }
   }
 
@@ -104,9 +108,11 @@ export class TransactionLoop {
     }
   }
 
-  async #recover(consumer: AppConsumer, error: Error): Promise<void> {
+  async #recover(consumer: AppConsumer, handler: Handler, error: Error): Promise<void> {
     const { recovery } = this.#style;
-    this.#held = [];
+    // An abort undoes only the polls inside its transaction, so dropping these records skips them.
+    for (const record of recovery === 'seekToCommitted' ? [] : this.#held)
+      handler.inputOf(record).skipWarnings.push(this.#process.warned('are not read again after its abort'));
     const { code } = Object(error);
     const isHanging = code === 'TIMED_OUT' && ++this.#timeouts % TIMEOUTS_MAX === 0;
     if (recovery === 'newProducer' || isHanging || FATAL.includes(code)) {
