@@ -43,6 +43,8 @@ export class Ledger {
   sent = UNKNOWN;
   /** True if the uncommitted records may have been the input of an aborted transaction. */
   mayBeAborted = false;
+  /** True if the application read on after the abort of a transaction that may have followed the uncommitted records. */
+  mayBeDropped = false;
   /** False if a seek has put a record of `unfinished` behind one with a higher offset. */
   isOrdered = true;
   #lastTaken = -1;
@@ -94,6 +96,7 @@ export class Ledger {
     this.uncommitted = position;
     this.sent = UNKNOWN;
     this.mayBeAborted = false;
+    this.mayBeDropped = false;
   }
 
   /**
@@ -109,5 +112,6 @@ export class Ledger {
     this.handedEnd = -1;
     this.uncommitted = at;
     this.mayBeAborted = false;
+    this.mayBeDropped = false;
   }
 }

@@ -50,6 +50,8 @@ export class ConsumerInput implements TransactionInput {
   #released: Released | undefined;
   /** The `recordCount` at the first abort of a producer that does not know this consumer. */
   #suspectCount: number | undefined;
+  /** True from the abort of a producer that does not know this consumer until the next read. */
+  #hasOtherAborted = false;
   #lastStarts = '';
 
   constructor(cluster: Cluster, settings: ConsumerSettings, positions: FetchPositions, stats: ConsumerStats) {
@@ -66,7 +68,7 @@ export class ConsumerInput implements TransactionInput {
 
   /** True if `beforeRead` has work to do. This is checked for every record, so it must be cheap. */
   get isDue(): boolean {
-    return this.#rewind !== undefined;
+    return this.#rewind !== undefined || this.#hasOtherAborted;
   }
 
   close(): void {
@@ -100,6 +102,10 @@ export class ConsumerInput implements TransactionInput {
     for (const { ledger } of this.#positions.all()) ledger.mayBeAborted ||= ledger.hasUncommitted;
   }
 
+  onOtherAbort(): void {
+    this.#hasOtherAborted = true;
+  }
+
   get #isSuspect(): boolean {
     return [...this.#positions.all()].some(({ ledger }) => ledger.mayBeAborted);
   }
@@ -125,6 +131,8 @@ export class ConsumerInput implements TransactionInput {
       this.#cluster.warnOnce(
         'consumer: a partition was released with uncommitted records; unless onRevoked and onLost discard them, their output is committed twice',
       );
+    if ([...this.#positions.all()].some(({ ledger }) => ledger.mayBeDropped)) this.#warnOfEarlierRecords();
+    this.#hasOtherAborted = false;
     this.#released = undefined;
     this.#rewind = undefined;
     for (const { ledger } of this.#positions.all()) ledger.mayBeAborted = false;
@@ -163,6 +171,9 @@ export class ConsumerInput implements TransactionInput {
   }
 
   beforeRead(): void {
+    if (this.#hasOtherAborted)
+      for (const { ledger } of this.#positions.all()) ledger.mayBeDropped ||= ledger.hasUncommitted;
+    this.#hasOtherAborted = false;
     if (!this.#rewind) return;
     const { isWhole } = this.#rewind;
     this.#rewind = undefined;
@@ -178,15 +189,18 @@ export class ConsumerInput implements TransactionInput {
     this.#lastStarts = starts.join();
   }
 
+  #warnOfEarlierRecords(): void {
+    this.#cluster.warnOnce(
+      'consumer: records that were read before a transaction are not read again after its abort; send them again, call seekToCommitted(), or poll inside the transaction',
+    );
+  }
+
   /** Returns the new position as text, if it has changed. */
   #rewindPartition(state: PartitionState, isWhole: boolean): string | [] {
     const { uncommitted, atBegin, sent, handedEnd } = state.ledger;
     if (handedEnd <= uncommitted.offset || state.inProgress) return [];
     const start = isWhole || atBegin.offset <= uncommitted.offset ? uncommitted : atBegin;
-    if (start !== uncommitted)
-      this.#cluster.warnOnce(
-        'consumer: records that were read before a transaction are not read again after its abort; send them again, call seekToCommitted(), or poll inside the transaction',
-      );
+    if (start !== uncommitted) this.#warnOfEarlierRecords();
     if (handedEnd <= start.offset) return [];
     state.ledger.sent = UNKNOWN;
     // Only the coordinator knows whether offsets that are still in doubt were committed.

@@ -17,6 +17,8 @@ export interface TransactionInput {
   onEnd(outcome: InputOutcome): void;
   /** A transaction has aborted whose input may have come from this consumer. */
   onSuspicion(): void;
+  /** A transaction has aborted whose input this consumer may have returned before it began. */
+  onOtherAbort(): void;
 }
 
 /** The open consumers of each client that have a group and commit manually. */
@@ -74,7 +76,9 @@ export class TransactionInputs {
     for (const input of this.#inputs) input.onEnd(outcome);
     for (const input of this.#candidates) {
       const isSuspect = outcome === 'fenced' || (outcome === 'aborted' && this.#hasRead(input));
-      if (isSuspect && !this.#inputs.has(input)) input.onSuspicion();
+      if (this.#inputs.has(input)) continue;
+      if (isSuspect) input.onSuspicion();
+      else if (outcome === 'aborted') input.onOtherAbort();
     }
   }
 

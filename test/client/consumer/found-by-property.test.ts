@@ -140,3 +140,11 @@ test('the input of a transaction that timed out behind a running callback is rea
   await attempt((tx) => copy(tx, records));
   expect(await copyRest()).toEqual(range(6));
 });
+
+test('dropping the records that were polled before an aborted first transaction causes a warning', async () => {
+  const { run, poll, attempt, copyRest, messages } = await copying();
+  await run(poll());
+  await attempt(fail);
+  expect(await copyRest()).toEqual(range(6, 2));
+  expect(messages()).toContainEqual(expect.stringContaining('are not read again after its abort'));
+});
