@@ -24,6 +24,8 @@ export interface TransactionStyle {
   readonly kind: 'transaction';
   readonly polls: number;
   readonly pollsBefore: boolean;
+  /** The callback awaits something else first, which hides from the producer which consumer it polls. */
+  readonly startsLate: boolean;
   /** Handles the records in the branches of a `Promise.all`. */
   readonly isParallel: boolean;
   /**
@@ -138,6 +140,7 @@ const transactionStyle = plain<TransactionStyle>({
   kind: oneOf('transaction'),
   polls: oneOf(1, 2, 4),
   pollsBefore: fc.boolean(),
+  startsLate: fc.boolean(),
   isParallel: fc.boolean(),
   recovery: oneOf('seekToCommitted', 'pollAgain', 'sameRecords', 'keepRecords', 'newProducer'),
   callTimeoutMs: oneOf(undefined, undefined, 2_500),

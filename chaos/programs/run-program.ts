@@ -294,7 +294,14 @@ type IsolationLevel = 'read_committed' | 'read_uncommitted';
 
 const wellBehaved = (isTransactional: boolean): MemberPlan => ({
   style: isTransactional
-    ? { kind: 'transaction', polls: 1, pollsBefore: false, isParallel: false, recovery: 'seekToCommitted' }
+    ? {
+        kind: 'transaction',
+        polls: 1,
+        pollsBefore: false,
+        startsLate: false,
+        isParallel: false,
+        recovery: 'seekToCommitted',
+      }
     : { kind: 'forAwait' },
   joinAtMs: 0,
   workMs: 0,

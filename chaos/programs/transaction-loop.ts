@@ -65,7 +65,7 @@ export class TransactionLoop {
 
   /** Returns the error if the transaction has failed. */
   async #transact(consumer: AppConsumer, handler: Handler, isRepeat = false): Promise<Error | undefined> {
-    const { polls, pollsBefore, callTimeoutMs } = this.#style;
+    const { polls, pollsBefore, startsLate, callTimeoutMs } = this.#style;
     const { client, machine, note } = this.#process;
     this.#producer ??= client.producer({
       transactionalId: machine.name,
@@ -73,6 +73,7 @@ export class TransactionLoop {
     });
     const held = this.#held;
     const body = async (tx: Transaction) => {
+      if (startsLate) await this.#process.sleep(1);
       if (pollsBefore) await this.#copy(held, tx, handler, isRepeat);
       else for (let i = 0; i < polls; i++) await this.#copy(await consumer.poll(POLL_MS), tx, handler);
       await tx.sendOffsets(consumer);
