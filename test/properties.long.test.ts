@@ -5,6 +5,7 @@ vi.stubEnv('ALL_RUNS', '1');
 
 describe('client/group', async () => void (await import('./client/group.test.ts')));
 describe('controller/random', async () => void (await import('./cluster/controller/random.test.ts')));
+describe('chaos/programs', async () => void (await import('./chaos/programs.test.ts')));
 describe('coordinator/core.model', async () =>
   void (await import('./cluster/coordinator/core.model.test.ts')));
 describe('coordinator/transactions/world', async () =>

@@ -8,8 +8,10 @@ import { type Family, PROGRAMS, type Program } from '../../chaos/programs/progra
 import { runProgram } from '../../chaos/programs/run-program.ts';
 import { runs } from '../runs.ts';
 
-const RUNS = Number(env.PROGRAM_RUNS || runs(75));
-const SHRINK_MS = Number(env.PROGRAM_SHRINK_MS ?? 30_000);
+const ALL_RUNS = 75;
+/** The search for a planted bug may use all programs of the long tests, and needs no small counterexample. */
+const RUNS = Number(env.PROGRAM_RUNS || (env.PLANTED_BUG ? ALL_RUNS : runs(ALL_RUNS)));
+const SHRINK_MS = env.PLANTED_BUG ? 0 : 30_000;
 const PROGRAM_MS_MAX = 10_000;
 
 const run = (program: Program, onNote?: (line: string) => void) =>

@@ -14,6 +14,7 @@ import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
 import { MIRROR_BUGS } from './mirrors.ts';
 import { PARTIAL_FAILURE_BUGS } from './partial.ts';
+import { PROGRAM_BUGS } from './programs.ts';
 import { QUEUE_BUGS } from './queues.ts';
 import { QUORUM_BUGS } from './quorum.ts';
 import { QUORUM_RECOVERY_BUGS } from './quorum-recovery.ts';
@@ -57,4 +58,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LIMIT_BUGS,
   ...APPLICATION_BUGS,
   ...WRONG_NODE_BUGS,
+  ...PROGRAM_BUGS,
 ];
