@@ -84,6 +84,8 @@ export class ConsumerInput implements TransactionInput {
 
   /** A seek after an abort, or past all returned records, replaces the rewind. That is how to skip a record. */
   beforeSeek({ ledger }: PartitionState, offset: number): void {
+    // The application has read on since the abort, so this seek concerns later records.
+    if (ledger.mayBeAborted && !this.#rewind && this.recordCount !== this.#suspectCount) return;
     if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
     ledger.mayBeAborted = false;
   }

@@ -102,9 +102,10 @@ async function copying() {
 const fail = () => Promise.reject(new Error('no'));
 
 test('a seek to retry a later record does not skip the input of an aborted first transaction', async () => {
-  const { consumer, poll, attempt, copyRest } = await copying();
-  await attempt(() => poll().then(fail));
+  const { consumer, poll, sleep, attempt, copyRest } = await copying();
+  await attempt(() => sleep(1).then(poll).then(fail));
   await attempt(async (tx) => {
+    await sleep(1);
     const [first] = await poll();
     consumer.seek({ ...IN, offset: first?.offset as number });
     await tx.sendOffsets(consumer);
