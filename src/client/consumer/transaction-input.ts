@@ -48,8 +48,10 @@ export class ConsumerInput implements TransactionInput {
   readonly #canJoin: boolean;
   #rewind: Rewind | undefined;
   #released: Released | undefined;
-  /** The `recordCount` at the first abort of a producer that does not know this consumer. */
-  #suspectCount: number | undefined;
+  /** True if the application has read since the records that `mayBeAborted` marks became suspect. */
+  #hasReadOn = false;
+  /** True if a callback that outlived its transaction may have taken some of the uncommitted records. */
+  #isShared = false;
   /** True from the abort of a producer that does not know this consumer until the next read. */
   #hasOtherAborted = false;
   #lastStarts = '';
@@ -85,7 +87,7 @@ export class ConsumerInput implements TransactionInput {
   /** A seek after an abort, or past all returned records, replaces the rewind. That is how to skip a record. */
   beforeSeek({ ledger }: PartitionState, offset: number): void {
     // The application has read on since the abort, so this seek concerns later records.
-    if (ledger.mayBeAborted && !this.#rewind && this.recordCount !== this.#suspectCount) return;
+    if (ledger.mayBeAborted && !this.#rewind && this.#hasReadOn) return;
     if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
     ledger.mayBeAborted = false;
   }
@@ -100,12 +102,17 @@ export class ConsumerInput implements TransactionInput {
   }
 
   onSuspicion(): void {
-    if (!this.#isSuspect) this.#suspectCount = this.recordCount;
+    if (!this.#isSuspect) this.#hasReadOn = false;
+    this.#hasOtherAborted = true;
     for (const { ledger } of this.#positions.all()) ledger.mayBeAborted ||= ledger.hasUncommitted;
   }
 
   onOtherAbort(): void {
     this.#hasOtherAborted = true;
+  }
+
+  onOutlived(): void {
+    this.#isShared ||= [...this.#positions.all()].some(({ ledger }) => ledger.hasUncommitted);
   }
 
   get #isSuspect(): boolean {
@@ -124,8 +131,10 @@ export class ConsumerInput implements TransactionInput {
    * @throws ClientError `TRANSACTION_FAILED` if they would leave out input of this or an aborted transaction
    */
   join(transaction: TransactionInputs, commits: readonly Commit[], isExplicit: boolean): void {
-    if (transaction.add(this) && this.#isSuspect && this.recordCount !== this.#suspectCount)
+    if (transaction.add(this) && this.#isSuspect && this.#hasReadOn)
       throw this.#reject('the consumer has read past the input of an aborted transaction');
+    if (this.#isShared)
+      throw this.#reject('the callback of an ended transaction may have polled this consumer');
     const released = this.#released;
     if (released && (released.begun >= transaction.number || !(released.wasAnnounced || isExplicit)))
       throw this.#reject(`the consumer has lost ${released.name}, whose records it had returned`);
@@ -173,13 +182,16 @@ export class ConsumerInput implements TransactionInput {
   }
 
   beforeRead(): void {
-    if (this.#hasOtherAborted)
+    if (this.#hasOtherAborted) {
+      this.#hasReadOn = true;
       for (const { ledger } of this.#positions.all()) ledger.mayBeDropped ||= ledger.hasUncommitted;
+    }
     this.#hasOtherAborted = false;
     if (!this.#rewind) return;
     const { isWhole } = this.#rewind;
     this.#rewind = undefined;
     if (isWhole) this.#released = undefined;
+    if (isWhole) this.#isShared = false;
     const starts = [...this.#positions.all()].flatMap((state) => this.#rewindPartition(state, isWhole));
     this.onBegin();
     if (starts.length === 0) return;

@@ -19,10 +19,15 @@ export interface TransactionInput {
   onSuspicion(): void;
   /** A transaction has aborted whose input this consumer may have returned before it began. */
   onOtherAbort(): void;
+  /** The callback of an aborted transaction has run, and may have polled, while a later one was open. */
+  onOutlived(): void;
 }
 
 /** The open consumers of each client that have a group and commit manually. */
 const candidates = new WeakMap<object, Set<TransactionInput>>();
+
+/** The producer of each client that began a transaction last. */
+const latest = new WeakMap<object, TransactionInputs>();
 
 export function candidatesOf(client: object): Set<TransactionInput> {
   const inputs = candidates.get(client) ?? new Set();
@@ -37,17 +42,20 @@ export class TransactionInputs {
   static calling: TransactionInputs | undefined;
   /** The value of `begun` for the current transaction. */
   number = 0;
+  readonly #client: object;
   readonly #candidates: ReadonlySet<TransactionInput>;
   readonly #inputs = new Set<TransactionInput>();
   /** The `recordCount` of each candidate when the current transaction began. */
   readonly #counts = new Map<TransactionInput, number>();
 
   constructor(client: object) {
+    this.#client = client;
     this.#candidates = candidatesOf(client);
   }
 
   onBegin(): void {
     this.number = ++TransactionInputs.begun;
+    latest.set(this.#client, this);
     for (const input of this.#inputs) input.onBegin();
     this.#counts.clear();
     for (const input of this.#candidates) this.#counts.set(input, input.recordCount);
@@ -80,6 +88,14 @@ export class TransactionInputs {
       if (isSuspect) input.onSuspicion();
       else if (outcome === 'aborted') input.onOtherAbort();
     }
+  }
+
+  /** Returns true if another producer has taken over, whose open transaction a rewind would give records twice. */
+  onOutlived(): boolean {
+    if (latest.get(this.#client) === this) return false;
+    for (const input of this.#candidates)
+      if (this.#inputs.has(input) || this.#hasRead(input)) input.onOutlived();
+    return true;
   }
 
   /** True if a consumer of this client has returned records since the transaction began. */

@@ -129,7 +129,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
           () => {
             this.#unwinding = undefined;
             // The callback may have read more input since the abort.
-            if (!this.#core.allows('commit')) this.#onAborted();
+            const isReplaced = signal?.aborted && this.#inputs.onOutlived();
+            if (!isReplaced && !this.#core.allows('commit')) this.#onAborted();
           },
         );
         await untilAborted(this.#unwinding, signal);

@@ -149,3 +149,25 @@ test('dropping the records that were polled before an aborted first transaction 
   expect(await copyRest()).toEqual(range(6, 2));
   expect(messages()).toContainEqual(expect.stringContaining('are not read again after its abort'));
 });
+
+test('an empty poll after an aborted first transaction does not commit its input', async () => {
+  const { poll, sleep, copy, attempt, copyRest } = await copying();
+  await attempt(() => sleep(1).then(poll).then(poll).then(poll).then(fail));
+  await attempt(async (tx) => {
+    await sleep(1);
+    await copy(tx, await poll());
+  });
+  expect(await copyRest()).toEqual(range(6));
+});
+
+test('the late end of a callback does not rewind the open transaction of a new producer', async () => {
+  const { run, client, poll, sleep, copy, attempt, copyRest } = await copying();
+  await attempt(() => poll().then(() => sleep(5_000)), { timeoutMs: 1_000 });
+  const next = client.producer({ transactionalId: 'next' }).transaction(async (tx) => {
+    const first = await poll();
+    await sleep(6_000);
+    await copy(tx, [...first, ...(await poll())]);
+  });
+  await run(next).catch((error) => expect(error.code).toBe('TRANSACTION_FAILED'));
+  expect(await copyRest()).toEqual(range(6));
+});
