@@ -6,11 +6,9 @@ import { expect, test, vi } from 'vitest';
 import { Oracle } from '../../chaos/programs/oracle.ts';
 import { type Family, PROGRAMS, type Program } from '../../chaos/programs/program.ts';
 import { runProgram } from '../../chaos/programs/run-program.ts';
-import { runs } from '../runs.ts';
 
-const ALL_RUNS = 75;
-/** The search for a planted bug may use all programs of the long tests, and needs no small counterexample. */
-const RUNS = Number(env.PROGRAM_RUNS || (env.PLANTED_BUG ? ALL_RUNS : runs(ALL_RUNS)));
+/** The search for a planted bug uses the programs of the long tests, and needs no small counterexample. */
+const RUNS = Number(env.PROGRAM_RUNS || (env.ALL_RUNS || env.PLANTED_BUG ? 100 : 10));
 const SHRINK_MS = env.PLANTED_BUG ? 0 : 30_000;
 const PROGRAM_MS_MAX = 10_000;
 
