@@ -42,6 +42,7 @@ interface Rewind {
 
 export class ConsumerInput implements TransactionInput {
   isClosed = false;
+  lateCallbacks = 0;
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
   readonly #stats: ConsumerStats;
@@ -88,6 +89,11 @@ export class ConsumerInput implements TransactionInput {
   beforeSeek({ ledger }: PartitionState, offset: number): void {
     // The application has read on since the abort, so this seek concerns later records.
     if (ledger.mayBeAborted && !this.#rewind && this.#hasReadOn) return;
+    // The seek may be the caller's skip of a record that hangs, or a retry by the callback.
+    if (this.lateCallbacks > 0 && offset > ledger.uncommitted.offset)
+      this.#cluster.warnOnce(
+        'consumer: a seek skips the aborted input before it, and the callback of a timed-out transaction is still running; do not seek in that callback',
+      );
     if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
     ledger.mayBeAborted = false;
   }

@@ -13,6 +13,8 @@ export interface TransactionInput {
   readonly isClosed: boolean;
   /** The number of records that it has returned. */
   readonly recordCount: number;
+  /** The number of callbacks that may have polled it, and still run although their transaction has timed out. */
+  lateCallbacks: number;
   onBegin(): void;
   onEnd(outcome: InputOutcome): void;
   /** A transaction has aborted whose input may have come from this consumer. */
@@ -88,6 +90,15 @@ export class TransactionInputs {
       if (isSuspect) input.onSuspicion();
       else if (outcome === 'aborted') input.onOtherAbort();
     }
+  }
+
+  /** Notes that the call of `transaction` has ended before its callback. */
+  onInterrupted(running: Promise<unknown>): void {
+    const inputs = [...this.#candidates].filter((input) => this.#inputs.has(input) || this.#hasRead(input));
+    for (const input of inputs) input.lateCallbacks++;
+    void Promise.allSettled([running]).then(() => {
+      for (const input of inputs) input.lateCallbacks--;
+    });
   }
 
   /** Returns true if another producer has taken over, whose open transaction a rewind would give records twice. */

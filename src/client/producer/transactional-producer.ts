@@ -124,6 +124,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         await this.commit({ signal });
         return result;
       } catch (error) {
+        if (signal?.aborted) this.#inputs.onInterrupted(running);
         // Throw the original error even if the abort fails. The next transaction repeats an unconfirmed abort.
         this.#unwinding = Promise.allSettled([running, this.#core.allows('abort') && this.abort()]).then(
           () => {

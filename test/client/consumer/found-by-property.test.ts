@@ -171,3 +171,15 @@ test('the late end of a callback does not rewind the open transaction of a new p
   await run(next).catch((error) => expect(error.code).toBe('TRANSACTION_FAILED'));
   expect(await copyRest()).toEqual(range(6));
 });
+
+test('a seek that may come from the callback of a timed-out transaction causes a warning', async () => {
+  const { wait, consumer, poll, sleep, attempt, messages } = await copying();
+  const slow = async () => {
+    await poll();
+    await sleep(5_000);
+    consumer.seek({ ...IN, offset: 1 });
+  };
+  await attempt(slow, { timeoutMs: 1_000 });
+  await wait(5_000);
+  expect(messages()).toContainEqual(expect.stringContaining('is still running'));
+});
