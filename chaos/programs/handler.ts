@@ -28,6 +28,7 @@ export interface Call {
   readonly tx?: { send(record: { topic: string; value: string }): Promise<unknown> };
   /** Finishes the whole batch. */
   readonly finishAll?: () => void;
+  readonly onSeek?: () => void;
   /** The acts that have no meaning in this style. */
   readonly without?: readonly Act['kind'][];
 }
@@ -92,6 +93,7 @@ export class Handler {
       input.isProcessed = true;
       this.#process.note(`completes ${input.id}`);
     };
+    if (act?.kind === 'seekBack' || act?.kind === 'skip') call.onSeek?.();
     switch (act?.kind) {
       case 'throw':
         await send();

@@ -28,6 +28,10 @@ export class TransactionLoop {
   /** The records that were polled before the next transaction. */
   #held: AppRecord[] = [];
   #timeouts = 0;
+  #hasDiscarded = false;
+  /** The handles of the transactions that have failed, and the records that no commit has covered. */
+  readonly #failed = new WeakSet<Transaction>();
+  readonly #uncommitted = new Set<AppRecord>();
 
   constructor(process: AppProcess, style: TransactionStyle) {
     this.#process = process;
@@ -38,6 +42,7 @@ export class TransactionLoop {
   onReleased(partitions: readonly TopicPartition[], discards: boolean): void {
     const isReleased = (record: AppRecord) =>
       partitions.some(({ partition }) => partition === record.partition);
+    this.#hasDiscarded ||= discards;
     if (discards) this.#held = this.#held.filter((record) => !isReleased(record));
     for (const record of this.#held.filter(isReleased))
       this.#handler
@@ -54,6 +59,8 @@ export class TransactionLoop {
         const records = await consumer.poll(POLL_MS).catch(() => this.#process.sleep(RETRY_MS));
         this.#held.push(...(records ?? []));
       }
+      // The positions include the discarded records until `close` has awaited the listener.
+      if (consumer.closed && this.#hasDiscarded) return;
       let error = await this.#transact(consumer, handler);
       if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords')
         error = await this.#transact(consumer, handler, true);
@@ -72,7 +79,9 @@ export class TransactionLoop {
       transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
     });
     const held = this.#held;
+    let handle: Transaction | undefined;
     const body = async (tx: Transaction) => {
+      handle = tx;
       if (startsLate) await this.#process.sleep(1);
       if (pollsBefore) await this.#copy(held, tx, handler, isRepeat);
       else for (let i = 0; i < polls; i++) await this.#copy(await consumer.poll(POLL_MS), tx, handler);
@@ -81,8 +90,10 @@ export class TransactionLoop {
     try {
       await this.#producer.transaction(body, callTimeoutMs ? { timeoutMs: callTimeoutMs } : undefined);
       note('commits a transaction');
+      this.#uncommitted.clear();
       return undefined;
     } catch (error) {
+      if (handle) this.#failed.add(handle);
       note(`fails a transaction: ${Object(error).code ?? ''} ${Object(error).message}`);
       return error as Error;
     }
@@ -90,6 +101,7 @@ export class TransactionLoop {
 
   /** Removes the records from `records` that a seek makes the consumer return again. */
   async #copy(records: AppRecord[], tx: Transaction, handler: Handler, isRepeat = false): Promise<void> {
+    for (const record of records) this.#uncommitted.add(record);
     if (this.#style.isParallel) {
       // A seek would return to records that other branches are sending.
       const without = [...COMMITS, 'seekBack', 'skip'] as const;
@@ -99,7 +111,13 @@ export class TransactionLoop {
     for (let i = 0; i < records.length; i++) {
       const record = records[i] as AppRecord;
       const { partition } = record;
-      const outcome = await handler.handle(record, { tx, without: COMMITS });
+      const onSeek = () => {
+        // The client cannot tell the seek of a callback that has timed out from a skip after the abort.
+        for (const earlier of this.#failed.has(tx) ? this.#uncommitted : [])
+          if (earlier.partition === partition)
+            handler.inputOf(earlier).skipWarnings.push(this.#process.warned('is still running'));
+      };
+      const outcome = await handler.handle(record, { tx, without: COMMITS, onSeek });
       if (!dropsRest(outcome)) continue;
       // A seek between an abort and the next read is the documented way to skip the aborted records before it.
       for (const earlier of isRepeat ? records.slice(0, i + Number(outcome === 'skipped')) : [])
