@@ -55,6 +55,8 @@ export class ConsumerInput implements TransactionInput {
   #isShared = false;
   /** True from the abort of a producer that does not know this consumer until the next read. */
   #hasOtherAborted = false;
+  /** True if a seek has passed returned records, and no transaction has committed since. */
+  #hasSoughtPast = false;
   #lastStarts = '';
 
   constructor(cluster: Cluster, settings: ConsumerSettings, positions: FetchPositions, stats: ConsumerStats) {
@@ -94,6 +96,9 @@ export class ConsumerInput implements TransactionInput {
       this.#cluster.warnOnce(
         'consumer: a seek skips the aborted input before it, and the callback of a timed-out transaction is still running; do not seek in that callback',
       );
+    if (offset < 0) this.#hasSoughtPast = false;
+    else if (!this.isDue && offset >= ledger.handedEnd)
+      this.#hasSoughtPast ||= ledger.handedEnd > ledger.uncommitted.offset;
     if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
     ledger.mayBeAborted = false;
   }
@@ -178,7 +183,9 @@ export class ConsumerInput implements TransactionInput {
     if (outcome === 'committed') {
       const sent = ledgers.filter((ledger) => ledger.sent !== UNKNOWN);
       for (const ledger of sent) ledger.onCommitted(ledger.sent);
-      if (sent.length > 0) this.#rewind = undefined;
+      if (sent.length === 0) return;
+      this.#rewind = undefined;
+      this.#hasSoughtPast = false;
       return;
     }
     const rewind = this.#plan(outcome === 'fenced');
@@ -188,6 +195,10 @@ export class ConsumerInput implements TransactionInput {
   }
 
   beforeRead(): void {
+    if (this.isDue && this.#hasSoughtPast)
+      this.#cluster.warnOnce(
+        'consumer: a transaction aborted after the consumer had sought past its input, which is not read again; call seekToCommitted() to repeat it',
+      );
     if (this.#hasOtherAborted) {
       this.#hasReadOn = true;
       for (const { ledger } of this.#positions.all()) ledger.mayBeDropped ||= ledger.hasUncommitted;

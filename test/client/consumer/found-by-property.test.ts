@@ -183,3 +183,14 @@ test('a seek that may come from the callback of a timed-out transaction causes a
   await wait(5_000);
   expect(messages()).toContainEqual(expect.stringContaining('is still running'));
 });
+
+test('an abort that cannot undo its polls because of a seek causes a warning', async () => {
+  const { consumer, poll, attempt, copyRest, messages } = await copying();
+  await attempt(async () => {
+    await poll();
+    consumer.seek({ ...IN, offset: 3 });
+    await fail();
+  });
+  expect(await copyRest()).toEqual(range(6, 3));
+  expect(messages()).toContainEqual(expect.stringContaining('sought past its input'));
+});
