@@ -122,6 +122,11 @@ export class TransactionLoop {
       // A seek between an abort and the next read is the documented way to skip the aborted records before it.
       for (const earlier of isRepeat ? records.slice(0, i + Number(outcome === 'skipped')) : [])
         if (earlier.partition === partition) handler.inputOf(earlier).isSkipped = true;
+      for (const earlier of outcome === 'skipped' && this.#style.recovery !== 'seekToCommitted'
+        ? this.#uncommitted
+        : [])
+        if (earlier.partition === partition && earlier.offset <= record.offset)
+          handler.inputOf(earlier).skipWarnings.push(this.#process.warned('sought past its input'));
       const from = outcome === 'again' ? i-- : i + 1;
       records.push(...records.splice(from).filter((each) => each.partition !== partition));
     }
