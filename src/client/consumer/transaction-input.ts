@@ -30,6 +30,8 @@ interface Released {
   readonly begun: number;
   /** True if a rebalance listener could discard those records. */
   readonly wasAnnounced: boolean;
+  /** True if an abort had already undone the reads of those records, so that the next read ends the matter. */
+  readonly wasUndone: boolean;
 }
 
 /** What the next read must undo of a transaction that has not committed. */
@@ -105,7 +107,10 @@ export class ConsumerInput implements TransactionInput {
 
   onReleased(state: PartitionState, wasAnnounced: boolean): void {
     if (!state.ledger.hasUncommitted) return;
+    const { atBegin, uncommitted } = state.ledger;
+    const wasUndone = this.#rewind !== undefined && atBegin.offset <= uncommitted.offset;
     this.#released = {
+      wasUndone: wasUndone && this.#released?.wasUndone !== false,
       name: state.name,
       begun: TransactionInputs.begun,
       wasAnnounced: wasAnnounced && this.#released?.wasAnnounced !== false,
@@ -207,7 +212,7 @@ export class ConsumerInput implements TransactionInput {
     if (!this.#rewind) return;
     const { isWhole } = this.#rewind;
     this.#rewind = undefined;
-    if (isWhole) this.#released = undefined;
+    if (isWhole || this.#released?.wasUndone) this.#released = undefined;
     if (isWhole) this.#isShared = false;
     const starts = [...this.#positions.all()].flatMap((state) => this.#rewindPartition(state, isWhole));
     this.onBegin();
