@@ -97,7 +97,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
     name: 'consumer omits a released partition from sendOffsets',
     row: '6 of 400 outputs commit twice',
     file: 'src/client/consumer/transaction-input.ts',
-    replace: 'if (!state.ledger.hasUncommitted) return;',
+    replace: 'if (!hasUncommitted && !(wasSoughtPast && sent === UNKNOWN)) return;',
     by: 'if (state) return;',
     ...caughtBy('transactions with sendOffsets', REPEATS),
   },

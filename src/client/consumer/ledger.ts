@@ -45,6 +45,8 @@ export class Ledger {
   mayBeAborted = false;
   /** True if the application read on after the abort of a transaction that may have followed the uncommitted records. */
   mayBeDropped = false;
+  /** True if a seek has passed records that were handed out, and no commit has followed. */
+  wasSoughtPast = false;
   /** False if a seek has put a record of `unfinished` behind one with a higher offset. */
   isOrdered = true;
   #lastTaken = -1;
@@ -94,6 +96,7 @@ export class Ledger {
   /** Notes a manual commit, or that of a transaction. */
   onCommitted(position: OffsetAndEpoch): void {
     this.uncommitted = position;
+    this.wasSoughtPast = false;
     this.sent = UNKNOWN;
     this.mayBeAborted = false;
     this.mayBeDropped = false;

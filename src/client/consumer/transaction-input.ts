@@ -57,8 +57,6 @@ export class ConsumerInput implements TransactionInput {
   #isShared = false;
   /** True from the abort of a producer that does not know this consumer until the next read. */
   #hasOtherAborted = false;
-  /** True if a seek has passed returned records, and no transaction has committed since. */
-  #hasSoughtPast = false;
   #lastStarts = '';
 
   constructor(cluster: Cluster, settings: ConsumerSettings, positions: FetchPositions, stats: ConsumerStats) {
@@ -98,16 +96,16 @@ export class ConsumerInput implements TransactionInput {
       this.#cluster.warnOnce(
         'consumer: a seek skips the aborted input before it, and the callback of a timed-out transaction is still running; do not seek in that callback',
       );
-    if (offset < 0) this.#hasSoughtPast = false;
+    if (offset < 0) ledger.wasSoughtPast = false;
     else if (!this.isDue && offset >= ledger.handedEnd)
-      this.#hasSoughtPast ||= ledger.handedEnd > ledger.uncommitted.offset;
+      ledger.wasSoughtPast ||= ledger.handedEnd > ledger.uncommitted.offset;
     if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
     ledger.mayBeAborted = false;
   }
 
   onReleased(state: PartitionState, wasAnnounced: boolean): void {
-    if (!state.ledger.hasUncommitted) return;
-    const { atBegin, uncommitted } = state.ledger;
+    const { atBegin, uncommitted, sent, wasSoughtPast, hasUncommitted } = state.ledger;
+    if (!hasUncommitted && !(wasSoughtPast && sent === UNKNOWN)) return;
     const wasUndone = this.#rewind !== undefined && atBegin.offset <= uncommitted.offset;
     this.#released = {
       wasUndone: wasUndone && this.#released?.wasUndone !== false,
@@ -188,9 +186,7 @@ export class ConsumerInput implements TransactionInput {
     if (outcome === 'committed') {
       const sent = ledgers.filter((ledger) => ledger.sent !== UNKNOWN);
       for (const ledger of sent) ledger.onCommitted(ledger.sent);
-      if (sent.length === 0) return;
-      this.#rewind = undefined;
-      this.#hasSoughtPast = false;
+      if (sent.length > 0) this.#rewind = undefined;
       return;
     }
     const rewind = this.#plan(outcome === 'fenced');
@@ -200,7 +196,7 @@ export class ConsumerInput implements TransactionInput {
   }
 
   beforeRead(): void {
-    if (this.isDue && this.#hasSoughtPast)
+    if (this.isDue && [...this.#positions.all()].some(({ ledger }) => ledger.wasSoughtPast))
       this.#cluster.warnOnce(
         'consumer: a transaction aborted after the consumer had sought past its input, which is not read again; call seekToCommitted() to repeat it',
       );

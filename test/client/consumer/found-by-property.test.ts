@@ -194,3 +194,14 @@ test('an abort that cannot undo its polls because of a seek causes a warning', a
   expect(await copyRest()).toEqual(range(6, 3));
   expect(messages()).toContainEqual(expect.stringContaining('sought past its input'));
 });
+
+test('a transaction fails if it loses a partition in which it has sought past its input', async () => {
+  const { consumer, poll, copy, attempt, output } = await copying();
+  await attempt(async (tx) => {
+    const records = await poll();
+    consumer.seek({ ...IN, offset: 3 });
+    await consumer.unsubscribe();
+    await copy(tx, records);
+  });
+  expect(await output()).toEqual([]);
+});
