@@ -158,6 +158,8 @@ export const FEATURE_LEVEL = {
   sectorMarks: 25,
   /** The owner of tracked jobs withdraws the second copy of a ticket. */
   ticketCopies: 25,
+  /** A status topic records where stray tickets may be, so that a new owner does not search the backlog. */
+  strayNotes: 25,
   /** A consumer can ask for a longer time to reconnect. */
   disconnectGrace: 25, // An older coordinator would remove it while it still returns records.
 };

@@ -18,7 +18,7 @@ import { copyOf, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 
 const EMPTY_OBJECT = textBytes('{}');
 /** UTF-8 cannot represent it, so a text with one would not find its job again. */
-const LONE_SURROGATE = /\p{Surrogate}/u;
+export const LONE_SURROGATE = /\p{Surrogate}/u;
 const POOL_BYTES = 64 * 1024;
 let pool = new Uint8Array(0);
 let pooled = 0;

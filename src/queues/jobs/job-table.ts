@@ -201,6 +201,13 @@ export class JobTable {
     return !wasDead && !job.isDead && (job.partition !== place.partition || job.offset !== place.offset);
   }
 
+  /** Like `isStray`, for a ticket of this status topic that is known only by its place. */
+  isStrayAt(place: TicketPlace): boolean {
+    const { token, turn } = place;
+    const job = this.store.byToken(token) ?? this.store.removed(token);
+    return !job || turn < job.turn || (turn === job.turn && job.isFinished && job.state !== 'failed');
+  }
+
   /**
    * Returns the unfinished job for which a queue's record may be a second copy of the current ticket. The job has
    * another position, or has none yet because its ticket is unsent.

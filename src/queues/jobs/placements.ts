@@ -17,7 +17,7 @@ import { copyOf, type Ticket, type TrackedJob } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 
 /** A ticket's position is stored after this long, unless a start has stored it. That saves one record per job. */
-const POSITION_DELAY_MS = 20;
+export const POSITION_DELAY_MS = 20;
 const NOT_STORED = Number.POSITIVE_INFINITY;
 
 /** What the owner does for its placements. */

@@ -140,6 +140,12 @@ export class Relay {
     );
   }
 
+  /** Resolves with true once the outcome of the writes in flight has been reported, or with false after the timeout. */
+  untilReported(timeoutMs: number): Promise<boolean> | boolean {
+    const turn = this.#turn;
+    return this.#until(() => !this.#isRunning || this.#turn > turn, timeoutMs);
+  }
+
   #until(holds: () => boolean, timeoutMs: number): Promise<boolean> | boolean {
     const { timers } = this.#host;
     if (holds()) return true;
@@ -160,10 +166,12 @@ export class Relay {
   }
 
   /**
-   * Removes invalid tickets, so that they are not counted or listed. After a failure, a search finds them
-   * again, because their offsets may name other records under the next leader.
+   * Removes invalid tickets, so that they are not counted or listed. Returns false if some may remain. Those must be
+   * read again before a retry, because their offsets may name other records under the next leader.
+   * @param isRetried true if the caller sees to that. Otherwise their partition is searched.
    */
-  async withdraw(places: readonly TicketPlace[]): Promise<void> {
+  async withdraw(places: readonly TicketPlace[], isRetried: boolean): Promise<boolean> {
+    let isDone = true;
     const { topic: status } = this.#source;
     const writes = new Map<string, PartitionWrite<TicketPlace>>();
     const backoffs = new Map<string, PartitionWrite<TicketPlace>>();
@@ -187,7 +195,8 @@ export class Relay {
           (min, { offset }) => Math.min(min, offset),
           Number.POSITIVE_INFINITY,
         );
-        this.#source.onDoubt(topic, partition, Math.max(0, firstOffset));
+        isDone = false;
+        if (!isRetried) this.#source.onDoubt(topic, partition, Math.max(0, firstOffset));
         throw error;
       }
     });
@@ -198,6 +207,7 @@ export class Relay {
           { topic: status.name, reason: asError(outcome.reason).message },
           'Cancelled or failed jobs remain in their queue until a worker skips them, or promoted ones keep their backoff',
         );
+    return isDone;
   }
 
   async #discard({ topic, partition, items }: PartitionWrite<TicketPlace>): Promise<void> {

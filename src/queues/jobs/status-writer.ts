@@ -5,6 +5,7 @@ import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/fre
 import { outsideIsolation } from '../../platform/isolation.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
@@ -18,16 +19,25 @@ const WRITE_TIMEOUT_MS = 5_000;
 /** Deleting this key changes nothing, but its replication proves that the store is current and durable. */
 const BARRIER_KEY = 'odradek.barrier';
 
+interface Unconfirmed extends Effects {
+  /** The keys of the records that list the withdrawals. */
+  readonly noteKeys: readonly string[];
+}
+
 export class StatusWriter {
   readonly leader: PartitionLeader;
   /** The effects of the committed commands are durable at this high watermark. It is infinite until they are appended. */
   committedOffset = 0;
+  /** The keys of the stored withdrawals that are being tried for the first time, or are done. `StrayTickets` retries the others. */
+  readonly activeWithdrawals = new Set<string>();
+  /** The keys of the stored withdrawals that the next append deletes. */
+  readonly #doneWithdrawals: string[] = [];
   readonly #host: JobHost;
   readonly #partition: Partition;
   readonly #replica: StatusReplica;
   readonly #relay: Relay;
   /** The effects whose records are appended but not known to be durable, oldest first. */
-  readonly #unconfirmed: Effects[] = [];
+  readonly #unconfirmed: Unconfirmed[] = [];
   #lastAppend:
     | { readonly endOffset: number; readonly pending: ReturnType<PartitionLeader['produce']> }
     | undefined;
@@ -60,6 +70,16 @@ export class StatusWriter {
     return this.#unconfirmed.length > 0;
   }
 
+  /** True once the cluster has the feature level of `StrayNotes`. */
+  get hasStrayNotes(): boolean {
+    return this.#host.image().featureLevel >= FEATURE_LEVEL.strayNotes;
+  }
+
+  /** The size of a note that certainly fits in a batch. */
+  get noteBytesMax(): number {
+    return this.#topic.config.maxMessageBytes / 2;
+  }
+
   checkLeading(): void {
     if (!this.isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
   }
@@ -84,7 +104,7 @@ export class StatusWriter {
     if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
   }
 
-  /** Adds records of claimable jobs to the next append. */
+  /** Adds records of claimable jobs, or notes, to the next append. */
   add(records: RecordContent[]): void {
     this.#replica.jobs.tracked.store.writeGroup(records);
   }
@@ -116,7 +136,12 @@ export class StatusWriter {
     const { log } = replica;
     const table = replica.jobs.tracked;
     if (replica.closing) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    let effects = table.takeEffects();
+    if (this.#doneWithdrawals.length > 0 && this.isWritable)
+      for (const key of this.#doneWithdrawals.splice(0)) {
+        this.activeWithdrawals.delete(key);
+        this.add([replica.jobs.strayNotes.deleteWithdrawal(key)]);
+      }
+    let effects = this.#withNotes(table.takeEffects());
     const isTracked = effects.issuedOrder + effects.withdrawn.length > 0 || isBarrier;
     if (effects.groups.length === 0) {
       if (!isTracked) return;
@@ -148,9 +173,33 @@ export class StatusWriter {
     if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
     const confirmed = this.#unconfirmed.splice(0, this.#unconfirmed.indexOf(effects) + 1);
     for (const { issuedOrder } of confirmed) this.#relay.release(issuedOrder);
-    const withdrawn = confirmed.flatMap((each) => each.withdrawn);
-    if (withdrawn.length > 0) await atMost(this.#host.timers, RELAY_WAIT_MS, this.#relay.withdraw(withdrawn));
+    if (confirmed.some(({ withdrawn }) => withdrawn.length > 0))
+      await atMost(this.#host.timers, RELAY_WAIT_MS, this.#withdraw(confirmed));
     if (replica.isBusy) await replica.backpressure();
+  }
+
+  /** Puts the list of the withdrawals before the changes that cause them, so that no failover keeps only the changes. */
+  #withNotes(effects: Effects): Unconfirmed {
+    const { groups, issuedOrder, withdrawn } = effects;
+    if (withdrawn.length === 0 || !this.hasStrayNotes)
+      return { groups, issuedOrder, withdrawn, noteKeys: [] };
+    const { jobs, log } = this.#replica;
+    const strays = withdrawn.filter(({ onlyBackoff, failure }) => !onlyBackoff && !failure);
+    const notes = jobs.strayNotes.addWithdrawals(log.logEndOffset, strays, this.noteBytesMax);
+    for (const key of notes.keys()) this.activeWithdrawals.add(key);
+    const noted = Array.from(notes.values(), (record) => [record]).concat(groups.splice(0));
+    return { groups: noted, issuedOrder, withdrawn, noteKeys: [...notes.keys()] };
+  }
+
+  async #withdraw(confirmed: readonly Unconfirmed[]): Promise<void> {
+    const places = confirmed.flatMap(({ withdrawn }) => withdrawn);
+    const isNoted = confirmed.every(
+      ({ withdrawn, noteKeys }) => withdrawn.length === 0 || noteKeys.length > 0,
+    );
+    const isDone = await this.#relay.withdraw(places, isNoted);
+    for (const key of confirmed.flatMap(({ noteKeys }) => noteKeys))
+      if (isDone) this.#doneWithdrawals.push(key);
+      else this.activeWithdrawals.delete(key);
   }
 
   get #topic(): TopicImage {

@@ -1,11 +1,11 @@
 /**
  * Finds and withdraws the tickets that no job can use any more, so that they do not count as jobs, and their erasure
- * needs no worker. It reads the queues, because no status has the position of a second copy, or of a ticket whose
- * withdrawal has failed.
+ * needs no worker. It reads the queues, because no status has the position of a second copy.
  *
- * A partition is *in doubt* after a change of the owner, and after a failed write or withdrawal. It is then searched
- * until a search succeeds, and once more for writes that were still on their way. With an erasure deadline, each
- * partition is also searched periodically.
+ * A partition is *in doubt* after a change of the owner, and after a failed write. It is then searched from its
+ * *cleared offset* on until a search succeeds, and once more for writes that were still on their way. Below that offset,
+ * only the tickets of pending withdrawals are read. `StrayNotes` stores both for the next owner. With an erasure
+ * deadline, each partition is also searched periodically, from its start.
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
@@ -13,6 +13,7 @@ import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts
 import { isFinished } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
+import { firstIndex } from '../../platform/binary-search.ts';
 import { graceMsOf } from '../../platform/erasure.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { readUtf8 } from '../../protocol/bytes/utf8.ts';
@@ -33,11 +34,14 @@ import {
 import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { JobHost } from './host.ts';
+import { POSITION_DELAY_MS } from './placements.ts';
 import { RELAY_WAIT_MS, type Relay } from './relay.ts';
 import type { StatusWriter } from './status-writer.ts';
 import type { StatusReplica } from './store/status-replica.ts';
+import type { ClearedOffsets } from './stray-notes.ts';
 import type { TicketPlace } from './tracked-job.ts';
 
+const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
 const TIMESTAMP = { latest: -1, earliest: -2 };
 const FETCH = { isolationLevel: READ_COMMITTED, maxWaitMs: 0, maxBytes: 2 ** 18, partitionMaxBytes: 2 ** 18 };
@@ -48,6 +52,10 @@ const COPIES_PER_APPEND = 500;
 const DOUBT_RETRY_MS = { min: 500, max: 16_000 };
 /** The time after which a write that has timed out, or that a deposed owner has sent, is expected to have arrived. */
 const LATE_WRITE_MS = 20_000;
+/** How often the cleared offsets advance. While the status topic is idle, only plain jobs enter the queues. */
+const ADVANCE_MS = { busy: 5_000, idle: 60_000 };
+/** The records of pending withdrawals that are retried together. */
+const RETRIED_NOTES_MAX = 20;
 const NEVER = Number.POSITIVE_INFINITY;
 
 interface Owner {
@@ -68,7 +76,7 @@ interface Search {
   /** The first ticket that the last search has found. */
   firstKey?: string | undefined;
   retryMs?: number | undefined;
-  /** The offset up to which this owner has searched. */
+  /** Below this offset, only `doubt` and the pending withdrawals can cover a stray ticket. */
   endOffset: number;
   doubt?: Doubt | undefined;
 }
@@ -95,14 +103,21 @@ export class StrayTickets {
   #searches = new Map<string, Search>();
   /** True until the first run, if there was an earlier owner. */
   #isInherited: boolean;
+  /** Looks up the cleared offsets that the earlier owner has stored. */
+  #inherited: ((topicId: string, partition: number) => number) | undefined;
   #isRunning = false;
   #nextRunMs = 0;
+  /** The next retry of the pending withdrawals, and the pause before it. */
+  #retry = { dueMs: 0, pauseMs: 0 };
+  /** When the cleared offsets last advanced, and the end of the status topic then. */
+  #advanced: { readonly atMs: number; readonly logEndOffset: number };
 
   constructor(host: JobHost, owner: Owner, relay: Relay) {
     this.#host = host;
     this.#owner = owner;
     this.#relay = relay;
     this.#isInherited = owner.replica.log.logEndOffset > 0;
+    this.#advanced = { atMs: host.clock.monotonicMs(), logEndOffset: 0 };
   }
 
   get isOverdue(): boolean {
@@ -123,11 +138,25 @@ export class StrayTickets {
   /** Starts the searches that are due. */
   tick(): void {
     const { replica } = this.#owner;
-    if (this.#isRunning || this.#host.clock.monotonicMs() < this.#nextRunMs) return;
+    if (this.#isRunning) return;
+    if (this.#host.clock.monotonicMs() < this.#nextRunMs && !this.#isRetryDue && !this.#isAdvanceDue) return;
     // Below the feature level of job records, tickets have no turns.
     if (!replica.jobs.rules.hasRecords()) return;
     this.#isRunning = true;
     this.#run().catch((error: unknown) => replica.onFailure(error));
+  }
+
+  get #isRetryDue(): boolean {
+    const { replica, writer } = this.#owner;
+    const hasFailed = replica.jobs.strayNotes.withdrawalCount > writer.activeWithdrawals.size;
+    return hasFailed && this.#host.clock.monotonicMs() >= this.#retry.dueMs;
+  }
+
+  get #isAdvanceDue(): boolean {
+    const { replica, writer } = this.#owner;
+    const { atMs, logEndOffset } = this.#advanced;
+    const intervalMs = replica.log.logEndOffset > logEndOffset ? ADVANCE_MS.busy : ADVANCE_MS.idle;
+    return writer.hasStrayNotes && this.#host.clock.monotonicMs() >= atMs + intervalMs;
   }
 
   #doubt(search: Search, fromOffset: number, retryMs: number): void {
@@ -149,12 +178,14 @@ export class StrayTickets {
       return topic?.partitions.flatMap((_, partition) => this.#searchOf(topic, partition) ?? []) ?? [];
     });
     this.#searches = new Map(searches.map((search) => [keyOf(search), search]));
-    if (this.#isInherited) for (const search of searches) this.#doubt(search, 0, 0);
+    if (this.#isInherited) for (const search of searches) this.#doubt(search, search.endOffset, 0);
     this.#isInherited = false;
+    if (this.#isRetryDue) await this.#retryWithdrawals();
     for (const search of searches) {
       const dueMs = Math.min(search.dueMs, search.doubt?.dueMs ?? NEVER);
       if (clock.monotonicMs() >= dueMs && !this.#owner.replica.closing) await this.#search(search);
     }
+    if (this.#isAdvanceDue && !this.#owner.replica.closing) await this.#advance();
     this.#nextRunMs = [...this.#searches.values()].reduce(
       (nextMs, { doubt }) => Math.min(nextMs, doubt?.dueMs ?? NEVER),
       clock.monotonicMs() + (erasure?.checkMs ?? NEVER),
@@ -172,23 +203,111 @@ export class StrayTickets {
     const nowMs = clock.monotonicMs();
     // A failover gives a node many queues at once.
     const waitMs = erasure ? random.float() * Math.min(erasure.batchMs, graceMsOf(erasure)) : NEVER;
-    return { topic, partition, queue, dueMs: nowMs + waitMs, clearedMs: nowMs, endOffset: 0 };
+    this.#inherited ??= this.#owner.replica.jobs.strayNotes.clearedOffsets();
+    const endOffset = this.#inherited(topic.id, partition);
+    return { topic, partition, queue, dueMs: nowMs + waitMs, clearedMs: nowMs, endOffset };
   }
+
+  /** Moves the cleared offsets to the ends of the partitions that are not in doubt, and stores them. */
+  async #advance(): Promise<void> {
+    const { clock, timers } = this.#host;
+    const { replica, writer } = this.#owner;
+    const ends = new Map<Search, number | undefined>();
+    this.#advanced = { atMs: clock.monotonicMs(), logEndOffset: 0 };
+    const { logEndOffset } = replica.log;
+    for (const search of [...this.#searches.values()])
+      ends.set(search, await this.#offsetOf(search, TIMESTAMP.latest).catch(this.#postpone));
+    // Each ticket below these ends must first have a stored position, a stored withdrawal, or a doubt.
+    if (!(await this.#relay.untilReported(RELAY_WAIT_MS))) return;
+    await sleep(timers, 2 * POSITION_DELAY_MS);
+    if (!writer.isWritable) return;
+    const offsets: ClearedOffsets = {};
+    for (const [search, end] of ends) {
+      search.endOffset = end ?? search.endOffset;
+      const offset = Math.min(search.endOffset, search.doubt?.fromOffset ?? NEVER);
+      if (offset === 0) continue;
+      const ofTopic = offsets[search.topic.id] ?? search.topic.partitions.map(() => 0);
+      ofTopic[search.partition] = offset;
+      offsets[search.topic.id] = ofTopic;
+    }
+    const isSettled = [...ends].every(([{ doubt }, end]) => !doubt && end !== undefined);
+    const record = replica.jobs.strayNotes.setCleared(offsets, writer.noteBytesMax);
+    if (isSettled)
+      this.#advanced = { atMs: this.#advanced.atMs, logEndOffset: logEndOffset + (record ? 1 : 0) };
+    if (!record) return;
+    writer.add([record]);
+    await writer.flush();
+  }
+
+  /** Retries the stored withdrawals that have failed, or that an earlier owner has left. */
+  async #retryWithdrawals(): Promise<void> {
+    const { replica, writer } = this.#owner;
+    const { strayNotes } = replica.jobs;
+    let hasFailed = false;
+    for (let lastKey = ''; writer.isWritable; ) {
+      const notes = [...strayNotes.withdrawalsAfter(lastKey, RETRIED_NOTES_MAX)];
+      if (notes.length === 0) break;
+      lastKey = notes.at(-1)?.[0] as string;
+      const failed = notes.filter(([key]) => !writer.activeWithdrawals.has(key));
+      const isDone = await this.#withdrawAgain(failed.flatMap(([, places]) => places));
+      hasFailed ||= !isDone;
+      if (!isDone || !writer.isWritable) continue;
+      for (const [key] of failed) writer.add([strayNotes.deleteWithdrawal(key)]);
+      await writer.flush();
+    }
+    const pauseMs = hasFailed ? nextRetryMs(this.#retry.pauseMs) : 0;
+    this.#retry = { dueMs: this.#host.clock.monotonicMs() + pauseMs, pauseMs };
+  }
+
+  /** Withdraws those of the tickets that are stray. Returns false if some may remain. */
+  async #withdrawAgain(places: readonly TicketPlace[]): Promise<boolean> {
+    const bySearch = new Map<Search, TicketPlace[]>();
+    for (const place of places) {
+      const { queue, topic, partition, offset } = place;
+      const id = this.#host.image().topicByName(offset < 0 ? `${queue}.delayed` : topic)?.id;
+      const search = this.#searches.get(`${id} ${Math.max(0, partition)}`);
+      if (!search) continue;
+      if (!bySearch.has(search)) bySearch.set(search, []);
+      bySearch.get(search)?.push(place);
+    }
+    let isDone = true;
+    for (const [search, tickets] of bySearch) {
+      const offsets = tickets.map(({ offset }) => offset).sort((a, b) => a - b);
+      const cleared = search.topic.config.delay
+        ? this.#clearDelayed(tickets)
+        : this.#clear(search, 0, offsets).then(({ isComplete }) => isComplete);
+      if (!(await cleared.catch(this.#postpone))) isDone = false;
+    }
+    return isDone;
+  }
+
+  /** The key of a ticket in a delay topic never names another one, so the ticket need not be read. */
+  async #clearDelayed(places: readonly TicketPlace[]): Promise<boolean> {
+    const { replica, writer, catchUp } = this.#owner;
+    do await catchUp.untilCurrent();
+    while (!catchUp.isCurrent);
+    const strays = places.filter((place) => replica.jobs.tracked.isStrayAt(place));
+    writer.checkWritable();
+    await writer.append(true);
+    return await this.#relay.withdraw(strays, true);
+  }
+
+  readonly #postpone = (error: unknown): undefined => {
+    if (error instanceof InvariantError) throw error;
+    const fields = { queue: this.#owner.replica.jobs.queue, reason: asError(error).message };
+    this.#host.logger.debug(fields, 'Postponed the search for records of removed jobs');
+    return undefined;
+  };
 
   /** Runs one search, and plans the next. */
   async #search(search: Search): Promise<void> {
-    const { clock, erasure, logger } = this.#host;
+    const { clock, erasure } = this.#host;
     const { doubt, firstKey } = search;
     const startMs = clock.monotonicMs();
     const isPeriodic = startMs >= search.dueMs;
     const fromOffset = isPeriodic ? 0 : (doubt?.fromOffset ?? 0);
     search.doubt = undefined;
-    const result = await this.#clear(search, fromOffset).catch((error: unknown) => {
-      if (error instanceof InvariantError) throw error;
-      const fields = { topic: search.topic.name, reason: asError(error).message };
-      logger.debug(fields, 'Postponed the search for records of removed jobs');
-      return undefined;
-    });
+    const result = await this.#clear(search, fromOffset).catch(this.#postpone);
     if (erasure && isPeriodic) {
       if (result) [search.firstKey] = result.strays.keys();
       const isCleared = result?.isComplete && (firstKey === undefined || !result.strays.has(firstKey));
@@ -199,7 +318,7 @@ export class StrayTickets {
       search.dueMs = startMs + (search.retryMs ?? erasure.batchMs);
     }
     if (!doubt) return;
-    const retryMs = Math.min(DOUBT_RETRY_MS.max, Math.max(DOUBT_RETRY_MS.min, 2 * doubt.retryMs));
+    const retryMs = nextRetryMs(doubt.retryMs);
     if (!result?.isComplete) this.#doubt(search, doubt.fromOffset, retryMs);
     else if (search.doubt || result.hasUnsent) this.#doubt(search, result.nextOffset, retryMs);
     else if (!doubt.isLast) {
@@ -208,8 +327,11 @@ export class StrayTickets {
     } else if (startMs < doubt.dueMs) search.doubt = doubt;
   }
 
-  /** Withdraws what it finds from an offset on. `nextOffset` is the first offset that is worth another look. */
-  async #clear(search: Search, fromOffset: number) {
+  /**
+   * Withdraws what it finds from an offset on. `nextOffset` is the first offset that is worth another look.
+   * @param only limits the search to these ascending offsets
+   */
+  async #clear(search: Search, fromOffset: number, only?: readonly number[]) {
     const { replica, writer } = this.#owner;
     const { tracked } = replica.jobs;
     const { topic, partition } = search;
@@ -220,7 +342,7 @@ export class StrayTickets {
     const suspects: Found[] = [];
     let isComplete = true;
     let firstOffset = NEVER;
-    for await (const records of this.#unfinishedRecords(search, fromOffset)) {
+    for await (const records of this.#unfinishedRecords(search, fromOffset, only)) {
       do await this.#owner.catchUp.untilCurrent();
       while (!this.#owner.catchUp.isCurrent);
       for (const record of records) {
@@ -245,7 +367,7 @@ export class StrayTickets {
       await writer.append(true);
       // Under another leader, the offsets may name other records.
       if (epochNow() !== epoch) throw new KafkaError('FENCED_LEADER_EPOCH');
-      await this.#relay.withdraw([...strays.values(), ...copies]);
+      if (!(await this.#relay.withdraw([...strays.values(), ...copies], true))) isComplete = false;
     }
     return { strays, isComplete, hasUnsent, nextOffset: Math.min(firstOffset, search.endOffset) };
   }
@@ -285,23 +407,38 @@ export class StrayTickets {
     return { id: readUtf8(id), tracking, place };
   }
 
+  async #offsetOf(
+    { topic, partition }: Search,
+    timestamp: number,
+    isolation = READ_COMMITTED,
+  ): Promise<number> {
+    const { leaders, searchReads } = this.#host;
+    const { errorCode, offset } = await searchReads.run(() =>
+      leaders.listOffset(topic.id, partition, timestamp, isolation),
+    );
+    if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode);
+    return offset;
+  }
+
   /** Yields the committed records that the queue has not finished, batch by batch. */
-  async *#unfinishedRecords(search: Search, fromOffset: number): AsyncGenerator<RecordData[]> {
+  async *#unfinishedRecords(
+    search: Search,
+    fromOffset: number,
+    only: readonly number[] | undefined,
+  ): AsyncGenerator<RecordData[]> {
     const { topic, partition, queue } = search;
     const { leaders, image, timers, searchReads } = this.#host;
     const stateNow = () =>
       topic.config.delay ? undefined : sharePartitionOf(image(), queue, topic.id, partition);
-    const offsetOf = async (timestamp: number) => {
-      const { errorCode, offset } = await searchReads.run(() =>
-        leaders.listOffset(topic.id, partition, timestamp, READ_COMMITTED),
-      );
-      if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode);
-      return offset;
+    const wanted = only && new Set(only);
+    const nextFrom = (offset: number) => {
+      const first = Math.max(offset, stateNow()?.startOffset ?? 0);
+      return only ? (only[firstIndex(only, (each) => each >= first)] ?? NEVER) : first;
     };
-    const end = await offsetOf(TIMESTAMP.latest);
-    let offset = Math.max(fromOffset, stateNow()?.startOffset ?? 0);
-    if (offset < end) offset = Math.max(offset, await offsetOf(TIMESTAMP.earliest));
-    for (; offset < end; offset = Math.max(offset, stateNow()?.startOffset ?? 0)) {
+    const end = await this.#offsetOf(search, TIMESTAMP.latest);
+    let offset = nextFrom(fromOffset);
+    if (offset < end) offset = nextFrom(Math.max(offset, await this.#offsetOf(search, TIMESTAMP.earliest)));
+    for (; offset < end; offset = nextFrom(offset)) {
       this.#owner.writer.checkLeading();
       const read = { topicId: topic.id, partition, offset, lastFetchedEpoch: -1 };
       const { responses } = await searchReads.run(async () =>
@@ -321,15 +458,24 @@ export class StrayTickets {
         await loadCodec(compressionOf(batch));
         const state = stateNow();
         yield decodeRecords(batch).filter(
-          (record) => record.offset >= read.offset && !(state && isFinished(state, record.offset)),
+          (record) =>
+            record.offset >= read.offset &&
+            wanted?.has(record.offset) !== false &&
+            !(state && isFinished(state, record.offset)),
         );
       }
       if (offset <= read.offset) throw new KafkaError('OFFSET_NOT_AVAILABLE');
       await sleep(timers, FETCH_PAUSE_MS);
     }
-    search.endOffset = end;
+    // An open transaction can hide a ticket for now.
+    if (only && offset < NEVER && offset < (await this.#offsetOf(search, TIMESTAMP.latest, READ_UNCOMMITTED)))
+      throw new KafkaError('OFFSET_NOT_AVAILABLE');
+    if (!only) search.endOffset = end;
   }
 }
+
+const nextRetryMs = (lastMs: number): number =>
+  Math.min(DOUBT_RETRY_MS.max, Math.max(DOUBT_RETRY_MS.min, 2 * lastMs));
 
 const keyOf = ({ topic, partition }: Pick<Search, 'topic' | 'partition'>): string =>
   `${topic.id} ${partition}`;

@@ -69,7 +69,7 @@ test('a promotion in key order can be repeated if its request to the share parti
   );
   const { started } = work();
   await wait(60_000);
-  const withdraw = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValueOnce();
+  const withdraw = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValueOnce(true);
   onTestFinished(() => withdraw.mockRestore());
   await run(queue.promote('one'));
   await wait(5_000);

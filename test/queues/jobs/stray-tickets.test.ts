@@ -2,10 +2,11 @@
 
 import { expect, test, vi } from 'vitest';
 import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
+import { JobTable } from '../../../src/queues/jobs/job-table.ts';
 import { Placements } from '../../../src/queues/jobs/placements.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
-import { range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { never, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
 
 const LATER = { delayMs: 86_400_000 };
 
@@ -36,11 +37,45 @@ async function setUp() {
 test('a new owner withdraws the tickets that its predecessor has not', async () => {
   const t = await setUp();
   {
-    using _lost = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue();
+    using _lost = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue(false);
     await t.run(Promise.all(['first', 'later'].map((id) => t.queue.cancel(id))));
     await t.killOwner();
   }
   expect(await t.countsAfter(10_000)).toEqual({ waiting: 0, delayed: 0 });
+});
+
+test.each([
+  ['has not finished', never],
+  ['has failed', () => Promise.resolve(false)],
+])('after a withdrawal that %s long ago, a new owner examines only its tickets', async (_, withdraw) => {
+  const t = await setUp();
+  await t.run(t.queue.addMany(range(600).map((value) => ({ value, jobId: `w${value}` }))));
+  await t.run(t.queue.addMany(range(600).map((value) => ({ value, jobId: `d${value}`, ...LATER }))));
+  await t.wait(1_000);
+  {
+    using _lost = vi.spyOn(Relay.prototype, 'withdraw').mockImplementation(withdraw);
+    await t.run(Promise.all(['first', 'later', 'w300', 'd300'].map((id) => t.queue.cancel(id))));
+    // Every replica writes a checkpoint meanwhile.
+    expect(await t.countsAfter(90_000)).toEqual({ waiting: 601, delayed: 601 });
+    await t.killOwner();
+  }
+  using examined = vi.spyOn(JobTable.prototype, 'isStray');
+  expect(await t.countsAfter(40_000)).toEqual({ waiting: 599, delayed: 599 });
+  expect(examined.mock.calls.length).toBeLessThan(10);
+});
+
+test('a new owner finds an old second copy that its predecessor could not withdraw', async () => {
+  const t = await setUp();
+  {
+    using _failed = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue(false);
+    using _lost = vi.spyOn(Placements.prototype, 'onWritten').mockImplementationOnce(() => {
+      throw new Error('the response was lost');
+    });
+    await t.run(t.queue.add('twice', { jobId: 'twice' }));
+    expect(await t.countsAfter(90_000)).toEqual({ waiting: 3, delayed: 1 });
+    await t.killOwner();
+  }
+  expect(await t.countsAfter(10_000)).toEqual({ waiting: 2, delayed: 1 });
 });
 
 test('a withdrawal that has failed is repeated', async () => {

@@ -195,7 +195,7 @@ test('the record of a cancelled job is erased although its owner failed to withd
   await t.run(t.queue.add(MARKER, { jobId: 'b', ...LATER }));
   await t.wait(500);
   {
-    using _failover = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue();
+    using _failover = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue(false);
     await t.run(t.queue.cancel('a'));
     await t.run(t.queue.cancel('b'));
   }

@@ -60,7 +60,7 @@ test('tickets that cannot be withdrawn are reported, and erased later', () =>
     await queue.add(MARKER, { jobId: 'replaced', ...LATER });
     await scene.machine.sleep(500);
     {
-      using _failover = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue();
+      using _failover = vi.spyOn(Relay.prototype, 'withdraw').mockResolvedValue(false);
       await queue.cancel('cleaned');
       await queue.clean({ state: 'cancelled' });
       await queue.add('new', { jobId: 'replaced', replace: true, delayMs: 2 * DEADLINE_MS });

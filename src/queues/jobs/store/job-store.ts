@@ -21,10 +21,14 @@ import { Inbox } from '../inbox.ts';
 import type { CascadeRules, JobEvent, JobRules } from '../job-machine.ts';
 import { JobTable } from '../job-table.ts';
 import { JOB_METRICS } from '../metrics.ts';
+import { StrayNotes } from '../stray-notes.ts';
 import type { TrackedJob } from '../tracked-job.ts';
 import { rejection, UNTRACKED } from '../verdicts.ts';
 
-/** Raise it with any change of a page, row, index or tree name. Nodes then rebuild their stores from the log. */
+/**
+ * Raise it with any change of a page, row, index or tree name. Nodes then rebuild their stores from the log. A new tree
+ * for the records of a new feature level is exempt, because no earlier checkpoint covers such records.
+ */
 export const STORE_VERSION = 1;
 const RECORDS_PER_TURN = 1_000;
 
@@ -41,6 +45,7 @@ export class JobStore {
   readonly tracked: JobTable;
   readonly claimable: ClaimTable;
   readonly inbox: Inbox;
+  readonly strayNotes: StrayNotes;
   /** Once this node is the owner, the jobs are ahead of the log, and only the inbox follows it. */
   isOwned = false;
   readonly #host: JobHost;
@@ -71,6 +76,7 @@ export class JobStore {
     };
     this.tracked = new JobTable(trees, this.rules);
     this.inbox = new Inbox(trees);
+    this.strayNotes = new StrayNotes(trees);
     const rules: ClaimRules = {
       ...cascades,
       queue,
@@ -176,6 +182,7 @@ export class JobStore {
   }
 
   #load(key: string, record: RecordData): void {
+    if (this.strayNotes.load(key, record.value)) return;
     // The status of a claimable job may have replaced another one.
     const isClaimable = this.claimable.store.load(key, record);
     this.tracked.store.load(key, isClaimable ? TOMBSTONE : record);
