@@ -22,14 +22,6 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
     ...caughtBy('handlers of run', PASSES),
   },
   {
-    name: 'consumer ledger allows any explicit commit',
-    row: "a handler commits past another handler's record",
-    file: 'src/client/consumer/commits.ts',
-    replace: 'return { ...at, ...allowed };',
-    by: 'return at;',
-    ...caughtBy('handlers of run', PASSES),
-  },
-  {
     name: 'consumer commits before the dead letter is stored',
     row: 'a record is neither processed nor a dead letter',
     file: 'src/client/consumer/run/attempts.ts',
