@@ -53,7 +53,7 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   LOG_TRUNCATED:
     'The log lost records that were already consumed. Seek to divergentOffset or another valid offset.',
   MAX_POLL_INTERVAL_EXCEEDED:
-    'Raise maxPollIntervalMs or lower pollRecordsMax. Poll again to rejoin the group.',
+    'Raise maxPollIntervalMs, or with poll lower pollRecordsMax. Call poll or run again to continue.',
   NO_OFFSET: 'Seek, or set autoOffsetReset to earliest or latest.',
   OFFSET_OUT_OF_RANGE: 'Seek, or set autoOffsetReset to earliest or latest.',
   SERIALIZATION_FAILED:
@@ -66,7 +66,7 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   TRANSACTION_FENCED:
     'Close this producer, create a new one and call seekToCommitted() of its consumer. Give each running instance its own transactionalId, or raise transactionTimeoutMs.',
   TRANSACTION_OUTCOME_UNKNOWN:
-    'Call abort(), as transaction() does; it cannot undo a commit. Then call seekToCommitted() of its consumer. For other input, check the output before you retry.',
+    'Call abort(), as transaction() does, or replace a fenced producer; neither undoes a commit. Then call seekToCommitted() of its consumer. For other input, check the output before you retry.',
   TRANSACTION_UNFINISHED:
     'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
 };

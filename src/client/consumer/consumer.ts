@@ -218,7 +218,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   health(): ConsumerHealth {
     const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
     const { atMs } = this.#telemetry.progress;
-    const { lag, oldest, error } = progressOf(this.#positions.all(), nowMs);
+    const { lag, oldest, error } = progressOf([...this.#positions.all()], nowMs);
     const failure = this.#subscription.membership?.member.failure ?? this.#runFailure;
     const isReading =
       this.#subscription.mode !== 'none' &&
@@ -226,7 +226,14 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const reading = this.#loop.isOwner ? 'active' : 'joining';
     const open = failure ? 'failed' : isReading ? reading : 'idle';
     const sinceProgressMs = atMs === undefined ? undefined : nowMs - atMs;
-    return { state: this.closed ? 'closed' : open, lag, sinceProgressMs, oldest, error: failure ?? error };
+    const state = this.closed ? 'closed' : open;
+    return {
+      state,
+      lag: state === 'active' ? lag : undefined,
+      sinceProgressMs,
+      oldest,
+      error: failure ?? error,
+    };
   }
 
   /**
@@ -308,7 +315,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     if (this.#run?.ended.aborted === false)
       return new ClientError('INVALID_STATE', 'a run of this consumer is in progress');
     this.#runFailure = undefined;
-    if (!this.#subscription.ended.aborted) this.#commits.isTransactional = false;
+    if (this.#subscription.ended.aborted) return undefined;
+    this.#commits.isTransactional = false;
+    this.#subscription.membership?.startReading();
     return undefined;
   }
 
@@ -341,11 +350,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * rejects if the stream fails or closes, and does not end the stream.
    */
   run(sink: RecordSink<K, V>, options?: Pick<RunOptions, 'concurrency'>): Promise<void>;
-  /** Calls `handler` for each batch, and commits its output through `tx` exactly once. */
+  /** Calls `handler` for each batch, and commits the whole batch and its output through `tx` exactly once. */
   run<OutK = TextOrBytes, OutV = TextOrBytes>(
     handler: (
       records: ConsumerRecord<K, V>[],
-      context: BatchContext<K, V> & TransactionContext<OutK, OutV>,
+      context: HandlerContext & TransactionContext<OutK, OutV>,
     ) => unknown,
     options: RunOptions & {
       readonly batch: BatchOptions;
@@ -361,8 +370,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     options: RunOptions & { readonly transaction: RunTransactionOptions<OutK, OutV> },
   ): Promise<void>;
   /**
-   * Calls `handler` with batches of consecutive records of one partition. A retry gets the records that the handler has
-   * not passed to `finish`. Before any of them becomes a dead letter, each is tried in a batch of its own.
+   * Calls `handler` with batches of consecutive records of one partition. A retry starts at the first record that the
+   * handler has not passed to `finish`. Before any of them becomes a dead letter, each is tried in a batch of its own.
    */
   run(
     handler: (records: ConsumerRecord<K, V>[], context: BatchContext<K, V>) => unknown,
@@ -514,7 +523,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     for (const [i, partition] of partitions.entries()) {
       const offset = found[i]?.offset;
       const state = this.#state(partition);
-      if (!this.#beforeSeek(state, offset)) continue;
+      if (!this.#beforeSeek(state, offset ?? Number.POSITIVE_INFINITY)) continue;
       if (offset === undefined) this.#positions.seekTo(state, 'latest');
       else this.#positions.seek(state, offset);
     }
@@ -591,6 +600,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   pause(targets?: PauseTargets): void {
     const { topics, partitions } = splitTargets(targets);
     if (this.closed) throw closedError('consumer');
+    for (const topic of topics ?? [])
+      if (this.#subscription.membership?.excludes(topic))
+        this.#cluster.warnOnce(`consumer: pause names ${topic}, which is not in the subscription`);
     this.#setPaused(true, topics, partitions);
   }
 
@@ -622,6 +634,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       state.paused = isPaused;
       state.inProgress?.onPauseChanged();
     }
+    if (!isPaused && partitions.length > 0) this.#positions.pauses.onResumed(partitions, this.paused());
   }
 
   /** Returns the partitions that are currently paused. */
@@ -769,7 +782,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /** Returns false if the position must stay, because it leads to `offset` and to records that are not finished. */
-  #beforeSeek(state: PartitionState, offset = -1): boolean {
+  #beforeSeek(state: PartitionState, offset: number): boolean {
     if (state.inProgress?.onSeek(offset) === false) return false;
     this.#input.beforeSeek(state, offset);
     return true;
@@ -783,7 +796,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     }
     for (const partition of partitions ?? this.assignment()) {
       const state = this.#state(partition);
-      this.#beforeSeek(state);
+      // The start and the committed offset lie before every unfinished record, and the end lies after them.
+      this.#beforeSeek(state, target === 'latest' ? Number.POSITIVE_INFINITY : -1);
       positions.seekTo(state, target);
     }
     this.#work();
@@ -831,7 +845,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
 function checkOffset(method: string, offset: number): void {
   if (!Number.isSafeInteger(offset) || offset < 0)
-    throw new ClientError('INVALID_STATE', `${method}: ${offset} is not an offset`);
+    throw new ClientError('INVALID_STATE', `${method}: ${shown(offset)} is not an offset`);
 }
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;

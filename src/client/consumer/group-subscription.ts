@@ -98,6 +98,10 @@ export class GroupSubscription {
     else this.#cluster.runtime.timers.soon(() => this.#isReading || this.#send(NO_TOPICS));
   }
 
+  excludes(topic: string): boolean {
+    return this.#subscription.pattern === undefined && !this.#subscription.names.includes(topic);
+  }
+
   /** Notes that the application reads, which makes the member take partitions. */
   startReading(): void {
     if (this.#isReading) return;

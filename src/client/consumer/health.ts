@@ -14,8 +14,11 @@ export interface ConsumerHealth {
    * - `closed`: `close` was called.
    */
   readonly state: 'idle' | 'joining' | 'active' | 'failed' | 'closed';
-  /** The number of unfinished records in all assigned partitions, as of their last fetches. */
-  readonly lag: number;
+  /**
+   * The number of unfinished records in all assigned partitions, as of their last fetches. Undefined unless the consumer
+   * is `active` and has partitions, all of which have been fetched and are not paused.
+   */
+  readonly lag: number | undefined;
   /** The time since a record was last finished, in milliseconds. Undefined before the first one. */
   readonly sinceProgressMs: number | undefined;
   /** The unfinished record whose handler started first. It may be running, or waiting for a retry or a commit. */
@@ -35,15 +38,16 @@ export interface ConsumerHealth {
 
 /** Returns the part of the health that follows from the ledgers. */
 export function progressOf(
-  states: Iterable<PartitionState>,
+  states: readonly PartitionState[],
   nowMs: number,
 ): Pick<ConsumerHealth, 'lag' | 'oldest' | 'error'> {
-  let lag = 0;
+  let lag = states.length > 0 ? 0 : undefined;
   let oldest: ConsumerHealth['oldest'];
   let error: UnfinishedRecord['error'];
   for (const state of states) {
     const { topic, partition, ledger } = state;
-    lag += state.lag ?? 0;
+    const own = state.paused ? undefined : state.lag;
+    lag = lag === undefined || own === undefined ? undefined : lag + own;
     for (const record of ledger.unfinished) {
       const { offset, failures, startedAtMs } = record;
       if (startedAtMs === undefined || nowMs - startedAtMs <= (oldest?.ageMs ?? -1)) continue;

@@ -39,6 +39,8 @@ export interface Consumed {
   readonly commits: readonly Commit[];
   /** @internal Makes the commit fail if a topic has been recreated, instead of applying to the new topic. */
   readonly hasTopicIds?: boolean;
+  /** @internal With `hasTopicIds`, omits the offsets of a deleted topic instead. Nobody can read its records again. */
+  readonly omitsDeleted?: boolean;
 }
 
 /** A queued commit. */

@@ -1,7 +1,7 @@
 /** The pauses of whole topics and of the whole consumer, which also apply to partitions that are assigned later. */
 
 import { ClientError } from '../errors.ts';
-import { shown } from '../option-rules.ts';
+import { stringifyExact } from '../exact-json.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 
 /** What `pause` and `resume` apply to: a topic, or a list of topics and partitions. */
@@ -34,6 +34,13 @@ export class Pauses {
     this.#isAllPaused = isPaused;
     this.#topics.clear();
   }
+
+  /** Ends a wider pause once all its partitions are resumed, as by `resume(paused())`. Nothing would show it otherwise. */
+  onResumed(resumed: readonly TopicPartition[], paused: readonly TopicPartition[]): void {
+    const left = new Set(paused.map(({ topic }) => topic));
+    if (left.size === 0) this.#isAllPaused = false;
+    for (const { topic } of resumed) if (!left.has(topic)) this.#topics.set(topic, false);
+  }
 }
 
 /**
@@ -54,10 +61,15 @@ export function splitTargets(targets: PauseTargets | undefined): {
       topic,
       partition,
       partitions: some,
+      ...others
     } = Object(typeof target === 'string' ? { topic: target } : target);
-    if (typeof topic !== 'string')
-      throw new ClientError('INVALID_CONFIG', `${shown(target)} is neither a topic nor { topic, partition }`);
-    if (partition === undefined && some === undefined) topics.push(topic);
+    const isTopic = partition === undefined && some === undefined;
+    if (typeof topic !== 'string' || (isTopic && Object.keys(others).length > 0))
+      throw new ClientError(
+        'INVALID_CONFIG',
+        `${stringifyExact(target)} is neither a topic nor { topic, partition }`,
+      );
+    if (isTopic) topics.push(topic);
     else for (const each of some ?? [partition]) partitions.push({ topic, partition: each });
   }
   return { topics, partitions };

@@ -216,7 +216,7 @@ export class ConsumerInput implements TransactionInput {
     this.#cluster.runtime.logger.info({ starts }, 'Reading the input of an aborted transaction again');
     if (starts.join() === this.#lastStarts)
       this.#cluster.warnOnce(
-        'consumer: transactions keep aborting, so the same input is read again; to skip a record, seek past it after the abort',
+        'consumer: transactions keep aborting, so the same input is read again; to skip a record, catch its error inside the transaction',
       );
     this.#lastStarts = starts.join();
   }

@@ -68,7 +68,7 @@ export class TransactionRequests {
     consumed: Consumed,
     signal: AbortSignal | undefined,
   ): Promise<void> {
-    const { groupId, identity, commits, hasTopicIds } = consumed;
+    const { groupId, identity, commits, hasTopicIds, omitsDeleted } = consumed;
     const ids = new Map(hasTopicIds ? commits.map(({ topic, topicId }) => [topic, topicId]) : []);
     const topics = new Map<string, PartitionCommit[]>();
     for (const { topic, partition, offset, leaderEpoch, metadata } of commits)
@@ -92,7 +92,7 @@ export class TransactionRequests {
         partitions,
       })),
     };
-    await this.#send(TxnOffsetCommit, request, firstErrorOf, signal);
+    await this.#send(TxnOffsetCommit, request, (response) => firstErrorOf(response, omitsDeleted), signal);
   }
 
   /** Sends a request to the coordinator with retries. All transaction requests are safe to repeat. */
@@ -147,6 +147,8 @@ const errorCodeOf = ({ errorCode }: { readonly errorCode: number }): number => e
 type PartitionCommit = TxnOffsetCommitRequest['topics'][number]['partitions'][number];
 
 /** Returns the first partition error code in the response, or 0 if there is none. */
-const firstErrorOf = ({ topics }: TxnOffsetCommitResponse): number =>
-  topics.flatMap(({ partitions }) => partitions).find(({ errorCode }) => errorCode !== ERROR_CODE.NONE)
-    ?.errorCode ?? ERROR_CODE.NONE;
+const firstErrorOf = ({ topics }: TxnOffsetCommitResponse, omitsDeleted = false): number =>
+  topics
+    .flatMap(({ partitions }) => partitions.map(errorCodeOf))
+    .find((code) => code !== ERROR_CODE.NONE && !(omitsDeleted && code === ERROR_CODE.UNKNOWN_TOPIC_ID)) ??
+  ERROR_CODE.NONE;

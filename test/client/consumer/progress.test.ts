@@ -404,3 +404,19 @@ test('offsets can be committed after unsubscribe', async () => {
   await run(consumer.commitSync([{ ...IN, offset: 4 }]));
   expect(await committed()).toBe(4);
 });
+
+test('resume(paused()) ends a pause of the whole consumer, during which the lag is unknown', async () => {
+  const { app, start, run, wait, admin } = await scene(1);
+  const { consumer, messages } = app('a');
+  consumer.subscribe('in');
+  await start(consumer.run(() => {}));
+  consumer.pause();
+  expect(consumer.health().lag).toBeUndefined();
+  consumer.resume(consumer.paused());
+  await run(admin.createPartitions('in', 2));
+  await wait(8_000);
+  expect([consumer.assignment().length, consumer.paused(), consumer.health().lag]).toEqual([2, [], 0]);
+  expect(() => consumer.pause([{ topic: 'in', partitons: [0] } as never])).toThrow(/partitons/);
+  consumer.pause('typo');
+  expect(messages()).toEqual([matching(/typo, which is not in the subscription/)]);
+});

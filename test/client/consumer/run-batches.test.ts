@@ -38,7 +38,7 @@ test('close commits only the finished part of a batch, and later progress is rej
   consumer.subscribe('in');
   const running = consumer.run(
     (records, { finish }) => {
-      finish(records[19] as never);
+      finish(records.slice(0, 20));
       finishAll = () => finish(records[299] as never);
       return NEVER;
     },
@@ -58,7 +58,7 @@ test('a retry gets the unfinished records, and only the one that fails alone bec
   const running = consumer.run(
     (records, { finish }) => {
       batches.push(offsetsOf(records).join(''));
-      if (records[0]?.offset === 0) finish(records[1] as never);
+      if (records[0]?.offset === 0) finish(records.slice(0, 2));
       if (offsetsOf(records).includes(3)) throw new Error('no');
     },
     { batch: {}, attempts: 2, deadLetterTopic: 'dead' },
@@ -107,4 +107,57 @@ test('a sink that confirms out of order gets only its written prefix committed',
   consumer.subscribe('in');
   await start(consumer.run({ write, on: () => {}, off: () => {} }));
   expect(await committed()).toBe(2);
+});
+
+test('a record that fails holds back the commit, although later ones were finished before it', async () => {
+  const { app, start, committed } = await scene(5);
+  const { consumer } = app('a');
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (records, { finish }) => {
+      for (const record of records.toReversed()) if (record.offset !== 1) finish(record);
+      throw new Error('no');
+    },
+    { batch: {} },
+  );
+  await start(running);
+  expect(await committed()).toBe(1);
+});
+
+test('a handler that leaves its batch early gets the rest again, and at a shutdown leaves it uncommitted', async () => {
+  const { app, start, committed } = await scene(10);
+  const { consumer } = app('a');
+  const seen: number[] = [];
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (records, { finish }) => {
+      for (const record of records.slice(0, 3)) {
+        if (consumer.closed) break;
+        if (seen.push(record.offset) === 5) void consumer.close();
+        finish(record);
+      }
+    },
+    { batch: {} },
+  );
+  await start(running);
+  expect([seen, await committed()]).toEqual([range(5), 5]);
+});
+
+test('a slow stream gets only what it asks for, and its progress counts against maxPollIntervalMs', async () => {
+  const { app, start } = await scene(100);
+  const { consumer, sleep } = app('a', { maxPollIntervalMs: 10_000 });
+  const sink = new Writable({
+    objectMode: true,
+    highWaterMark: 4,
+    write: (_, __, done) => void sleep(4_000).then(() => done()),
+  });
+  consumer.subscribe('in');
+  const { outcome } = await start(consumer.run(sink), 18_000);
+  expect([outcome, sink.writableLength]).toEqual([undefined, 4]);
+});
+
+test('run rejects a generator function, whose body would not run', async () => {
+  const { consumer } = (await scene(0)).app('a');
+  consumer.subscribe('in');
+  await expect(consumer.run(async function* () {})).rejects.toThrow(/generator/);
 });

@@ -55,22 +55,57 @@ test('a late send rejects, and a failed one fails the attempt without an await',
   await expect(handles[0]?.send({ topic: 'out', value: 1 })).rejects.toMatchObject({ code: 'INVALID_STATE' });
 });
 
-test('the finished part of a batch commits with its output', async () => {
+test('a batch commits with all its output or not at all', async () => {
   const { app, start, output, committed } = await scene(6);
   const { consumer } = app('a');
   consumer.subscribe('in');
   const running = consumer.run(
-    async (records, { tx, finish }) => {
-      for (const record of records) {
-        await copy(record, { tx });
-        if (record.offset === 3) throw new Error('no');
-        finish(record);
-      }
+    async (records, context) => {
+      for (const record of records) await copy(record, context);
+      if (records[0]?.offset === 3) Object(context).finish(records[0]);
     },
-    { transaction: {}, batch: {} },
+    { transaction: {}, batch: { size: 3 } },
   );
   const { outcome } = await start(running);
-  expect([outcome, await output(), await committed()]).toMatchObject([{ message: 'no' }, range(3), 3]);
+  expect([outcome, await output(), await committed()]).toMatchObject([
+    { code: 'INVALID_STATE' },
+    range(3),
+    3,
+  ]);
+});
+
+test.each(['seek', 'seekToCommitted'])('%s in a handler repeats no output', async (method) => {
+  const { app, start, output } = await scene(20);
+  const { consumer, sleep } = app('a');
+  const seeking = new Set([10]);
+  consumer.subscribe('in');
+  const running = consumer.run(
+    async (record, context) => {
+      await copy(record, context);
+      await sleep(record.offset === 10 ? 70 : 30);
+      if (!seeking.delete(record.offset)) return;
+      if (method === 'seek') consumer.seek(record);
+      else consumer.seekToCommitted();
+    },
+    { transaction: {}, concurrency: 2, orderBy: 'none' },
+  );
+  await start(running, 6_000);
+  expect(await output()).toEqual(range(20));
+});
+
+test('a deleted input topic does not hold up the others', async () => {
+  const { app, start, run, admin, writer, write, wait, output } = await scene(0);
+  await run(admin.createTopic({ name: 'gone', partitions: 1 }));
+  await run(writer.send({ topic: 'gone', value: '0' }));
+  const { consumer, sleep } = app('a');
+  consumer.subscribe(['in', 'gone']);
+  await start(
+    consumer.run((record, context) => sleep(4_000).then(() => copy(record, context)), { transaction: {} }),
+  );
+  await run(admin.deleteTopics(['gone']));
+  await write([1]);
+  await wait(10_000);
+  expect(await output()).toEqual([0, 1]);
 });
 
 test.each([

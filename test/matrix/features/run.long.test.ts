@@ -121,13 +121,8 @@ testRow('run', {
         }
         const archiver = consumerOf(site, 'archive');
         const archiving = archiver.run(
-          async (orders, { attempt, tx, finish }) => {
-            for (const order of orders) {
-              const n = order.value as number;
-              await handle('archive', n, attempt, tx);
-              // The other orders finish with a later one, or with their batch.
-              if (n % 5 === 0) finish(order);
-            }
+          async (orders, { attempt, tx }) => {
+            for (const { value } of orders) await handle('archive', value as number, attempt, tx);
           },
           { ...RETRIES, batch: { size: 5, waitMs: 50 }, deadLetterTopic: 'archive.dead', transaction: {} },
         );

@@ -36,6 +36,7 @@ export class Attempts {
   readonly #deadLetters: DeadLetterTopic | undefined;
   /** The output of the calls that have ended and are about to be marked as handled. */
   readonly #outputs = new WeakMap<Call, readonly OutputRecord[]>();
+  #usesFinish = false;
 
   constructor(
     host: AttemptHost,
@@ -84,7 +85,7 @@ export class Attempts {
     };
     if (output) context.tx = output.tx;
     if (!this.#settings.batch) return this.#handler(first.record as AnyRecord, context);
-    context.finish = (record: AnyRecord) => this.#finish(call, record, output);
+    context.finish = (records: AnyRecord | readonly AnyRecord[]) => this.#finish(call, records);
     return this.#handler(
       tasks.map(({ record }) => record as AnyRecord),
       context,
@@ -103,27 +104,41 @@ export class Attempts {
     this.#outputs.set(call, output.take());
   }
 
-  #finish(call: Call, record: AnyRecord, output: CallOutput | undefined): void {
+  #finish(call: Call, records: AnyRecord | readonly AnyRecord[]): void {
     const { tasks } = call;
     const { partition } = tasks[0] as Task;
-    if (call.hasEnded || partition.isAbandoned)
-      throw new ClientError('INVALID_STATE', 'finish: the handler or its assignment has ended');
-    const isOwn = record?.topic === partition.state.topic && record.partition === partition.state.partition;
-    const isIt = (task: Task | undefined) => isOwn && task?.offset === record.offset;
-    const count = (isIt(tasks[call.handled]) ? call.handled : tasks.findIndex(isIt)) + 1;
-    if (count === 0) throw new ClientError('INVALID_STATE', 'finish: the record is not in this batch');
-    // Output must commit with its input. The last record therefore waits for whatever the handler still sends, and
-    // the others wait while a schema loads. Their progress then counts at the next call.
-    const safeCount = output ? Math.min(count, tasks.length - 1) : count;
-    if (safeCount < count || output?.isComplete === false || count <= call.handled) return;
-    this.#onHandled(call, count, output?.take());
+    const invalid = (why: string) => new ClientError('INVALID_STATE', `finish: ${why}`);
+    if (this.#committer)
+      throw invalid('a batch commits together with all its output, so it cannot finish in parts');
+    if (call.hasEnded || partition.isAbandoned) throw invalid('the handler or its assignment has ended');
+    call.finished ??= new Set();
+    for (const record of [records].flat()) {
+      const isOwn = record?.topic === partition.state.topic && record.partition === partition.state.partition;
+      const isIt = (task: Task | undefined) => isOwn && task?.offset === record.offset;
+      const index = isIt(tasks[call.finished.size]) ? call.finished.size : tasks.findIndex(isIt);
+      if (index < 0) throw invalid('the record is not in this batch');
+      call.finished.add(index);
+    }
+    this.#usesFinish = true;
+    call.progressAtMs = this.#host.cluster.runtime.realTime.clock.monotonicMs();
+    let count = call.handled;
+    while (call.finished.has(count)) count++;
+    if (count > call.handled) this.#onHandled(call, count, undefined);
   }
 
-  onReturned(call: Call): void {
+  /** Returns the rest of a batch that the handler has left early. */
+  onReturned(call: Call): readonly Task[] | undefined {
+    const { tasks, finished } = call;
+    const { partition, death } = tasks[0] as Task;
     call.hasEnded = true;
     // A handler may return early when its signal fires, so that return does not count as success.
-    if (call.tasks[0]?.partition.isAbandoned) return;
-    this.#onHandled(call, call.tasks.length, this.#committer && this.#outputs.get(call));
+    if (partition.isAbandoned) return undefined;
+    // A handler that marks its records may also leave at a shutdown, even before its first one.
+    let count =
+      finished?.size || (this.#usesFinish && partition.phase !== 'active' && !death) ? 0 : tasks.length;
+    for (const index of finished ?? []) count = Math.max(count, index + 1);
+    if (count > call.handled) this.#onHandled(call, count, this.#committer && this.#outputs.get(call));
+    return count < tasks.length ? tasks.slice(count) : undefined;
   }
 
   #onHandled(call: Call, count: number, output: readonly OutputRecord[] | undefined): void {
@@ -178,8 +193,13 @@ export class Attempts {
       const delayMs = retryDelayMs(backoff, first.failures, random.float());
       first.dueAtMs += delayMs;
       this.#onRetry(first, error, delayMs);
-    } else if (!this.canBury(partition.state)) return undefined;
-    else if (tasks.length > 1) {
+    } else if (!this.canBury(partition.state)) {
+      if (this.#deadLetters)
+        this.#host.cluster.warnOnce(
+          'run: a record of the deadLetterTopic itself has failed; do not subscribe to that topic',
+        );
+      return undefined;
+    } else if (tasks.length > 1) {
       this.#onRetry(first, error, 0);
       first.failures = 0;
       for (const task of tasks) Object.assign(task, { isAlone: true, dueAtMs: 0 });

@@ -189,14 +189,21 @@ export class OutputCommitter {
     });
     const records = parts.flatMap(({ tasks }) => tasks.flatMap(({ output }) => output ?? []));
     await Promise.all([
-      tx.sendOffsets({ consumed: () => ({ ...this.#host.commits.ofMember(offsets), hasTopicIds: true }) }),
+      tx.sendOffsets({
+        consumed: () => ({ ...this.#host.commits.ofMember(offsets), hasTopicIds: true, omitsDeleted: true }),
+      }),
       tx.sendMany(records as ProducerRecord<Uint8Array, Uint8Array>[]),
     ]);
-    // From now on, the next owner of a partition waits for this transaction. An earlier one may have read its input.
-    if (parts.some(({ partition }) => partition.isAbandoned))
+    // From now on, a lookup of the committed offsets waits for this transaction. An earlier one did not.
+    if (
+      parts.some(
+        ({ partition, tasks }) =>
+          partition.isAbandoned || tasks.some((task) => !partition.unfinished.has(task)),
+      )
+    )
       throw new ClientError(
         'TRANSACTION_FAILED',
-        'a partition of the transaction has gone to another member',
+        'a rebalance or a seek has taken away input of the transaction',
       );
   }
 

@@ -41,11 +41,6 @@ export class CallOutput {
     this.#serializer = serializer;
   }
 
-  /** True if every record that was sent so far is serialized. */
-  get isComplete(): boolean {
-    return this.#loading === undefined && this.#failure === undefined;
-  }
-
   /** Removes and returns the serialized records. */
   take(): OutputRecord[] {
     return this.#records.splice(0);

@@ -45,7 +45,7 @@ export class Task implements UnfinishedRecord, LaneItem {
   isReadAgain = false;
   /** Set once it has failed permanently. Only its dead letter is attempted from then on. */
   death: { readonly error: Error; failedWrites: number; isFitted?: true } | undefined = undefined;
-  /** The output of its handler. For a batch, the last of the records that finished together has it. */
+  /** The output of its handler. For a batch, the last record has it. */
   output: readonly OutputRecord[] | undefined = undefined;
   readonly sequence: number;
   readonly partition: PartitionTasks;
@@ -82,8 +82,12 @@ function sizeOf(key: Uint8Array | null, value: Uint8Array | null, headers: RawRe
 export class Call {
   readonly tasks: readonly Task[];
   readonly startedAtMs: number;
-  /** The number of tasks that are handled. */
+  /** The time at which it started, or last finished a record. */
+  progressAtMs: number;
+  /** The number of tasks at its start that are handled. */
   handled = 0;
+  /** The indexes of the tasks that were passed to `finish`. */
+  finished: Set<number> | undefined;
   hasEnded = false;
   /** Each call has its own signal, so that listeners end with it. It is created on first use, which is costly. */
   #abort: AbortController | undefined;
@@ -91,6 +95,7 @@ export class Call {
   constructor(tasks: readonly Task[], startedAtMs: number) {
     this.tasks = tasks;
     this.startedAtMs = startedAtMs;
+    this.progressAtMs = startedAtMs;
   }
 
   get signal(): AbortSignal {
@@ -106,6 +111,7 @@ export class Call {
 
 /** The part of a drain's timeout in which handlers may start. */
 const STARTING_SHARE = 0.5;
+const LATE_ADVICE = 'Allow more time. A handler must not await close, because close waits for it.';
 
 export interface PartitionHost {
   readonly runtime: ClientRuntime;
@@ -184,6 +190,11 @@ export class PartitionTasks implements RecordsInProgress {
 
   /** Marks the first `count` tasks of a call as handled. With `output`, they are finished only by `onCommitted`. */
   onHandled(call: Call, count: number, output: readonly OutputRecord[] | undefined): void {
+    // The records will be read again, so their output would be written twice.
+    if (output && call.tasks[0]?.isReadAgain) {
+      for (const task of call.tasks) this.unfinished.delete(task);
+      return;
+    }
     for (; call.handled < count; call.handled++) {
       const task = call.tasks[call.handled] as Task;
       task.state = 'handled';
@@ -210,11 +221,24 @@ export class PartitionTasks implements RecordsInProgress {
   }
 
   onCommitted(tasks: readonly Task[]): void {
-    for (const task of tasks) {
-      this.unfinished.delete(task);
-      this.heldBytes -= task.sizeBytes;
-    }
+    this.#dropHandled(tasks);
     this.#notifyIfIdle();
+  }
+
+  #dropHandled(tasks: readonly Task[]): void {
+    for (const task of tasks) if (this.unfinished.delete(task)) this.heldBytes -= task.sizeBytes;
+  }
+
+  /** Discards the uncommitted output of the calls whose records will all be read again. */
+  #dropOutputFrom(offset: number): void {
+    let ofCall: Task[] = [];
+    for (const task of this.unfinished) {
+      if (task.state !== 'handled') continue;
+      ofCall.push(task);
+      if (task.output === undefined) continue;
+      if (ofCall.every((each) => each.offset >= offset)) this.#dropHandled(ofCall);
+      ofCall = [];
+    }
   }
 
   /** Cancels the waiting tasks that follow `sequence`, or all of them. */
@@ -232,6 +256,7 @@ export class PartitionTasks implements RecordsInProgress {
     const stays = isOwn && next.offset >= 0 && next.offset < offset;
     for (const task of running) task.isReadAgain = task.offset >= (stays ? next.offset : offset);
     if (stays) return false;
+    this.#dropOutputFrom(offset);
     for (const task of this.unfinished) {
       // Later records have overtaken this one, and the new position would not read it again.
       if (task.offset < offset && (isOwn || task.sequence < this.#lastStarted)) continue;
@@ -269,7 +294,12 @@ export class PartitionTasks implements RecordsInProgress {
     const [call] = this.#calls;
     const [first] = this.unfinished;
     warnings.warn(
-      { topic, partition, offset: (call?.tasks[call.handled] ?? first)?.offset },
+      {
+        topic,
+        partition,
+        offset: (call?.tasks[call.handled] ?? first)?.offset,
+        ...(call && { advice: LATE_ADVICE }),
+      },
       `${call ? 'A handler' : 'A transaction'} did not finish in time; its record and the later ones will be processed again`,
     );
     this.abandon();

@@ -8,6 +8,7 @@ import type { Timer } from '../../../platform/ports.ts';
 import { murmur2 } from '../../../protocol/keys/murmur2.ts';
 import type { ClientRuntime } from '../../cluster/rpc.ts';
 import { ClientError, DeserializationError } from '../../errors.ts';
+import { tagOf } from '../../serde.ts';
 import { type ChangeSignal, onAbort } from '../../waiting.ts';
 import type { ConsumerCommits } from '../commits.ts';
 import type { FetchPositions } from '../fetch-positions.ts';
@@ -61,11 +62,16 @@ export class Runner implements PartitionHost {
         'INVALID_CONFIG',
         'run: the first argument must be a function; write run(async (record) => ...), or for eachBatch run(async (records) => ..., { batch: {} })',
       );
+    if (/Generator/.test(tagOf(target)))
+      throw new ClientError(
+        'INVALID_CONFIG',
+        'run: the handler is a generator function, whose body would never run',
+      );
     this.runtime = host.cluster.runtime;
     this.#host = host;
     this.#feeder =
       typeof target === 'function' ? undefined : new SinkFeeder(target, (error) => this.#fail(error));
-    this.#settings = runSettings(options, this.#feeder !== undefined);
+    this.#settings = runSettings(options, this.#feeder?.size);
     if (this.#feeder && '_transform' in target)
       host.cluster.warnOnce(
         'run: a Transform confirms a record before its destination has it, so a failure there loses records; pass the destination',
@@ -302,7 +308,8 @@ export class Runner implements PartitionHost {
     partition.start(call);
     try {
       await this.#attempts.start(call);
-      this.#attempts.onReturned(call);
+      const rest = this.#attempts.onReturned(call);
+      if (rest && !this.#failure && partition.phase === 'active') lane.putBack(partition.retry(rest));
     } catch (error) {
       const again = this.#attempts.onThrown(call, error);
       if (again === undefined) this.#fail(error);
@@ -318,9 +325,11 @@ export class Runner implements PartitionHost {
   /** Applies `maxPollIntervalMs` to handlers, since the runner's own polls would hide one that hangs. */
   #checkOldestCall(): void {
     const { maxPollIntervalMs } = this.#host.settings.limits;
-    const [oldest] = this.#calls;
-    if (oldest === undefined || this.#host.mode() !== 'group') return;
-    if (this.#nowMs() - oldest.startedAtMs < maxPollIntervalMs) return;
+    const sinceMs = this.#nowMs() - maxPollIntervalMs;
+    const [first] = this.#calls;
+    if (first === undefined || first.startedAtMs > sinceMs || this.#host.mode() !== 'group') return;
+    const oldest = [...this.#calls].find(({ progressAtMs }) => progressAtMs <= sinceMs);
+    if (oldest === undefined) return;
     const { partition, offset } = oldest.tasks[oldest.handled] ?? (oldest.tasks[0] as Task);
     const message =
       `the handler of ${partition.state.name} at offset ${offset} did not finish within ` +

@@ -56,16 +56,19 @@ const OTHER_OPTIONS: Readonly<Record<string, string>> = {
 
 const invalid = (message: string): ClientError => new ClientError('INVALID_CONFIG', `run: ${message}`);
 
-/** @throws ClientError `INVALID_CONFIG` for an invalid option */
-export function runSettings(options: AnyRunOptions, isSink: boolean): RunSettings {
+/**
+ * @param sinkSize the number of records that the stream takes at a time, if `run` feeds one
+ * @throws ClientError `INVALID_CONFIG` for an invalid option
+ */
+export function runSettings(options: AnyRunOptions, sinkSize: number | undefined): RunSettings {
   const unknown = (name: string) =>
     Object.hasOwn(OTHER_OPTIONS, name) ? `${name} is unknown; ${OTHER_OPTIONS[name]}` : undefined;
   check('run', object(RULES, { namesIn: Object.keys, unknown }), options);
   const { concurrency = 1, orderBy = 'partition', deadLetterTopic, transaction } = options;
   const { attempts = options.backoff || deadLetterTopic ? RETRY.attempts : 1 } = options;
-  const batch = options.batch ?? (isSink ? {} : undefined);
+  const batch = options.batch ?? (sinkSize === undefined ? undefined : { size: sinkSize });
   if (batch && orderBy !== 'partition') throw invalid('a batch belongs to one partition, so remove orderBy');
-  if (isSink && (attempts > 1 || deadLetterTopic || transaction))
+  if (sinkSize !== undefined && (attempts > 1 || deadLetterTopic || transaction))
     throw invalid(
       'a stream ends at its first error, so it cannot have retries, dead letters or a transaction',
     );

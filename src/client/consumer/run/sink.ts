@@ -4,6 +4,9 @@ import { ClientError } from '../../errors.ts';
 import type { ConsumerRecord } from '../options.ts';
 import type { BatchContext, RecordSink } from './types.ts';
 
+/** The default of Node.js for streams in object mode. */
+const HIGH_WATER_MARK = 16;
+
 export const isSink = (target: unknown): target is RecordSink<unknown, unknown> =>
   ['write', 'on', 'off'].every((method) => typeof Object(target)[method] === 'function');
 
@@ -16,6 +19,12 @@ export class SinkFeeder {
   constructor(sink: RecordSink<unknown, unknown>, onFailure: (error: Error) => void) {
     this.#sink = sink;
     this.#onFailure = onFailure;
+  }
+
+  /** The number of records that the stream wants to have queued. A pause or `close` waits for that many writes. */
+  get size(): number {
+    const { writableObjectMode, writableHighWaterMark } = Object(this.#sink);
+    return writableObjectMode ? Math.max(1, writableHighWaterMark) : HIGH_WATER_MARK;
   }
 
   open(): void {
@@ -40,19 +49,17 @@ export class SinkFeeder {
         this.#rejections.delete(fail);
         reject(error);
       };
-      const isWritten = records.map(() => false);
-      const onWritten = (index: number, error: Error | null | undefined) => {
+      const onWritten = (record: ConsumerRecord<unknown, unknown>, error: Error | null | undefined) => {
         if (!this.#rejections.has(fail)) return;
         if (error || signal.aborted) return fail(error ?? signal.reason);
-        isWritten[index] = true;
-        while (isWritten[written]) finish(records[written++] as ConsumerRecord<unknown, unknown>);
-        if (written < records.length) return;
+        finish(record);
+        if (++written < records.length) return;
         this.#rejections.delete(fail);
         resolve();
       };
       this.#rejections.add(fail);
       try {
-        for (const [i, record] of records.entries()) this.#sink.write(record, (error) => onWritten(i, error));
+        for (const record of records) this.#sink.write(record, (error) => onWritten(record, error));
       } catch (error) {
         fail(error as Error);
       }

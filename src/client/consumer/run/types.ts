@@ -17,13 +17,13 @@ export interface HandlerContext {
 /** The second argument of a handler of batches. */
 export interface BatchContext<K, V> extends HandlerContext {
   /**
-   * Marks a record of the batch, and all before it, as finished. They are then committed and not repeated, even if the
-   * handler throws or is stopped. A handler that returns has finished all its records. With the option `transaction`,
-   * all output so far is committed with these records.
+   * Marks records of the batch as finished, in any order. Those before the first unfinished one are committed and not
+   * repeated, even if the handler throws or is stopped. If the handler returns, the records after the last marked one
+   * come again in the next batch. A handler that returns without marking any has finished them all.
    *
    * @throws ClientError `INVALID_STATE` for a record of another batch, or after the handler or its assignment has ended
    */
-  readonly finish: (record: ConsumerRecord<K, V>) => void;
+  readonly finish: (records: ConsumerRecord<K, V> | readonly ConsumerRecord<K, V>[]) => void;
 }
 
 /** The part of a handler's second argument that the option `transaction` adds. */
