@@ -52,17 +52,8 @@ import {
 import type { PartitionState } from './partition-state.ts';
 import { type PauseTargets, splitTargets } from './pauses.ts';
 import { RecordLoop, RUNNING_SHARE, readUntilEnd } from './record-loop.ts';
-import type { AnyRunOptions } from './run/settings.ts';
-import type {
-  BatchContext,
-  BatchOptions,
-  HandlerContext,
-  RecordHandler,
-  RecordSink,
-  RunOptions,
-  RunTransactionOptions,
-  TransactionContext,
-} from './run/types.ts';
+import type { AnyRunOptions, RunTarget } from './run/settings.ts';
+import type { RecordSink, RunArguments, RunHandler, RunOptions } from './run/types.ts';
 import { ConsumerStats, type ConsumerTelemetry } from './stats.ts';
 import { SubscriptionState } from './subscription-state.ts';
 import { ConsumerInput } from './transaction-input.ts';
@@ -283,8 +274,6 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return [...this.#positions.all()].map(toTopicPartition);
   }
 
-  /** Like the call below, with the timeout as an option. */
-  poll(options: CallOptions): Promise<ConsumerRecord<K, V>[]>;
   /**
    * Returns up to `pollRecordsMax` records as soon as any are available, or an empty array after `timeoutMs`
    * (default 1,000). Calling it marks the records of the previous call as processed.
@@ -295,8 +284,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * during another `poll`
    * @throws KafkaError if a fetch or heartbeat failed with a non-retriable error
    */
-  poll(timeoutMs?: number, options?: Abortable): Promise<ConsumerRecord<K, V>[]>;
-  poll(timeoutMs: number | CallOptions = 1_000, options: Abortable = {}): Promise<ConsumerRecord<K, V>[]> {
+  poll(timeoutMs = 1_000, options: Abortable = {}): Promise<ConsumerRecord<K, V>[]> {
+    // JavaScript programs also pass the timeout as an option, as in every other call.
     const given: CallOptions = isObject(timeoutMs) ? timeoutMs : { timeoutMs, signal: options.signal };
     const { timeoutMs: waitMs = 1_000, signal } = given;
     const problem = Number.isNaN(Number(waitMs))
@@ -328,7 +317,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   [Symbol.asyncIterator](): AsyncIterator<ConsumerRecord<K, V>> {
     if (/node:internal\/streams\/(pipeline|from)/.test(String(new Error().stack?.split('\n', 4))))
       this.#cluster.warnOnce(
-        'consumer: a stream reads ahead, so records are committed before they are written; write run(writable) instead',
+        'consumer: a stream reads ahead, so records are committed before they are written; write pipeTo(writable) instead',
       );
     const problem = this.#beginRead();
     let step: Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> | undefined;
@@ -346,41 +335,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Writes the records to a Node.js `Writable` in object mode, and commits only those whose write has completed. It
-   * rejects if the stream fails or closes, and does not end the stream.
-   */
-  run(sink: RecordSink<K, V>, options?: Pick<RunOptions, 'concurrency'>): Promise<void>;
-  /** Calls `handler` for each batch, and commits the whole batch and its output through `tx` exactly once. */
-  run<OutK = TextOrBytes, OutV = TextOrBytes>(
-    handler: (
-      records: ConsumerRecord<K, V>[],
-      context: HandlerContext & TransactionContext<OutK, OutV>,
-    ) => unknown,
-    options: RunOptions & {
-      readonly batch: BatchOptions;
-      readonly transaction: RunTransactionOptions<OutK, OutV>;
-    },
-  ): Promise<void>;
-  /** Calls `handler` for each record, and commits its output through `tx` exactly once. */
-  run<OutK = TextOrBytes, OutV = TextOrBytes>(
-    handler: (
-      record: ConsumerRecord<K, V>,
-      context: HandlerContext & TransactionContext<OutK, OutV>,
-    ) => unknown,
-    options: RunOptions & { readonly transaction: RunTransactionOptions<OutK, OutV> },
-  ): Promise<void>;
-  /**
-   * Calls `handler` with batches of consecutive records of one partition. A retry starts at the first record that the
-   * handler has not passed to `finish`. Before any of them becomes a dead letter, each is tried in a batch of its own.
-   */
-  run(
-    handler: (records: ConsumerRecord<K, V>[], context: BatchContext<K, V>) => unknown,
-    options: RunOptions & { readonly batch: BatchOptions },
-  ): Promise<void>;
-  /**
    * Calls `handler` for each record, up to `concurrency` at a time, and resolves once the consumer is closed or
    * unsubscribed. Commits stop at each partition's first unfinished record. A rebalance and `close` wait for
    * the running handlers, so a handler must not await `close`.
+   *
+   * With the option `batch`, the handler gets an array of records. With `transaction`, it gets a `tx` whose output is
+   * committed exactly once.
    *
    * If a handler throws, and the options leave neither a retry nor a dead letter, `run` waits for the other running
    * handlers and rejects with that error. The consumer stays open, positioned at the first unfinished record of each
@@ -389,13 +349,23 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `MAX_POLL_INTERVAL_EXCEEDED` if a group member's
    * handler runs longer than `maxPollIntervalMs`, and the errors of `poll`
    */
-  run(
-    handler: (record: ConsumerRecord<K, V>, context: HandlerContext) => unknown,
-    options?: RunOptions,
-  ): Promise<void>;
-  /** The same call, for a handler whose context has only `signal`. */
-  run(handler: RecordHandler<K, V>, options?: RunOptions): Promise<void>;
-  async run(target: unknown, options: object = {}): Promise<void> {
+  run<
+    Given extends object & Pick<RunOptions, 'concurrency'> = RunOptions,
+    OutK = TextOrBytes,
+    OutV = TextOrBytes,
+  >(handler: RunHandler<K, V, Given, OutK, OutV>, options?: RunArguments<Given, OutK, OutV>): Promise<void> {
+    return this.#startRun({ handler }, options);
+  }
+
+  /**
+   * Runs the same loop as `run`, but writes the records to a Node.js `Writable` in object mode. Only records whose write
+   * has completed are committed. It rejects if the stream fails or closes, and does not end the stream.
+   */
+  pipeTo(sink: RecordSink<K, V>): Promise<void> {
+    return this.#startRun({ sink }, undefined);
+  }
+
+  async #startRun(target: RunTarget, options: object = {}): Promise<void> {
     const { mode, ended } = this.#subscription;
     if (this.closed) throw closedError('consumer');
     if (mode === 'none' || ended.aborted) throw new ClientError('INVALID_STATE', 'subscribe or assign first');
@@ -420,7 +390,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   async #runAfter(
     previous: Promise<unknown> | undefined,
     ended: AbortSignal,
-    target: unknown,
+    target: RunTarget,
     options: AnyRunOptions,
   ): Promise<void> {
     this.#subscription.membership?.startReading();
@@ -848,4 +818,4 @@ function checkOffset(method: string, offset: number): void {
     throw new ClientError('INVALID_STATE', `${method}: ${shown(offset)} is not an offset`);
 }
 
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+const isObject = (value: unknown): value is CallOptions => typeof value === 'object' && value !== null;

@@ -173,6 +173,7 @@ export class SubscriptionState {
     const { cluster, positions, commits, input } = this.#parts;
     const membership = this.#membership;
     const inTime = (step: Promise<unknown>) => atMostUntil(cluster.runtime, deadlineMs, step, signal);
+    input.beforeRead();
     this.#warnOfUnprocessed();
     this.#markProcessed();
     this.#assigning = undefined;
@@ -196,7 +197,7 @@ export class SubscriptionState {
       stopListening();
       commits.reportUncommitted(owned);
       for (const state of [...positions.all()]) {
-        input.onReleased(state, false);
+        input.onReleased(state, true);
         positions.remove(state);
       }
       if (membership) await this.#leave(membership, deadlineMs, signal);

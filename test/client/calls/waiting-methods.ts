@@ -11,7 +11,7 @@ export const EXEMPT: Readonly<Record<string, RegExp>> = {
     /^(Serde|Serializer|Deserializer|RebalanceListener|Query(Channel|Transport)|\w+Options)\./,
   'NestJS defines its signature': /^(Client|Server)Odradek\./,
   "it waits only for the application's own code or database client": /^(Tracing\.process$|\w*Outbox\.)/,
-  'it runs until `close`, which has the limits': /^(Consumer|StreamsApp)\.run$/,
+  'it runs until `close`, which has the limits': /^(Consumer\.(run|pipeTo)|StreamsApp\.run)$/,
   'its first argument is the time limit, and its second has the signal': /^(Share)?Consumer\.poll$/,
   'it is a test fixture, which the test runner limits': /^(TestCluster|ClusterNode|TestDriver)\./,
 };

@@ -279,7 +279,7 @@ test('poll takes its timeout as an option too, and rejects one that is no number
   const { app, run } = await scene(0);
   const { consumer } = app('a');
   consumer.subscribe('in');
-  expect(await run(consumer.poll({ timeoutMs: 500 }))).toEqual([]);
+  expect(await run(consumer.poll({ timeoutMs: 500 } as never))).toEqual([]);
   await expect(consumer.poll('1s' as never)).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
 });
 
@@ -295,7 +295,7 @@ test('a stream that is destroyed on a quiet topic ends its read', async () => {
   await expect.poll(() => wait(10).then(() => stream.closed)).toBe(true);
   await expect.poll(() => piped.outcome).toMatchObject({ name: 'AbortError' });
   expect(await run(consumer.poll(100))).toEqual([]);
-  expect(messages()).toEqual([matching(/run\(writable\)/)]);
+  expect(messages()).toEqual([matching(/pipeTo\(writable\)/)]);
 });
 
 test('a loop that restarts after its body has thrown gets a warning', async () => {

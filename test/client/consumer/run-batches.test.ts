@@ -80,7 +80,7 @@ test.each(['fails', 'is destroyed'])('only written records are committed if the 
     },
   });
   consumer.subscribe('in');
-  const result = await start(consumer.run(sink));
+  const result = await start(consumer.pipeTo(sink));
   await new Promise((resolve) => setImmediate(resolve));
   await run(consumer.close());
   expect([await committed(), result.outcome]).toEqual([20, error]);
@@ -105,7 +105,7 @@ test('a sink that confirms out of order gets only its written prefix committed',
   const write = ({ offset }: { offset: number }, done: (error?: Error) => void) =>
     sleep(offset === 2 ? 500 : 10).then(() => done(offset === 2 ? new Error('no') : undefined));
   consumer.subscribe('in');
-  await start(consumer.run({ write, on: () => {}, off: () => {} }));
+  await start(consumer.pipeTo({ write, on: () => {}, off: () => {} }));
   expect(await committed()).toBe(2);
 });
 
@@ -152,7 +152,7 @@ test('a slow stream gets only what it asks for, and its progress counts against 
     write: (_, __, done) => void sleep(4_000).then(() => done()),
   });
   consumer.subscribe('in');
-  const { outcome } = await start(consumer.run(sink), 18_000);
+  const { outcome } = await start(consumer.pipeTo(sink), 18_000);
   expect([outcome, sink.writableLength]).toEqual([undefined, 4]);
 });
 

@@ -11,6 +11,7 @@ async function work(cluster) {
   const consumer = client.consumer({ group: 'readers', autoOffsetReset: 'earliest' });
   consumer.subscribe('orders');
   await consumer.poll(10_000);
+  await consumer.commitSync();
 }
 
 async function rejects(promise, words) {

@@ -13,6 +13,7 @@ import {
   recordsError,
   type SerializedRecord,
 } from '../../producer/record-serializer.ts';
+import { bounded } from '../../waiting.ts';
 import type { RunTransaction } from './types.ts';
 
 type AnyRecord = ProducerRecord<unknown, unknown>;
@@ -25,8 +26,8 @@ const ADDED = Promise.resolve();
 
 export class CallOutput {
   readonly tx: RunTransaction<unknown, unknown> = {
-    send: (record) => this.#add([record]),
-    sendMany: (records) => this.#add(records),
+    send: (record, options) => bounded({ runtime: this.#runtime }, options, () => this.#add([record])),
+    sendMany: (records, options) => bounded({ runtime: this.#runtime }, options, () => this.#add(records)),
   };
   readonly #runtime: ClientRuntime;
   readonly #serializer: RecordSerializer<unknown, unknown>;

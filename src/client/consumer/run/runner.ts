@@ -18,8 +18,14 @@ import { type AttemptHost, Attempts, type Handler } from './attempts.ts';
 import { type Lane, Lanes } from './lanes.ts';
 import { OutputCommitter } from './output-committer.ts';
 import { Call, type PartitionHost, PartitionTasks, type RawRecord, Task } from './partition-tasks.ts';
-import { type AnyRunOptions, type RunSettings, runSettings, TIMER_MS_MAX } from './settings.ts';
-import { isSink, SinkFeeder } from './sink.ts';
+import {
+  type AnyRunOptions,
+  type RunSettings,
+  type RunTarget,
+  runSettings,
+  TIMER_MS_MAX,
+} from './settings.ts';
+import { SinkFeeder } from './sink.ts';
 
 /** The interval at which an idle runner checks for handlers that hang. */
 const POLL_MS = 1_000;
@@ -56,28 +62,15 @@ export class Runner implements PartitionHost {
   #yieldAtMs: number | undefined;
 
   /** @throws ClientError `INVALID_CONFIG` if the handler or an option is invalid */
-  constructor(host: RunnerHost, target: unknown, options: AnyRunOptions) {
-    if (typeof target !== 'function' && !isSink(target))
-      throw new ClientError(
-        'INVALID_CONFIG',
-        'run: the first argument must be a function; write run(async (record) => ...), or for eachBatch run(async (records) => ..., { batch: {} })',
-      );
-    if (/Generator/.test(tagOf(target)))
-      throw new ClientError(
-        'INVALID_CONFIG',
-        'run: the handler is a generator function, whose body would never run',
-      );
+  constructor(host: RunnerHost, target: RunTarget, options: AnyRunOptions) {
     this.runtime = host.cluster.runtime;
     this.#host = host;
-    this.#feeder =
-      typeof target === 'function' ? undefined : new SinkFeeder(target, (error) => this.#fail(error));
-    this.#settings = runSettings(options, this.#feeder?.size);
-    if (this.#feeder && '_transform' in target)
-      host.cluster.warnOnce(
-        'run: a Transform confirms a record before its destination has it, so a failure there loses records; pass the destination',
-      );
+    const feeder =
+      'sink' in target ? new SinkFeeder(host.cluster, target.sink, (error) => this.#fail(error)) : undefined;
+    const handler = checkedHandler('handler' in target ? target.handler : feeder?.write);
+    this.#feeder = feeder;
+    this.#settings = runSettings(feeder ? { batch: { size: feeder.size } } : options);
     this.#committer = this.#newCommitter();
-    const handler = (this.#feeder?.write ?? target) as Handler;
     this.#attempts = new Attempts(host, this.#settings, handler, this.#committer);
   }
 
@@ -347,4 +340,15 @@ export class Runner implements PartitionHost {
   #nowMs(): number {
     return this.runtime.realTime.clock.monotonicMs();
   }
+}
+
+function checkedHandler(handler: unknown): Handler {
+  const invalid = (message: string) => new ClientError('INVALID_CONFIG', `run: ${message}`);
+  if (typeof handler !== 'function')
+    throw invalid(
+      'the first argument must be a function; write run(async (record) => ...), for eachBatch run(async (records) => ..., { batch: {} }), or for a stream pipeTo(writable)',
+    );
+  if (/Generator/.test(tagOf(handler)))
+    throw invalid('the handler is a generator function, whose body would never run');
+  return handler as Handler;
 }

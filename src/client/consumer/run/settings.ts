@@ -11,6 +11,9 @@ export interface AnyRunOptions extends RunOptions {
   readonly transaction?: RunTransactionOptions<never, never>;
 }
 
+/** The first argument of `run` or of `pipeTo`, which is not checked yet. */
+export type RunTarget = { readonly handler: unknown } | { readonly sink: unknown };
+
 export interface RunSettings {
   readonly concurrency: number;
   readonly orderBy: NonNullable<RunOptions['orderBy']>;
@@ -56,22 +59,14 @@ const OTHER_OPTIONS: Readonly<Record<string, string>> = {
 
 const invalid = (message: string): ClientError => new ClientError('INVALID_CONFIG', `run: ${message}`);
 
-/**
- * @param sinkSize the number of records that the stream takes at a time, if `run` feeds one
- * @throws ClientError `INVALID_CONFIG` for an invalid option
- */
-export function runSettings(options: AnyRunOptions, sinkSize: number | undefined): RunSettings {
+/** @throws ClientError `INVALID_CONFIG` for an invalid option */
+export function runSettings(options: AnyRunOptions): RunSettings {
   const unknown = (name: string) =>
     Object.hasOwn(OTHER_OPTIONS, name) ? `${name} is unknown; ${OTHER_OPTIONS[name]}` : undefined;
   check('run', object(RULES, { namesIn: Object.keys, unknown }), options);
-  const { concurrency = 1, orderBy = 'partition', deadLetterTopic, transaction } = options;
+  const { concurrency = 1, orderBy = 'partition', deadLetterTopic, batch, transaction } = options;
   const { attempts = options.backoff || deadLetterTopic ? RETRY.attempts : 1 } = options;
-  const batch = options.batch ?? (sinkSize === undefined ? undefined : { size: sinkSize });
   if (batch && orderBy !== 'partition') throw invalid('a batch belongs to one partition, so remove orderBy');
-  if (sinkSize !== undefined && (attempts > 1 || deadLetterTopic || transaction))
-    throw invalid(
-      'a stream ends at its first error, so it cannot have retries, dead letters or a transaction',
-    );
   return {
     concurrency,
     orderBy,

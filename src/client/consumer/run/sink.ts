@@ -1,14 +1,13 @@
-/** Feeds a Node.js `Writable` from `consumer.run`. A record is finished when the callback of its write is called. */
+/** Feeds a Node.js `Writable` for `consumer.pipeTo`. A record is finished when the callback of its write is called. */
 
+import type { Cluster } from '../../cluster/cluster.ts';
 import { ClientError } from '../../errors.ts';
+import { check, object, withMethods } from '../../option-rules.ts';
 import type { ConsumerRecord } from '../options.ts';
 import type { BatchContext, RecordSink } from './types.ts';
 
 /** The default of Node.js for streams in object mode. */
 const HIGH_WATER_MARK = 16;
-
-export const isSink = (target: unknown): target is RecordSink<unknown, unknown> =>
-  ['write', 'on', 'off'].every((method) => typeof Object(target)[method] === 'function');
 
 export class SinkFeeder {
   readonly #sink: RecordSink<unknown, unknown>;
@@ -16,8 +15,21 @@ export class SinkFeeder {
   /** Fails the batches in progress, because a destroyed stream need not call the callback of its current write. */
   readonly #rejections = new Set<(error: Error) => void>();
 
-  constructor(sink: RecordSink<unknown, unknown>, onFailure: (error: Error) => void) {
-    this.#sink = sink;
+  /** @throws ClientError `INVALID_CONFIG` if `sink` is not a stream */
+  constructor(cluster: Cluster, sink: unknown, onFailure: (error: Error) => void) {
+    check(
+      'pipeTo',
+      object(
+        { argument: withMethods('a Node.js Writable', 'write', 'on', 'off') },
+        { required: ['argument'] },
+      ),
+      { argument: sink },
+    );
+    if ('_transform' in Object(sink))
+      cluster.warnOnce(
+        'pipeTo: a Transform confirms a record before its destination has it, so a failure there loses records; pass the destination',
+      );
+    this.#sink = sink as RecordSink<unknown, unknown>;
     this.#onFailure = onFailure;
   }
 
@@ -66,7 +78,8 @@ export class SinkFeeder {
     });
 
   readonly #onEnd = (cause?: unknown): void => {
-    const error = cause instanceof Error ? cause : new ClientError('CLOSED', 'the stream of run has closed');
+    const error =
+      cause instanceof Error ? cause : new ClientError('CLOSED', 'the stream of pipeTo has closed');
     this.#onFailure(error);
     for (const fail of this.#rejections) fail(error);
   };

@@ -4,6 +4,7 @@ import type { Backoff } from '../../backoff-option.ts';
 import type { ProducerOptions } from '../../producer/options.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import type { Serializer, TextOrBytes } from '../../serde.ts';
+import type { CallOptions } from '../../waiting.ts';
 import type { ConsumerRecord } from '../options.ts';
 
 /** The second argument of a handler. */
@@ -38,13 +39,14 @@ export interface TransactionContext<K = TextOrBytes, V = TextOrBytes> {
  */
 export interface RunTransaction<K = TextOrBytes, V = TextOrBytes> {
   /**
-   * Serializes a record and adds it to the output. If that fails, so does the attempt, even without an `await`.
+   * Serializes a record and adds it to the output. If that fails, so does the attempt, even without an `await`. It
+   * waits only while a schema loads, and `timeoutMs` and `signal` end only that wait.
    *
    * @throws ClientError `INVALID_RECORD`, `SERIALIZATION_FAILED`, or `INVALID_STATE` after the handler has returned
    */
-  send(record: ProducerRecord<K, V>): Promise<void>;
+  send(record: ProducerRecord<K, V>, options?: CallOptions): Promise<void>;
   /** Adds several records in order, as `send` does. */
-  sendMany(records: readonly ProducerRecord<K, V>[]): Promise<void>;
+  sendMany(records: readonly ProducerRecord<K, V>[], options?: CallOptions): Promise<void>;
 }
 
 /** Processes a record for `consumer.run`. The record is finished when the function returns or its promise resolves. */
@@ -55,6 +57,52 @@ export type RecordHandler<K, V> = (
     readonly signal: AbortSignal;
   },
 ) => unknown;
+
+/**
+ * The handler that `consumer.run` calls with the options `Given`. `attempt` is in its context if the options can retry.
+ * This is one conditional type instead of overloads, so that a stub of `run` still gets the types of its parameters.
+ */
+export type RunHandler<K, V, Given, OutK = TextOrBytes, OutV = TextOrBytes> =
+  | (Given extends unknown
+      ? 0 extends 1 & Given
+        ? RecordHandler<K, V>
+        : HandlerOf<K, V, Given, OutK, OutV>
+      : never)
+  | ([Given] extends [never] ? RecordHandler<K, V> : never);
+
+/**
+ * Matches options that have the object `Name`. `concurrency` keeps it from being a subtype of the constraint of `Given`.
+ * The compiler would otherwise give a stub of `run` the handlers of all options at once, which no record fits.
+ */
+export type WithOption<Name extends string> = { readonly [Each in Name]: object } & {
+  /** Any value. */
+  readonly concurrency?: unknown;
+};
+
+/** The handler for options whose type is neither `any` nor `never`. */
+export type HandlerOf<K, V, Given, OutK, OutV> =
+  Given extends WithOption<'transaction'>
+    ? (
+        input: Given extends WithOption<'batch'> ? ConsumerRecord<K, V>[] : ConsumerRecord<K, V>,
+        context: HandlerContext & TransactionContext<OutK, OutV>,
+      ) => unknown
+    : Given extends WithOption<'batch'>
+      ? (records: ConsumerRecord<K, V>[], context: BatchContext<K, V>) => unknown
+      : Extract<keyof Given, 'attempts' | 'backoff' | 'deadLetterTopic'> extends never
+        ? RecordHandler<K, V>
+        : (record: ConsumerRecord<K, V>, context: HandlerContext) => unknown;
+
+/** All options of `consumer.run`: `RunOptions`, and the two that change the arguments of the handler. */
+export type RunArguments<Given, OutK = TextOrBytes, OutV = TextOrBytes> = Given &
+  RunOptions & {
+    /**
+     * Calls the handler with arrays of records. A retry starts at the first record that was not passed to `finish`.
+     * Before any record becomes a dead letter, each is tried in a batch of its own.
+     */
+    readonly batch?: BatchOptions;
+    /** Gives the handler a `tx`, whose output is committed with the input exactly once. */
+    readonly transaction?: RunTransactionOptions<OutK, OutV>;
+  } & { readonly [Unknown in Exclude<keyof Given, keyof RunOptions | 'batch' | 'transaction'>]: never };
 
 /** A Node.js `Writable` in object mode, or anything else that confirms each write through a callback. */
 export interface RecordSink<K, V> {
