@@ -120,11 +120,12 @@ export class Member {
       return this.#consumer.run((record, call) => handler.handle(record, call), { ...options, orderBy });
     return this.#consumer.run(
       async (records, context) => {
-        const finishAll = () => context.finish(records.at(-1) as AppRecord);
-        const call: Call = { ...context, finishAll };
+        // A batch with a transaction cannot finish in parts.
+        const finishEvery = this.#stage.isTransactional ? 0 : batch.finishEvery;
+        const call: Call = { ...context, finishAll: () => context.finish(records) };
         for (const [i, record] of records.entries()) {
           if (dropsRest(await handler.handle(record, call))) return;
-          if ((i + 1) % batch.finishEvery === 0) context.finish(record);
+          if ((i + 1) % finishEvery === 0) context.finish(records.slice(i + 1 - finishEvery, i + 1));
         }
       },
       { ...options, batch: { size: batch.size, waitMs: batch.waitMs } },

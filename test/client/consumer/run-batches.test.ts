@@ -161,3 +161,41 @@ test('run rejects a generator function, whose body would not run', async () => {
   consumer.subscribe('in');
   await expect(consumer.run(async function* () {})).rejects.toThrow(/generator/);
 });
+
+test.each([
+  ['skips one', (offset: number) => offset !== 1, ['0123', '1']],
+  ['marks none', () => false, ['0123', '0123']],
+])('a handler that returns and %s has failed at that record', async (_, isDone, expected) => {
+  const { app, start, committed } = await scene(4);
+  const { consumer } = app('a');
+  const batches: string[] = [];
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (records, { finish }) => {
+      batches.push(offsetsOf(records).join(''));
+      finish(records.filter(({ offset }) => isDone(offset)));
+    },
+    { batch: {}, attempts: 2 },
+  );
+  const { outcome } = await start(running, 5_000);
+  expect([batches, outcome, await committed()]).toMatchObject([
+    expected,
+    { code: 'INVALID_STATE' },
+    Number(isDone(0)),
+  ]);
+});
+
+test('a handler that leaves at a shutdown before its first finish commits nothing', async () => {
+  const { app, start, committed } = await scene(4);
+  const { consumer } = app('a');
+  consumer.subscribe('in');
+  const running = consumer.run(
+    (records, { finish }) => {
+      void consumer.close();
+      if (!consumer.closed) finish(records);
+    },
+    { batch: {} },
+  );
+  await start(running);
+  expect(await committed()).toBe(0);
+});

@@ -195,3 +195,39 @@ test('a handler that seeks to its record and throws gets it once more, not twice
   await start(running, 6_000);
   expect(await output()).toEqual(range(4));
 });
+
+test('a large rejected output is found behind small ones in the same transaction', async () => {
+  const { app, start, output } = await scene(6);
+  const { consumer } = app('a');
+  consumer.subscribe('in');
+  const running = consumer.run(
+    ({ offset, value }, { tx }) =>
+      tx.send({ topic: 'out', value: offset === 2 ? 'x'.repeat(2_000_000) : value }),
+    { transaction: {}, deadLetterTopic: 'dead' },
+  );
+  await start(running, 10_000);
+  expect([await output(), await output('dead')]).toEqual([[0, 1, 3, 4, 5], [2]]);
+});
+
+test.each(['twice', 'after seekToCommitted'])(
+  'handlers that seek %s lose and repeat no output',
+  async (how) => {
+    const { app, start, output } = await scene(20);
+    const { consumer, sleep } = app('a');
+    const seeking = new Set(how === 'twice' ? [1, 13] : [5]);
+    const slow = new Set(how === 'twice' ? [2] : []);
+    consumer.subscribe('in');
+    const running = consumer.run(
+      async (record, context) => {
+        await copy(record, context);
+        await sleep(slow.delete(record.offset) ? 2_000 : 10);
+        if (!seeking.delete(record.offset)) return;
+        if (how !== 'twice') consumer.seekToCommitted();
+        consumer.seek(record);
+      },
+      { transaction: {}, concurrency: 5, orderBy: 'key' },
+    );
+    await start(running, 8_000);
+    expect(sorted(await output())).toEqual(range(20));
+  },
+);

@@ -36,6 +36,7 @@ export class Attempts {
   readonly #deadLetters: DeadLetterTopic | undefined;
   /** The output of the calls that have ended and are about to be marked as handled. */
   readonly #outputs = new WeakMap<Call, readonly OutputRecord[]>();
+  /** True once a handler has taken `finish` from its context. */
   #usesFinish = false;
 
   constructor(
@@ -85,7 +86,12 @@ export class Attempts {
     };
     if (output) context.tx = output.tx;
     if (!this.#settings.batch) return this.#handler(first.record as AnyRecord, context);
-    context.finish = (records: AnyRecord | readonly AnyRecord[]) => this.#finish(call, records);
+    const finish = (records: AnyRecord | readonly AnyRecord[]) => this.#finish(call, records);
+    const get = () => {
+      this.#usesFinish = !output;
+      return finish;
+    };
+    Object.defineProperty(context, 'finish', { enumerable: true, get });
     return this.#handler(
       tasks.map(({ record }) => record as AnyRecord),
       context,
@@ -119,26 +125,35 @@ export class Attempts {
       if (index < 0) throw invalid('the record is not in this batch');
       call.finished.add(index);
     }
-    this.#usesFinish = true;
     call.progressAtMs = this.#host.cluster.runtime.realTime.clock.monotonicMs();
     let count = call.handled;
     while (call.finished.has(count)) count++;
     if (count > call.handled) this.#onHandled(call, count, undefined);
   }
 
-  /** Returns the rest of a batch that the handler has left early. */
+  /**
+   * Returns the rest of a batch that the handler has left early.
+   *
+   * @throws ClientError `INVALID_STATE` if it has passed over a record, which is a failed attempt at that record
+   */
   onReturned(call: Call): readonly Task[] | undefined {
-    const { tasks, finished } = call;
+    const { tasks, finished, handled } = call;
     const { partition, death } = tasks[0] as Task;
     call.hasEnded = true;
     // A handler may return early when its signal fires, so that return does not count as success.
-    if (partition.isAbandoned) return undefined;
+    if (partition.isAbandoned || handled === tasks.length) return undefined;
     // A handler that marks its records may also leave at a shutdown, even before its first one.
-    let count =
-      finished?.size || (this.#usesFinish && partition.phase !== 'active' && !death) ? 0 : tasks.length;
-    for (const index of finished ?? []) count = Math.max(count, index + 1);
-    if (count > call.handled) this.#onHandled(call, count, this.#committer && this.#outputs.get(call));
-    return count < tasks.length ? tasks.slice(count) : undefined;
+    if (this.#usesFinish && partition.phase !== 'active' && !death) return undefined;
+    if (finished === undefined) {
+      this.#onHandled(call, tasks.length, this.#committer && this.#outputs.get(call));
+      return undefined;
+    }
+    if (handled > 0 && finished.size === handled) return tasks.slice(handled);
+    const at = `${partition.state.name} at offset ${tasks[handled]?.offset}`;
+    throw new ClientError(
+      'INVALID_STATE',
+      `the handler returned without passing the record of ${at} to finish`,
+    );
   }
 
   #onHandled(call: Call, count: number, output: readonly OutputRecord[] | undefined): void {
@@ -179,7 +194,8 @@ export class Attempts {
     const { random, realTime } = this.#host.cluster.runtime;
     const { partition } = call.tasks[0] as Task;
     if (partition.isAbandoned) return [];
-    const tasks = call.tasks.slice(call.handled);
+    for (const index of call.finished ?? []) partition.unfinished.delete(call.tasks[index] as Task);
+    const tasks = call.tasks.filter((task, index) => task.state === 'running' && !call.finished?.has(index));
     const [first] = tasks;
     // The handler finished all its records before it threw, so there is nothing to retry. The error must still show.
     if (first === undefined) return undefined;

@@ -220,7 +220,7 @@ export class OutputCommitter {
     const tasks = parts.flatMap((part) => part.tasks);
     const writers = tasks.filter(({ output }) => output?.length);
     const rejection = rejectionIn(error);
-    if (hasTimedOut || rejection) this.#bytesMax = Math.max(1, bytesOf(parts) / 4);
+    if (hasTimedOut || rejection) this.#bytesMax = Math.max(1, Math.min(this.#bytesMax, bytesOf(parts)) / 4);
     // A node rejects a whole batch, so smaller transactions must first show whose record is the cause.
     const isRejected =
       rejection && (writers.length > 1 || (await this.#host.onRejected(writers[0] as Task, rejection)));

@@ -252,9 +252,10 @@ export class PartitionTasks implements RecordsInProgress {
     const running = [...this.#calls].flatMap(({ tasks, handled }) => tasks.slice(handled));
     // A handler that seeks to its record, or past it, does not mean to skip the earlier records of other keys.
     const isOwn = running.some((task) => task.offset === offset || task.offset === offset - 1);
-    const { next } = this.state;
-    const stays = isOwn && next.offset >= 0 && next.offset < offset;
-    for (const task of running) task.isReadAgain = task.offset >= (stays ? next.offset : offset);
+    const { next, phase } = this.state;
+    // During a lookup, the position is -1. Only that of the end can turn out to lie after the record.
+    const stays = isOwn && next.offset < offset && phase !== 'latest';
+    for (const task of running) task.isReadAgain ||= task.offset >= (stays ? next.offset : offset);
     if (stays) return false;
     this.#dropOutputFrom(offset);
     for (const task of this.unfinished) {

@@ -18,9 +18,9 @@ export interface HandlerContext {
 /** The second argument of a handler of batches. */
 export interface BatchContext<K, V> extends HandlerContext {
   /**
-   * Marks records of the batch as finished, in any order. Those before the first unfinished one are committed and not
-   * repeated, even if the handler throws or is stopped. If the handler returns, the records after the last marked one
-   * come again in the next batch. A handler that returns without marking any has finished them all.
+   * Marks records of the batch as finished, in any order. A retry does not get them, and those before the first
+   * unfinished one are committed. If the handler returns early, the rest comes again in the next batch. If it passes
+   * over a record, that attempt has failed. A handler that returns without a call has finished all its records.
    *
    * @throws ClientError `INVALID_STATE` for a record of another batch, or after the handler or its assignment has ended
    */
@@ -96,7 +96,7 @@ export type HandlerOf<K, V, Given, OutK, OutV> =
 export type RunArguments<Given, OutK = TextOrBytes, OutV = TextOrBytes> = Given &
   RunOptions & {
     /**
-     * Calls the handler with arrays of records. A retry starts at the first record that was not passed to `finish`.
+     * Calls the handler with arrays of records. A retry gets the records that were not passed to `finish`.
      * Before any record becomes a dead letter, each is tried in a batch of its own.
      */
     readonly batch?: BatchOptions;
