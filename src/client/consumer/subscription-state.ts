@@ -197,7 +197,7 @@ export class SubscriptionState {
       stopListening();
       commits.reportUncommitted(owned);
       for (const state of [...positions.all()]) {
-        input.onReleased(state, true);
+        input.onReleased(state, false);
         positions.remove(state);
       }
       if (membership) await this.#leave(membership, deadlineMs, signal);

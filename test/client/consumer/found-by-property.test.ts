@@ -205,3 +205,11 @@ test('a transaction fails if it loses a partition in which it has sought past it
   });
   expect(await output()).toEqual([]);
 });
+
+test('a transaction fails if its consumer has closed with records from before it', async () => {
+  const { consumer, run, poll, copy, attempt, output } = await copying();
+  const records = await run(poll());
+  await run(consumer.unsubscribe());
+  await attempt((tx) => copy(tx, records));
+  expect(await output()).toEqual([]);
+});
