@@ -28,6 +28,25 @@ export interface AttemptHost {
 
 const WRITE_BACKOFF_MS = { min: 1_000, max: 30_000 };
 
+/** The second argument of a handler. A getter in an object literal would cost a third of the loop's throughput. */
+class Context {
+  /** An own property, so that a copy of the context has the signal too. */
+  static readonly #signal: PropertyDescriptor = {
+    enumerable: true,
+    get(this: Context) {
+      return this.#call.signal;
+    },
+  };
+  readonly attempt: number;
+  readonly #call: Call;
+
+  constructor(call: Call, attempt: number) {
+    this.#call = call;
+    this.attempt = attempt;
+    Object.defineProperty(this, 'signal', Context.#signal);
+  }
+}
+
 export class Attempts {
   readonly #host: AttemptHost;
   readonly #settings: RunSettings;
@@ -78,13 +97,8 @@ export class Attempts {
   #call(call: Call, output: CallOutput | undefined): unknown {
     const { tasks } = call;
     const first = tasks[0] as Task;
-    const context: Record<string, unknown> = {
-      get signal() {
-        return call.signal;
-      },
-      attempt: first.failures + 1,
-    };
-    if (output) context.tx = output.tx;
+    const context = new Context(call, first.failures + 1);
+    if (output) Object.assign(context, { tx: output.tx });
     if (!this.#settings.batch) return this.#handler(first.record as AnyRecord, context);
     const finish = (records: AnyRecord | readonly AnyRecord[]) => this.#finish(call, records);
     const get = () => {

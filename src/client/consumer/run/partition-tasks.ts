@@ -115,6 +115,8 @@ const LATE_ADVICE = 'Allow more time. A handler must not await close, because cl
 
 export interface PartitionHost {
   readonly runtime: ClientRuntime;
+  /** The running calls of all partitions. */
+  readonly calls: ReadonlySet<Call>;
   isFull(partition: PartitionTasks): boolean;
   /** Looks at its parked lanes again, because their first task was cancelled or may start now. */
   wake(partition: PartitionTasks): void;
@@ -123,12 +125,11 @@ export interface PartitionHost {
 export class PartitionTasks implements RecordsInProgress {
   phase: 'active' | 'draining' | 'abandoned' = 'active';
   readonly state: PartitionState;
-  readonly waiting = new Set<Task>();
+  waitingCount = 0;
   /** The size of the waiting records, and of the output that waits for its commit. */
   heldBytes = 0;
   /** True while the next record cannot be deserialized, and the run waits for the earlier ones before it ends. */
   isAtPoison = false;
-  readonly #calls = new Set<Call>();
   readonly #host: PartitionHost;
   readonly #idle: ChangeSignal;
   #lastStarted = -1;
@@ -174,12 +175,11 @@ export class PartitionTasks implements RecordsInProgress {
 
   #wait(task: Task): void {
     task.state = 'waiting';
-    this.waiting.add(task);
+    this.waitingCount++;
     this.heldBytes += task.sizeBytes;
   }
 
   start(call: Call): void {
-    this.#calls.add(call);
     for (const task of call.tasks) {
       this.#stopWaiting(task, 'running');
       task.call = call;
@@ -212,7 +212,6 @@ export class PartitionTasks implements RecordsInProgress {
 
   /** Ends a call. Its remaining tasks are left to the next reader, unless `retry` has queued them for a retry. */
   end(call: Call): void {
-    this.#calls.delete(call);
     for (const task of call.tasks) {
       task.call = undefined;
       if (task.state === 'running') task.state = 'left';
@@ -243,13 +242,13 @@ export class PartitionTasks implements RecordsInProgress {
 
   /** Cancels the waiting tasks that follow `sequence`, or all of them. */
   cancelWaiting(sequence = -1): void {
-    for (const task of this.waiting) if (task.sequence > sequence) this.#stopWaiting(task, 'left');
+    for (const task of this.#waiting) if (task.sequence > sequence) this.#stopWaiting(task, 'left');
     this.#host.wake(this);
     this.#notifyIfIdle();
   }
 
   onSeek(offset: number): boolean {
-    const running = [...this.#calls].flatMap(({ tasks, handled }) => tasks.slice(handled));
+    const running = this.#calls.flatMap(({ tasks, handled }) => tasks.slice(handled));
     // A handler that seeks to its record, or past it, does not mean to skip the earlier records of other keys.
     const isOwn = running.some((task) => task.offset === offset || task.offset === offset - 1);
     const { next, phase } = this.state;
@@ -316,7 +315,7 @@ export class PartitionTasks implements RecordsInProgress {
   /** Cancels the first task that has failed or is paused, and all later ones, because no commit can pass it. */
   #cancelBlocked(): void {
     let first = Number.POSITIVE_INFINITY;
-    for (const task of this.waiting)
+    for (const task of this.#waiting)
       if (this.state.paused || task.error) first = Math.min(first, task.sequence);
     if (Number.isFinite(first)) this.cancelWaiting(first - 1);
     this.#notifyIfIdle();
@@ -324,13 +323,21 @@ export class PartitionTasks implements RecordsInProgress {
 
   #stopWaiting(task: Task, state: 'running' | 'left'): void {
     task.state = state;
-    this.waiting.delete(task);
+    this.waitingCount--;
     this.heldBytes -= task.sizeBytes;
+  }
+
+  get #waiting(): Task[] {
+    return [...this.unfinished].filter(({ isWaiting }) => isWaiting);
+  }
+
+  get #calls(): Call[] {
+    return [...this.#host.calls].filter(({ tasks }) => tasks[0]?.partition === this);
   }
 
   get #isIdle(): boolean {
     if (this.isAbandoned) return true;
-    return this.waiting.size + this.#calls.size === 0 && !this.hasOutput;
+    return this.waitingCount === 0 && !this.hasOutput && this.#calls.length === 0;
   }
 
   #notifyIfIdle(): void {

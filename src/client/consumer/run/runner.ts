@@ -54,7 +54,7 @@ export class Runner implements PartitionHost {
   readonly #parked = new Map<Lane<Task>, { readonly first: Task; readonly timer: Timer | undefined }>();
   readonly #partitions = new WeakMap<PartitionState, PartitionTasks>();
   /** The running calls, oldest first. */
-  readonly #calls = new Set<Call>();
+  readonly calls = new Set<Call>();
   readonly #stopPolling = new AbortController();
   #failure: { readonly error: unknown } | undefined;
   #sequence = 0;
@@ -210,7 +210,7 @@ export class Runner implements PartitionHost {
   isFull(partition: PartitionTasks): boolean {
     const { pollRecordsMax } = this.#host.settings.limits;
     return (
-      partition.waiting.size >= Math.max(pollRecordsMax, this.#settings.batch?.size ?? 0) ||
+      partition.waitingCount >= Math.max(pollRecordsMax, this.#settings.batch?.size ?? 0) ||
       this.#lanes.readyCount >= pollRecordsMax ||
       this.#isOverShare(partition)
     );
@@ -241,7 +241,7 @@ export class Runner implements PartitionHost {
     const { batch } = this.#settings;
     if (batch === undefined || error !== undefined) return false;
     return (
-      partition.phase !== 'active' || partition.waiting.size >= batch.size || this.#isOverShare(partition)
+      partition.phase !== 'active' || partition.waitingCount >= batch.size || this.#isOverShare(partition)
     );
   }
 
@@ -263,7 +263,7 @@ export class Runner implements PartitionHost {
 
   #startCalls(): void {
     const { loop } = this.#host;
-    while (this.#calls.size < this.#settings.concurrency && this.#lanes.readyCount > 0 && loop.isOwner) {
+    while (this.calls.size < this.#settings.concurrency && this.#lanes.readyCount > 0 && loop.isOwner) {
       const nowMs = this.#nowMs();
       if (this.#yieldAtMs === undefined) {
         this.#yieldAtMs = nowMs + YIELD_INTERVAL_MS;
@@ -297,7 +297,7 @@ export class Runner implements PartitionHost {
   }
 
   async #call(lane: Lane<Task>, partition: PartitionTasks, call: Call): Promise<void> {
-    this.#calls.add(call);
+    this.calls.add(call);
     partition.start(call);
     try {
       await this.#attempts.start(call);
@@ -308,9 +308,9 @@ export class Runner implements PartitionHost {
       if (again === undefined) this.#fail(error);
       else if (!this.#failure) lane.putBack(partition.retry(again));
     }
+    this.calls.delete(call);
     partition.end(call);
     if (partition.isAtPoison) this.#host.changes.notify();
-    this.#calls.delete(call);
     this.#lanes.release(lane);
     this.#startCalls();
   }
@@ -319,9 +319,9 @@ export class Runner implements PartitionHost {
   #checkOldestCall(): void {
     const { maxPollIntervalMs } = this.#host.settings.limits;
     const sinceMs = this.#nowMs() - maxPollIntervalMs;
-    const [first] = this.#calls;
+    const [first] = this.calls;
     if (first === undefined || first.startedAtMs > sinceMs || this.#host.mode() !== 'group') return;
-    const oldest = [...this.#calls].find(({ progressAtMs }) => progressAtMs <= sinceMs);
+    const oldest = [...this.calls].find(({ progressAtMs }) => progressAtMs <= sinceMs);
     if (oldest === undefined) return;
     const { partition, offset } = oldest.tasks[oldest.handled] ?? (oldest.tasks[0] as Task);
     const message =
