@@ -7,7 +7,6 @@
  * loop that calls handlers.
  */
 
-import { asError } from '../../platform/as-error.ts';
 import { warnOfDefault } from '../../platform/editions.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { type CloseOptions, closeWithin } from '../close-limit.ts';
@@ -32,7 +31,7 @@ import {
   ChangeSignal,
 } from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
-import { FetchPositions, SEEK_WITHOUT_PARTITIONS, type SeekTarget } from './fetch-positions.ts';
+import { FetchPositions, type SeekTarget } from './fetch-positions.ts';
 import { Fetcher } from './fetcher.ts';
 import { type ConsumerHealth, progressOf } from './health.ts';
 import type { Consumed } from './offset-committer.ts';
@@ -51,9 +50,11 @@ import {
 } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import { type PauseTargets, splitTargets } from './pauses.ts';
+import { Readers } from './readers.ts';
 import { RecordLoop, RUNNING_SHARE, readUntilEnd } from './record-loop.ts';
-import type { AnyRunOptions, RunTarget } from './run/settings.ts';
+import type { AnyRunOptions } from './run/settings.ts';
 import type { RecordSink, RunArguments, RunHandler, RunOptions } from './run/types.ts';
+import { Seeks } from './seeks.ts';
 import { ConsumerStats, type ConsumerTelemetry } from './stats.ts';
 import { SubscriptionState } from './subscription-state.ts';
 import { ConsumerInput } from './transaction-input.ts';
@@ -96,10 +97,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #tracer: ConsumerTracer | undefined;
   #closing: Promise<void> | undefined;
   readonly #input: ConsumerInput;
-  /** The `run` in progress. `ended` is the signal of its subscription, and `done` never rejects. */
-  #run: { readonly ended: AbortSignal; readonly done: Promise<unknown> } | undefined;
-  /** The error of the last `run`, until the application reads again. */
-  #runFailure: Error | undefined;
+  readonly #readers: Readers;
+  readonly #seeks: Seeks;
   #closedAtMs: number | undefined;
 
   /** @internal Use `client.consumer()`. */
@@ -172,6 +171,20 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       changes: this.#changes,
       onChange,
     });
+    this.#seeks = new Seeks(cluster, this.#positions, this.#input);
+    this.#readers = new Readers(
+      {
+        cluster,
+        tracer,
+        settings: this.#settings,
+        telemetry: this.#telemetry,
+        loop: this.#loop as RecordLoop<unknown, unknown>,
+        positions: this.#positions,
+        commits: this.#commits,
+        changes: this.#changes,
+      },
+      this.#subscription,
+    );
     this.#workAlarm = new Alarm(cluster.runtime, onChange);
     this.#stopListening = [
       cluster.onUpdate(() => this.#onMetadata()),
@@ -210,10 +223,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
     const { atMs } = this.#telemetry.progress;
     const { lag, oldest, error } = progressOf([...this.#positions.all()], nowMs);
-    const failure = this.#subscription.membership?.member.failure ?? this.#runFailure;
+    const failure = this.#subscription.membership?.member.failure ?? this.#readers.failure;
     const isReading =
       this.#subscription.mode !== 'none' &&
-      (this.#run !== undefined || nowMs - this.#loop.polledAtMs < this.#settings.limits.maxPollIntervalMs);
+      (this.#readers.isRunning || nowMs - this.#loop.polledAtMs < this.#settings.limits.maxPollIntervalMs);
     const reading = this.#loop.isOwner ? 'active' : 'joining';
     const open = failure ? 'failed' : isReading ? reading : 'idle';
     const sinceProgressMs = atMs === undefined ? undefined : nowMs - atMs;
@@ -293,21 +306,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
           'INVALID_CONFIG',
           `poll: the timeout must be a number of milliseconds, not ${shown(waitMs)}`,
         )
-      : this.#beginRead();
+      : this.#readers.beginRead();
     this.#input.onPoll();
     const polling = problem ? Promise.reject(problem) : this.#loop.poll(Number(waitMs), signal);
     return this.#tracer?.poll(polling, this.#cluster.runtime.clock.wallMs()) ?? polling;
-  }
-
-  /** Returns an error if the records belong to `run`. */
-  #beginRead(): ClientError | undefined {
-    if (this.#run?.ended.aborted === false)
-      return new ClientError('INVALID_STATE', 'a run of this consumer is in progress');
-    this.#runFailure = undefined;
-    if (this.#subscription.ended.aborted) return undefined;
-    this.#commits.isTransactional = false;
-    this.#subscription.membership?.startReading();
-    return undefined;
   }
 
   /**
@@ -319,7 +321,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       this.#cluster.warnOnce(
         'consumer: a stream reads ahead, so records are committed before they are written; write pipeTo(writable) instead',
       );
-    const problem = this.#beginRead();
+    const problem = this.#readers.beginRead();
     let step: Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> | undefined;
     const records: AsyncIterator<ConsumerRecord<K, V>> = {
       next: () => {
@@ -354,7 +356,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     OutK = TextOrBytes,
     OutV = TextOrBytes,
   >(handler: RunHandler<K, V, Given, OutK, OutV>, options?: RunArguments<Given, OutK, OutV>): Promise<void> {
-    return this.#startRun({ handler }, options);
+    return this.#readers.run({ handler }, (options ?? {}) as AnyRunOptions, () => this.#closing);
   }
 
   /**
@@ -362,53 +364,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * has completed are committed. It rejects if the stream fails or closes, and does not end the stream.
    */
   pipeTo(sink: RecordSink<K, V>): Promise<void> {
-    return this.#startRun({ sink }, undefined);
-  }
-
-  async #startRun(target: RunTarget, options: object = {}): Promise<void> {
-    const { mode, ended } = this.#subscription;
-    if (this.closed) throw closedError('consumer');
-    if (mode === 'none' || ended.aborted) throw new ClientError('INVALID_STATE', 'subscribe or assign first');
-    if (this.#run?.ended === ended)
-      throw new ClientError('INVALID_STATE', 'another run of this consumer is in progress');
-    const running = this.#runAfter(this.#run?.done, ended, target, options);
-    const run = { ended, done: running.catch(() => {}) };
-    this.#run = run;
-    this.#runFailure = undefined;
-    try {
-      await running;
-      await this.#closing;
-    } catch (error) {
-      this.#runFailure = asError(error);
-      throw error;
-    } finally {
-      if (this.#run === run) this.#run = undefined;
-    }
-  }
-
-  /** `previous` is the run of an earlier subscription, which may still be ending. */
-  async #runAfter(
-    previous: Promise<unknown> | undefined,
-    ended: AbortSignal,
-    target: RunTarget,
-    options: AnyRunOptions,
-  ): Promise<void> {
-    this.#subscription.membership?.startReading();
-    const [{ Runner }] = await Promise.all([import('./run/runner.ts'), previous]);
-    const host = {
-      cluster: this.#cluster,
-      settings: this.#settings,
-      telemetry: this.#telemetry,
-      tracer: this.#tracer,
-      loop: this.#loop as RecordLoop<unknown, unknown>,
-      positions: this.#positions,
-      commits: this.#commits,
-      changes: this.#changes,
-      ended,
-      mode: () => this.#subscription.mode,
-    };
-    const runner = new Runner(host, target, options);
-    if (!ended.aborted) await runner.run();
+    return this.#readers.run({ sink }, {}, () => this.#closing);
   }
 
   /**
@@ -425,7 +381,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
         if (this.closed) throw closedError('consumer');
         if (this.#subscription.mode !== 'assigned')
           throw new ClientError('INVALID_STATE', 'untilEnd needs assign');
-        const problem = this.#beginRead();
+        const problem = this.#readers.beginRead();
         if (problem) throw problem;
         return this.#lookups.ends(partitions, this.#deadline(), signal);
       };
@@ -443,7 +399,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   seek(to: PartitionOffset): void {
     const state = this.#state(to);
     checkOffset('seek', to.offset);
-    if (this.#beforeSeek(state, to.offset)) this.#positions.seek(state, to.offset, to.leaderEpoch ?? -1);
+    this.#seeks.toOffset(state, to.offset, to.leaderEpoch ?? -1);
     this.#work();
   }
 
@@ -493,9 +449,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     for (const [i, partition] of partitions.entries()) {
       const offset = found[i]?.offset;
       const state = this.#state(partition);
-      if (!this.#beforeSeek(state, offset ?? Number.POSITIVE_INFINITY)) continue;
-      if (offset === undefined) this.#positions.seekTo(state, 'latest');
-      else this.#positions.seek(state, offset);
+      if (offset === undefined) this.#seeks.toTarget([state], 'latest');
+      else this.#seeks.toOffset(state, offset);
     }
     this.#work();
   }
@@ -650,7 +605,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   /** @internal The offsets that `sendOffsets` of a producer adds to its transaction: by default, the positions. */
   consumed(offsets?: readonly PartitionOffset[], transaction?: TransactionInputs): Consumed {
     // The positions would exclude the handler's own record, which would silently break exactly-once processing.
-    if (this.#run)
+    if (this.#readers.isRunning)
       throw new ClientError(
         'INVALID_STATE',
         'sendOffsets does not work with run; use its option transaction, or use poll',
@@ -676,7 +631,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    */
   close(options: CloseOptions = {}): Promise<void> {
     const handlersMs =
-      this.#cluster.runtime.edition && this.#run ? this.#settings.limits.rebalanceTimeoutMs : 0;
+      this.#cluster.runtime.edition && this.#readers.isRunning ? this.#settings.limits.rebalanceTimeoutMs : 0;
     const { timeoutMs = Math.max(CLOSE_TIMEOUT_MS, handlersMs) } = options;
     this.#closing ??= closeWithin(this.#cluster, options, (signal) => this.#close(timeoutMs, signal));
     return this.#closing;
@@ -751,25 +706,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     throw new ClientError('INVALID_STATE', `${partitionName(partition)} is not assigned to this consumer`);
   }
 
-  /** Returns false if the position must stay, because it leads to `offset` and to records that are not finished. */
-  #beforeSeek(state: PartitionState, offset: number): boolean {
-    if (state.inProgress?.onSeek(offset) === false) return false;
-    this.#input.beforeSeek(state, offset);
-    return true;
-  }
-
   #seekTo(partitions: readonly TopicPartition[] | undefined, target: SeekTarget): void {
-    const positions = this.#positions;
-    if (partitions === undefined && positions.size === 0 && target !== 'committed') {
-      if (!positions.wasAssigned) positions.deferredSeek = { target, applied: new Set(), untilMs: undefined };
-      else this.#cluster.warnOnce(SEEK_WITHOUT_PARTITIONS);
-    }
-    for (const partition of partitions ?? this.assignment()) {
-      const state = this.#state(partition);
-      // The start and the committed offset lie before every unfinished record, and the end lies after them.
-      this.#beforeSeek(state, target === 'latest' ? Number.POSITIVE_INFINITY : -1);
-      positions.seekTo(state, target);
-    }
+    const states = partitions && Array.from(partitions, (partition) => this.#state(partition));
+    this.#seeks.toTarget(states, target);
     this.#work();
   }
 

@@ -31,7 +31,7 @@ import { SinkFeeder } from './sink.ts';
 const POLL_MS = 1_000;
 
 /** The parts of the consumer that the runner uses. */
-interface RunnerHost extends AttemptHost {
+export interface RunnerHost extends AttemptHost {
   readonly loop: Pick<RecordLoop<unknown, unknown>, 'poll' | 'onRecord' | 'isOwner'>;
   readonly positions: FetchPositions;
   readonly commits: ConsumerCommits;
