@@ -39,7 +39,7 @@ export interface TransactionStyle {
 
 export type Style = RunStyle | TransactionStyle | { readonly kind: 'forAwait' } | { readonly kind: 'poll' };
 
-export interface Listener {
+interface Listener {
   readonly onAssigned: 'return' | 'throw' | 'wait' | 'seekToCommitted';
   /** Also the behaviour of `onLost`. */
   readonly onRevoked: 'return' | 'throw' | 'wait' | 'commit' | 'hang';
