@@ -1,3 +1,5 @@
+// Virtual time does not wait for an import, so load what `consumer.run` would load on demand.
+import '../../../src/client/consumer/run/runner.ts';
 import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
