@@ -1,5 +1,3 @@
-// Virtual time does not wait for an import, so load what `consumer.run` would load on demand.
-import '../../../src/client/consumer/run/runner.ts';
 import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
@@ -8,6 +6,7 @@ import { MirrorMachine } from '../../../chaos/workloads/mirrors/machine.ts';
 import { string } from '../../../src/client/index.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../../src/client/admin/queues/queues.ts';
+import '../../../src/client/consumer/run/runner.ts';
 import '../../../src/client/queue/engine.ts';
 import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MirrorOptions } from '../../../src/connectors/mirror/mirror.ts';
