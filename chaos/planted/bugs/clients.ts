@@ -99,7 +99,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     test: {
       file: 'test/client/connections.test.ts',
       title: 'a client reads its own admin changes',
-      trips: 'does not host the topic',
+      trips: 'to deep equally contain',
     },
   },
   {
