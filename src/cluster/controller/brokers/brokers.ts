@@ -10,7 +10,7 @@ import type {
   BrokerRegistrationRequest,
   BrokerRegistrationResponse,
 } from '../../../protocol/messages/broker-registration.ts';
-import { type BrokerImage, type MetadataImage, namesOf } from '../../metadata/image.ts';
+import { type BrokerImage, type MetadataImage, namesOf, type PartitionImage } from '../../metadata/image.ts';
 import { type Decision, Draft } from '../draft.ts';
 import type { FeatureLevels } from '../feature-levels.ts';
 import { deposeOutdatedLeaders, LogEnds } from '../partitions/log-ends.ts';
@@ -46,6 +46,8 @@ type OfflineReplicas = BrokerImage['offlineReplicas'];
 
 /** The maximum number of leaderless partitions that get a leader in one Raft entry. */
 const ELECTIONS_MAX = 1_000;
+/** The number of session timeouts for which a broker with a doubtful disk waits for the eligible replicas that are down. */
+const DOUBTFUL_TIMEOUTS = 5;
 
 export class Brokers {
   readonly logEnds = new LogEnds();
@@ -76,6 +78,7 @@ export class Brokers {
   #comparesUntilMs: number;
   /** The session time of each known broker's last attempt to register, which shows that it runs even if it must wait. */
   readonly #attemptedAtMs = new Map<number, number>();
+  readonly #doubtfulUntilMs = new Map<number, number>();
   /**
    * The ids of the brokers that tried to register again before sending this controller any heartbeat. The
    * attempt shows that the broker has restarted, so no heartbeat will come from its old process.
@@ -133,6 +136,9 @@ export class Brokers {
         'warn',
       );
     this.logEnds.forget(brokerId);
+    const { nowMs, timeoutMs } = this.#sessions;
+    if (before?.inControlledShutdown && !cleanShutdown)
+      this.#doubtfulUntilMs.set(brokerId, nowMs + DOUBTFUL_TIMEOUTS * timeoutMs);
     if (before) leaveRestarted(draft, brokerId, lossOf(before, request));
     draft.note({ brokerId, incarnationId, directoryId, cleanShutdown }, 'Registered a broker');
     this.#sessions.touch(brokerId, draft.base.index + 1);
@@ -285,13 +291,26 @@ export class Brokers {
     let isWaiting = false;
     const elected = electMissingLeaders(draft, ELECTIONS_MAX, (goal, partition) => {
       if (image.featureLevel < FEATURE_LEVEL.outdatedReplicas) return goal;
-      if (!this.logEnds.isAwaited(image, partition, comingIds)) return this.logEnds.refine(goal, partition);
+      const mustWait =
+        this.logEnds.isAwaited(image, partition, comingIds) || this.#isDoubtful(image, partition);
+      if (!mustWait) return this.logEnds.refine(goal, partition);
       isWaiting = true;
       return undefined;
     });
     // Keep the flag set if any leader was elected: more partitions may be waiting, or appending these
     // elections to the metadata log may fail. The next tick then searches again.
     this.#mayLackLeaders = elected > 0 || isWaiting;
+  }
+
+  /**
+   * True if only brokers with a doubtful disk could lead, while another eligible replica is down. A broker that began a
+   * graceful shutdown and returns without a clean one was either killed meanwhile, or restored from a snapshot of that run.
+   */
+  #isDoubtful(image: MetadataImage, { isr, elr }: PartitionImage): boolean {
+    const eligible = [...isr, ...elr];
+    const active = eligible.filter((id) => image.isActive(id));
+    const isDoubtful = (id: number) => this.#sessions.nowMs < (this.#doubtfulUntilMs.get(id) ?? 0);
+    return active.length > 0 && active.length < eligible.length && active.every(isDoubtful);
   }
 
   #isRegistering(brokerId: number): boolean {
