@@ -31,6 +31,38 @@ async function tiered(changes: Partial<LogConfig> = {}) {
   return { node, log, remote, nowMs, commit, append, retain, offload };
 }
 
+test.each([2, 5])(
+  'the epochs of uploaded records survive a corrupt epoch file, with local records of epoch %i',
+  async (localEpoch) => {
+    const { node, log, remote, nowMs, append, offload } = await tiered();
+    await append([1, 2, 3], 0);
+    await append([4], 1);
+    await append([5, 6], 2);
+    await append([7], localEpoch);
+    await offload(6);
+    const epochs = [...log.epochs];
+    expect(log.localLogStartOffset).toBe(6);
+    node.crash('process');
+    const { disk } = node.node;
+    for (const [path, size] of disk.files())
+      if (path.endsWith('leader-epoch-checkpoint')) disk.rot(path, size >> 1, 0x10);
+    const reopened = (await node.open()).get(TOPIC, 0) ?? expect.fail('the log is gone');
+    const retain = async () => {
+      await node.settle(reopened.retention.apply(nowMs));
+      await node.world.run(node.world.nowMs + 100);
+    };
+    remote.before = () => Promise.reject(new Error('the store is down'));
+    await retain();
+    expect(reopened.epochAt(0)).toBe(-1);
+    remote.before = async () => {};
+    await retain();
+    expect(reopened.epochs).toEqual(epochs);
+    const { requests } = remote;
+    await retain();
+    expect(remote.requests).toBe(requests);
+  },
+);
+
 describe('local retention', () => {
   test('deletes only what is uploaded, even past the total retention', async () => {
     const { node, log, append, retain, offload } = await tiered({ retentionMs: 1, retentionBytes: 1 });

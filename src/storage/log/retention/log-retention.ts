@@ -12,6 +12,7 @@ import type { LogContext } from '../log-context.ts';
 import type { LogState } from '../log-state.ts';
 import type { LogReader } from '../reading/log-reader.ts';
 import type { Throttle } from '../segments/segment-walk.ts';
+import { EpochRepair } from '../tiers/epoch-repair.ts';
 import type { LogTiers } from '../tiers/log-tiers.ts';
 import type { LogFlusher } from '../writing/group-commit.ts';
 import type { LogWriter } from '../writing/log-writer.ts';
@@ -47,6 +48,7 @@ export class LogRetention {
   readonly #context: LogContext;
   readonly #isClosed: () => boolean;
   readonly #trimmer: SegmentTrimmer;
+  readonly #epochRepair: EpochRepair;
 
   constructor(
     log: RetainedLog,
@@ -68,6 +70,7 @@ export class LogRetention {
       requestFlush: () => log.flusher.request(),
     };
     this.#trimmer = new SegmentTrimmer(trimmed, state, files, reader, log.writer, context);
+    this.#epochRepair = new EpochRepair(log.name, state, log.tiers, context, isClosed);
   }
 
   /**
@@ -93,6 +96,7 @@ export class LogRetention {
     if (state.rollIfPartlyDeleted(nowWallMs)) flusher.request();
     if (tiers.rollIfPastLocalRetention(nowWallMs)) flusher.request();
     tiers.followRemoteStart();
+    this.#epochRepair.startIfDue();
     const { config, endOffset } = this.#localRetention();
     const segments = state.expire(
       nowWallMs,
