@@ -47,9 +47,11 @@ test.skipIf(env.PROGRAM).each<[string, Family]>([
   RUNS * PROGRAM_MS_MAX + SHRINK_MS,
 );
 
-test.runIf(env.PROGRAM)('the program in PROGRAM passes', async () => {
-  await run(JSON.parse(env.PROGRAM as string), (line) => process.stdout.write(`${line}\n`));
-});
+// CI treats a skipped test as a failure, so the replay exists only when it is asked for.
+if (env.PROGRAM)
+  test('the program in PROGRAM passes', async () => {
+    await run(JSON.parse(env.PROGRAM as string), (line) => process.stdout.write(`${line}\n`));
+  });
 
 test('a program causes the same events each time', async () => {
   for (const program of fc.sample(PROGRAMS.runTransactions, { numRuns: 2, unbiased: true }))
