@@ -126,9 +126,10 @@ function twinClasses(source) {
 
 /**
  * esbuild writes one chunk for each set of entry points and lazy modules that share code, and Node.js pays for each
- * file. So those that only ever run beside the client import all of it. See docs/internals/tuning.md for the gain.
+ * file, as does a page, because each is compressed separately. So those that only ever run beside the client import
+ * all of it. See docs/internals/tuning.md for the gain.
  */
-function wholeClient({ inputs, outputs }) {
+function wholeClient({ inputs, outputs }, entry = CLIENT) {
   const reachable = (roots, follows) => {
     const found = new Set(roots);
     for (const file of found)
@@ -136,7 +137,7 @@ function wholeClient({ inputs, outputs }) {
     return found;
   };
   const roots = Object.values(outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
-  const client = reachable([CLIENT], (kind) => kind !== 'dynamic-import');
+  const client = reachable([entry], (kind) => kind !== 'dynamic-import');
   const independent = reachable(
     roots.filter((file) => WITHOUT_CLIENT.test(file)),
     () => true,
@@ -144,7 +145,7 @@ function wholeClient({ inputs, outputs }) {
   const users = roots
     .filter((file) => !client.has(file) && !independent.has(file))
     .map((file) => resolve(file));
-  return (_, path) => (users.includes(path) ? `import ${JSON.stringify(resolve(CLIENT))};` : '');
+  return (_, path) => (users.includes(path) ? `import ${JSON.stringify(resolve(entry))};` : '');
 }
 
 /**
@@ -306,12 +307,15 @@ const browserOptions = {
 };
 
 async function bundleBrowser(outdir = 'dist/browser') {
-  const { metafile } = await build({
+  const client = 'src/client/browser.ts';
+  const options = {
     ...browserOptions,
-    entryPoints: { odradek: 'src/client/browser.ts', schema: 'src/schemas/serdes/index.ts' },
+    entryPoints: { odradek: client, schema: 'src/schemas/serdes/index.ts' },
     chunkNames: 'chunks/[name]-[hash]',
     outdir,
-  });
+  };
+  const additions = appending(wholeClient((await build({ ...options, write: false })).metafile, client));
+  const { metafile } = await build({ ...options, plugins: [...options.plugins, additions] });
   // A separate build, because chunks shared with the full client would contain code that it does not use.
   const { metafile: live } = await build({
     ...browserOptions,
