@@ -1,6 +1,6 @@
 /** The client for browsers, in pages and workers: `OdradekClient` with the browser's WebSocket and timers. */
 
-import { browserClock, browserRandom, browserTimers, onOnline } from '../platform/browser.ts';
+import { browserClock, browserRandom, browserTimers, onOnline, onPageState } from '../platform/browser.ts';
 import type { EditionOption } from '../platform/editions.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../transport/websocket/web-socket-dialer.ts';
@@ -37,6 +37,7 @@ export class Odradek<E extends number = number> extends OdradekClient<E> {
         random: browserRandom,
         codecs: javascriptCodecs,
         onOnline,
+        onPageState,
         ...(options?.logger && { logger: options.logger }),
       },
     );

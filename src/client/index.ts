@@ -192,6 +192,8 @@ export interface ClientPorts {
   readonly codecs?: CodecLoader;
   /** Calls a listener whenever the device regains a network, until the returned function is called. */
   readonly onOnline?: (listener: () => void) => () => void;
+  /** @internal Set in browsers. */
+  readonly onPageState?: ClientRuntime['onPageState'];
   /** Captures the async context of `queue.work()`, in a copy of which each job and each listener starts. */
   readonly captureContext?: () => Isolate;
 }
@@ -294,6 +296,7 @@ export class OdradekClient<E extends number = number> {
       allJobs: withEdition(edition, 'queues', options).allJobs,
       captureContext: ports.captureContext,
       onClusterDeleted: ports.onClusterDeleted,
+      onPageState: ports.onPageState,
       tracer: tracing?.forClient(clientId),
     });
     this.#liveRuntime = {

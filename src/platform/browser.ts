@@ -1,6 +1,6 @@
 /** Implements the Clock, Timers and Random interfaces for a browser page or worker. */
 
-import type { Clock, Random, Timers } from './ports.ts';
+import type { Clock, PageState, Random, Timers } from './ports.ts';
 import { unfaked } from './time/unfaked.ts';
 
 /** The largest delay that browsers support. A timer with a longer delay fires immediately. */
@@ -50,4 +50,35 @@ export function onOnline(listener: () => void): () => void {
   const scope = globalThis as Partial<EventTarget>;
   scope.addEventListener?.('online', listener);
   return () => scope.removeEventListener?.('online', listener);
+}
+
+/** Calls `listener` when the page is hidden, left or shown, until the returned function is called. A worker has no page. */
+export function onPageState(listener: (state: PageState) => void): () => void {
+  const scope = globalThis as unknown as EventTarget & { document?: EventTarget & { hidden: boolean } };
+  const { document } = scope;
+  if (!document?.addEventListener || !scope.addEventListener) return () => {};
+  const leave = () => listener('left');
+  const show = () => listener('returned');
+  const events: [EventTarget, string, () => void][] = [
+    [scope, 'pagehide', leave],
+    [document, 'freeze', leave],
+    [scope, 'pageshow', show],
+    [document, 'resume', show],
+    [scope, 'beforeunload', listenLast],
+    [document, 'visibilitychange', onVisibility],
+  ];
+  function onVisibility(): void {
+    listenLast();
+    listener(document?.hidden ? 'hidden' : 'returned');
+  }
+  /** The application's own listeners must run first, so that they can still commit and send. */
+  function listenLast(): void {
+    stop();
+    for (const [target, name, handle] of events) target.addEventListener(name, handle);
+  }
+  function stop(): void {
+    for (const [target, name, handle] of events) target.removeEventListener(name, handle);
+  }
+  listenLast();
+  return stop;
 }

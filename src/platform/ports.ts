@@ -547,3 +547,9 @@ export interface Platform {
 
 /** Calls `action` in a fresh copy of an async context, so that a change to the copy reaches no other call. */
 export type Isolate = <T>(action: () => T) => T;
+
+/**
+ * What has happened to a browser page. A `hidden` page keeps running, but may be ended without another event. A page
+ * that is `left` is unloaded or frozen right after the event, and has `returned` if it runs again.
+ */
+export type PageState = 'hidden' | 'left' | 'returned';

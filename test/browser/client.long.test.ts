@@ -167,7 +167,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     await page.waitForFunction(() => got.length === 1);
     await page.close();
     const moved = await new Promise((resolve) => node.queue('doubling').work(resolve));
-    expect(moved).toMatchObject({ id: 'endless', attempt: 2 });
+    expect(moved).toMatchObject({ id: 'endless', attempt: 1 });
   });
 
   test('produces, with keys and headers; each record is durable once its promise resolves', async () => {

@@ -22,6 +22,7 @@ import { NodeChecks } from './node-checks.ts';
 import { isRedirect, type NodeDirectory } from './node-directory.ts';
 import { channelOf, NodeLinks } from './node-links.ts';
 import { CONFIRMED, OwnChanges } from './own-changes.ts';
+import { Page } from './page.ts';
 import { Readiness } from './readiness.ts';
 import { retryUntil } from './retry.ts';
 import type { Attempt, ClientRuntime, SendOptions } from './rpc.ts';
@@ -73,6 +74,7 @@ export class Cluster {
   readonly limits: ClusterLimits;
   readonly runtime: ClientRuntime;
   readonly nodes: NodeDirectory;
+  readonly page: Page;
   readonly coordinators = new Coordinators(this);
   readonly #warned = new Set<string>();
   readonly #resetListeners = new Set<(isSwitch: boolean) => void>();
@@ -87,6 +89,7 @@ export class Cluster {
     this.limits = limits;
     this.runtime = runtime;
     this.nodes = runtime.nodes;
+    this.page = new Page(runtime);
     this.events = new Emitter(runtime.warnings);
     this.#links = new NodeLinks(runtime, this.events, this.stats, () => this.#refresh.resetBackoff());
     this.#refresh = new MetadataRefresh(this);
@@ -450,6 +453,7 @@ export class Cluster {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.page.close?.();
     this.#readiness.close();
     this.#links.close();
     this.#refresh.close();

@@ -77,6 +77,21 @@ export class Coordinators {
     }
   }
 
+  /**
+   * Sends a request before it returns, if the coordinator is known and connected, for a page that is being left. Nobody
+   * may be there for a lookup or a retry. Resolves whatever the outcome is.
+   */
+  async sendNow<Request>(
+    groupId: string,
+    api: Api<Request, unknown>,
+    request: Request,
+    channel?: string,
+  ): Promise<void> {
+    const nodeId = this.#nodeIds.get(groupId);
+    const options = { timeoutMs: this.#nodes.limits.requestTimeoutMs, channel };
+    if (nodeId !== undefined) await this.#nodes.send(nodeId, api, request, options).catch(() => {});
+  }
+
   async #nodeIdOf(groupId: string): Promise<number> {
     return this.#nodeIds.get(groupId) ?? (await this.#find(groupId));
   }

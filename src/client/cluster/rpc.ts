@@ -1,6 +1,15 @@
 /** The interfaces through which the client uses connections, clocks and timers. */
 
-import type { Clock, ConnectionStep, Dialer, Isolate, Logger, Random, Timers } from '../../platform/ports.ts';
+import type {
+  Clock,
+  ConnectionStep,
+  Dialer,
+  Isolate,
+  Logger,
+  PageState,
+  Random,
+  Timers,
+} from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { JsonOptions } from '../json-options.ts';
 import type { ClientTracer } from '../tracing.ts';
@@ -91,6 +100,8 @@ export interface ClientRuntime extends Time {
   readonly allJobs?: boolean | undefined;
   /** Registers a clean-up for the moment when a test cluster deletes its data. */
   readonly onClusterDeleted?: ((cleanUp: () => Promise<void>) => void) | undefined;
+  /** Reports the life cycle of a browser page, until the returned function is called. Use `Cluster.page`. */
+  readonly onPageState?: ((listener: (state: PageState) => void) => () => void) | undefined;
 }
 
 /** The default logger, which discards everything. */

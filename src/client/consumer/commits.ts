@@ -188,12 +188,8 @@ export class ConsumerCommits {
    * worst the records are consumed again.
    */
   async commitProcessed(states: readonly PartitionState[], deadlineMs = this.#deadline()): Promise<void> {
-    if (!this.#settings.autoCommit || this.isTransactional) return;
     const { logger } = this.#cluster.runtime;
-    const changed = states.filter(
-      ({ ledger, committed }) =>
-        ledger.done.offset >= 0 && ledger.finishedUpTo(ledger.done).offset !== committed,
-    );
+    const changed = this.#dueOf(states);
     const commits = changed.map((state) => commitOf(state, state.ledger.done));
     if (this.#committer === undefined || commits.length === 0) return;
     // Mark the cached committed offset as unknown while this commit is in flight. Otherwise, if the
@@ -227,6 +223,22 @@ export class ConsumerCommits {
           `consumer: an automatic commit of the group ${this.#settings.group} failed (${error.code}), so records may be processed again`,
         );
     }
+  }
+
+  /** Sends the queued commits and an automatic one before it returns, for a page that is being left. */
+  commitNow(): void {
+    const changed = this.#dueOf([...this.#positions.all()]);
+    for (const state of changed) state.committed = -1;
+    this.#committer?.sendNow(changed.map((state) => commitOf(state, state.ledger.done)));
+  }
+
+  /** Returns the partitions that an automatic commit would cover. */
+  #dueOf(states: readonly PartitionState[]): PartitionState[] {
+    if (!this.#settings.autoCommit || this.isTransactional) return [];
+    return states.filter(
+      ({ ledger, committed }) =>
+        ledger.done.offset >= 0 && ledger.finishedUpTo(ledger.done).offset !== committed,
+    );
   }
 
   /** Warns if automatic commits have not stored the processed offsets of partitions that are being released. */

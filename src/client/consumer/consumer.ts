@@ -189,6 +189,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     this.#stopListening = [
       cluster.onUpdate(() => this.#onMetadata()),
       cluster.onReset((isSwitch) => this.#onClusterReset(isSwitch)),
+      cluster.page.onState((state) => this.#subscription.onPageState(state)),
     ];
   }
 

@@ -60,7 +60,8 @@ export class GroupSubscription {
     this.#newPartitions = new NewPartitions(cluster);
     this.#startsAtLatest = from === 'latest' || (from === 'committed' && reset.strategy === 'latest');
     this.#rebalancer = new Rebalancer(parts, this.member, from, group, this.#newPartitions);
-    const readAtMs = () => Math.max(polledAtMs(), this.#readingSinceMs ?? this.#nowMs());
+    const readAtMs = () =>
+      Math.max(polledAtMs(), this.#readingSinceMs ?? this.#nowMs(), cluster.page.returnedAtMs);
     this.#heartbeats = new HeartbeatSender(cluster, settings, this.member, telemetry, readAtMs, () => {
       this.#checkTopics();
       onChange();
@@ -135,6 +136,16 @@ export class GroupSubscription {
     this.#scheduleTopicCheck();
     this.#rebalancer.onClusterReset(isSwitch);
     this.member.onClusterReset(this.#nowMs(), isSwitch);
+    this.#heartbeats.pump();
+  }
+
+  /** Leaves the group at once. The listener learns of the loss at the next read, after the page has returned. */
+  onPageLeft(hasCommitted: boolean): void {
+    this.#heartbeats.withdraw();
+    this.#rebalancer.abandonAll(hasCommitted);
+  }
+
+  onPageReturned(): void {
     this.#heartbeats.pump();
   }
 

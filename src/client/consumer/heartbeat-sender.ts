@@ -52,7 +52,7 @@ export class HeartbeatSender {
 
   /** Sends a heartbeat if one is due, and schedules the next one. */
   pump(): void {
-    if (this.#closed) return;
+    if (this.#closed || this.#cluster.page.isLeft) return;
     const { realTime, warnings } = this.#cluster.runtime;
     const nowMs = realTime.clock.monotonicMs();
     if (this.#member.expire(nowMs)) this.#onChange();
@@ -85,6 +85,13 @@ export class HeartbeatSender {
       .catch((error: unknown) => {
         logger.info({ group: this.#groupId, err: error }, 'The request to leave the group failed');
       });
+  }
+
+  /** Sends the leave request before it returns. The member rejoins if its page returns. */
+  withdraw(): void {
+    const { coordinators, runtime } = this.#cluster;
+    const request = this.#member.withdraw(runtime.realTime.clock.monotonicMs());
+    if (request) void coordinators.sendNow(this.#groupId, ConsumerGroupHeartbeat, request);
   }
 
   async #send(request: ConsumerGroupHeartbeatRequest): Promise<void> {

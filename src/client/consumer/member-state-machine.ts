@@ -268,6 +268,17 @@ export class MemberStateMachine {
     this.#lose(nowMs);
   }
 
+  /**
+   * Marks all partitions as lost because the page is being left, and returns the leave request, if the member is in the
+   * group. Its next heartbeat rejoins.
+   */
+  withdraw(nowMs: number): ConsumerGroupHeartbeatRequest | undefined {
+    if (this.#phase !== 'joining' && this.#phase !== 'member') return undefined;
+    this.lossReason = 'the page was left or frozen';
+    this.#lose(nowMs);
+    return this.#leaveRequest();
+  }
+
   onResponse(response: ConsumerGroupHeartbeatResponse, nowMs: number): void {
     this.#inFlight = false;
     if (this.#isIgnored() || (this.#phase !== 'joining' && this.#phase !== 'member')) return;

@@ -59,6 +59,7 @@ interface QueuedCommit {
    * set once their topic ids are known.
    */
   partitions?: string;
+  commits?: readonly Commit[];
   outcome?: Promise<void>;
 }
 
@@ -124,6 +125,22 @@ export class OffsetCommitter {
     return queued.outcome;
   }
 
+  /**
+   * Sends the queued commits and then `last` at once, for a page that is being left. They follow the commit in flight on
+   * its connection, which keeps them in order. Nothing is retried.
+   */
+  sendNow(last: readonly Commit[]): void {
+    const identity = this.#identity();
+    if (identity === undefined) return;
+    const { coordinators, metadata } = this.#cluster;
+    const isValid = ({ queuedMembership, resets, signal }: QueuedCommit) =>
+      queuedMembership === identity.membership && resets === metadata.history.resets && !signal?.aborted;
+    const sent = [...this.#waiting.filter(isValid).map(({ commits = [] }) => commits), last]
+      .filter((commits) => commits.length > 0)
+      .map((commits) => coordinators.sendNow(this.#group, OffsetCommit, this.#requestOf(commits, identity)));
+    this.#last = Promise.all([this.#last, ...sent]);
+  }
+
   /** Resolves once all queued commits have succeeded or failed. */
   get settled(): Promise<unknown> {
     return this.#last;
@@ -142,6 +159,7 @@ export class OffsetCommitter {
     const found = await Promise.resolve(commits)
       .then((known) => {
         queued.partitions = known.map(({ topicId, partition }) => keyOf(topicId, partition)).join();
+        queued.commits = known;
         return known;
       })
       .finally(() => before)

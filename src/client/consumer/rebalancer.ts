@@ -55,8 +55,8 @@ export class Rebalancer {
   /** The partitions for which `onAssigned` has thrown, and is called again. */
   #unannounced: readonly PartitionState[] = [];
   #hasChanged = false;
-  /** True if the next loss is due to a planned switch, before which everything was committed. */
-  #isCleanSwitch = false;
+  /** True if the next loss needs no warning, because a commit preceded it: at a planned switch, or when a page is left. */
+  #isLossHarmless = false;
   listener: RebalanceListener = {};
 
   constructor(
@@ -128,10 +128,20 @@ export class Rebalancer {
   /** Suspends all partitions until the restored cluster reassigns them with its own committed offsets. */
   onClusterReset(isSwitch: boolean): void {
     const states = [...this.#positions.all()];
-    this.#isCleanSwitch = isSwitch && states.length > 0 && states.every(isCommitted);
+    this.#isLossHarmless = isSwitch && states.length > 0 && states.every(isCommitted);
     for (const state of states) {
       this.#positions.suspend(state);
       this.#lostInReset.add(keyOf(state.topicId, state.partition));
+    }
+  }
+
+  /** Stops the records and handlers of all partitions, which the member has given up. */
+  abandonAll(hasCommitted: boolean): void {
+    const states = [...this.#positions.all()];
+    this.#isLossHarmless = hasCommitted && states.length > 0;
+    for (const state of states) {
+      this.#positions.suspend(state);
+      state.inProgress?.abandon();
     }
   }
 
@@ -218,9 +228,9 @@ export class Rebalancer {
     const hasListener = this.#telemetry.events.emit(kind === 'lost' ? 'lost' : 'revoked', {
       partitions: named,
     });
-    if (kind === 'lost' && !this.#isCleanSwitch)
+    if (kind === 'lost' && !this.#isLossHarmless)
       this.#warnOfLoss(named, hasListener || this.listener.onLost !== undefined);
-    this.#isCleanSwitch = false;
+    this.#isLossHarmless = false;
     this.#unannounced = this.#unannounced.filter(({ suspended }) => !suspended);
     const draining = kind === 'lost' ? undefined : this.#commits.drain(states);
     const release = { step, states, isDrained: draining === undefined };

@@ -4,6 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import type { PageState } from '../../platform/ports.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
 import { ClientError, closedError } from '../errors.ts';
@@ -153,6 +154,19 @@ export class SubscriptionState {
     await this.#membership?.reconcile();
     // A rebalance listener may have aborted a transaction.
     input.beforeRead();
+  }
+
+  /** Commits the finished records of a page that may not run again. Only a page that is left gives up its partitions. */
+  onPageState(state: PageState): void {
+    const { settings, positions, commits, onChange } = this.#parts;
+    if (state === 'hidden') void commits.commitProcessed([...positions.all()]);
+    else if (state === 'left') {
+      commits.commitNow();
+      this.#membership?.onPageLeft(settings.autoCommit);
+    } else {
+      this.#membership?.onPageReturned();
+      onChange();
+    }
   }
 
   #enter(mode: 'group' | 'assigned'): void {

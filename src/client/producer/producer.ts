@@ -126,6 +126,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
         if (!updated || this.#router.usesAny(updated)) this.#onMetadata();
       }),
       cluster.onReset(() => this.onClusterReset()),
+      cluster.page.onState(() => void this.#flushAccepted()),
     ];
   }
 

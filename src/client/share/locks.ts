@@ -166,9 +166,13 @@ export class Locks {
     if (this.#queued.push(delivery) === 1) this.#host.wake();
   }
 
-  flush(): void {
+  /** Sends the queued acknowledgements. The last flush of a session cannot wait for responses to earlier requests. */
+  flush(isLast = false): void {
     if (!this.#host.isOpen()) return;
-    while (this.#queued.length > 0 && this.#requests.size < REQUESTS_IN_FLIGHT_MAX && !this.#mayWait)
+    while (
+      this.#queued.length > 0 &&
+      (isLast || (this.#requests.size < REQUESTS_IN_FLIGHT_MAX && !this.#mayWait))
+    )
       void this.#sendQueued(this.#queued.splice(0, RECORDS_PER_REQUEST_MAX));
     if (this.#carried.at(-1)?.isAwaited === false && !this.#host.isFetching()) void this.#awaitCarried();
   }

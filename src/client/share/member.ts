@@ -11,7 +11,7 @@ import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { warnUnconfirmed } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { closedError } from '../errors.ts';
+import { ClientError, closedError } from '../errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../waiting.ts';
 import { alignPause, idleBackoffFactor, memberNumbersOf } from './crowd.ts';
 import { isSamePartition, type SharePartition } from './delivery.ts';
@@ -39,6 +39,8 @@ interface MemberOptions {
   onSurplus?(): void;
   /** Called after each heartbeat, with whether the group has claimable jobs that the member may run. */
   onMayClaim?(mayClaim: boolean): void;
+  /** Called when the page is left, before the member gives up its records. */
+  onPageLeft?(cause: Error): void;
 }
 
 const BUFFERED_BYTES_MAX = 16 * 2 ** 20;
@@ -70,6 +72,7 @@ export class ShareMember {
   #startAtMs: number | undefined;
   #owesOnAssigned = false;
   #hasLeases = false;
+  #isStarted = false;
   #isAwake = false;
   #isClosed = false;
   #closing: Promise<void> | undefined;
@@ -125,6 +128,10 @@ export class ShareMember {
         this.#membership.heartbeatSoon();
         this.wake();
       }),
+      cluster.page.onState((state) => {
+        if (state === 'left' && this.#isStarted) this.#withdraw();
+        if (state === 'returned' && this.#isStarted) this.#membership.rejoin();
+      }),
       cluster.onDisconnected((channel) => {
         // Otherwise each of a client's many connections would cost two requests for each of its members.
         if (channel !== this.#membership.channel && channel !== this.#host.channel) return;
@@ -144,6 +151,7 @@ export class ShareMember {
 
   /** Joins the group. */
   start(): void {
+    this.#isStarted = true;
     this.#membership.heartbeat();
   }
 
@@ -194,9 +202,22 @@ export class ShareMember {
     await atMostUntil(runtime, deadlineMs, this.#membership.leave(), signal);
   }
 
+  /** Does what `close` does without waiting for any response. The next assignment opens new sessions. */
+  #withdraw(): void {
+    const cause = new ClientError('ABORTED', 'the page was left or frozen');
+    this.#options.onPageLeft?.(cause);
+    this.buffer.release();
+    for (const session of this.#sessions.values()) {
+      session.locks.flush(true);
+      void session.close(cause);
+    }
+    for (const map of [this.#sessions, this.#drained, this.#lastProbed]) map.clear();
+    this.#membership.withdraw();
+  }
+
   /** Distributes the assigned partitions and the leases over the sessions of their leaders. */
   #route(): void {
-    if (this.#isClosed) return;
+    if (this.#isClosed || this.#cluster.page.isLeft) return;
     const { metadata } = this.#cluster;
     const { hasLeases } = this.#host;
     const before = new Map<ShareSession, readonly SharePartition[]>();

@@ -4,6 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import type { RequestOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
 import {
   ShareGroupHeartbeat,
@@ -45,7 +46,7 @@ export class Membership {
 
   /** Sends a heartbeat now, and then periodically. */
   heartbeat(): void {
-    if (!this.#isStopped) this.#inFlight ??= this.#heartbeat();
+    if (!this.#isStopped && !this.#host.cluster.page.isLeft) this.#inFlight ??= this.#heartbeat();
   }
 
   /** Brings the next heartbeat forward, because the assignment may have changed or the connection may be lost. */
@@ -62,6 +63,25 @@ export class Membership {
     // A join that arrived after the leave request would add the member again.
     await this.#inFlight;
     if (this.#epoch !== MEMBER_EPOCH.join) await this.#send(MEMBER_EPOCH.leave).catch(() => {});
+  }
+
+  /** Sends the leave request before it returns, for a page that is being left. */
+  withdraw(): void {
+    const { cluster, groupId } = this.#host;
+    this.assignment = [];
+    void cluster.coordinators.sendNow(
+      groupId,
+      ShareGroupHeartbeat,
+      this.#request(MEMBER_EPOCH.leave),
+      this.channel,
+    );
+  }
+
+  /** Joins again after `withdraw`. If an earlier heartbeat restores the old epoch, the coordinator rejects the next one. */
+  rejoin(): void {
+    this.#epoch = MEMBER_EPOCH.join;
+    this.#isWanted = true;
+    this.heartbeat();
   }
 
   async #heartbeat(): Promise<void> {
@@ -101,6 +121,19 @@ export class Membership {
   }
 
   async #send(memberEpoch: number): Promise<ShareGroupHeartbeatResponse> {
+    const { cluster, groupId } = this.#host;
+    const response = await cluster.coordinators.send(
+      groupId,
+      ShareGroupHeartbeat,
+      this.#request(memberEpoch),
+      ({ errorCode }) => errorCode,
+      { channel: this.channel },
+    );
+    if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
+    return response;
+  }
+
+  #request(memberEpoch: number): RequestOf<typeof ShareGroupHeartbeat> {
     const { cluster, groupId, memberId, renewsLocks: wantsLeases } = this.#host;
     // Repeating the topics requests the assignment, which a lost response may have contained. After a restore or a
     // switch back, the cluster may know this member in the same epoch, but with other topic ids.
@@ -108,7 +141,7 @@ export class Membership {
     const subscribedTopicNames =
       memberEpoch === MEMBER_EPOCH.join || mayBeOutdated ? [...this.#topics] : null;
     const exceededLimit = this.#host.exceededLimit?.();
-    const request = {
+    return {
       groupId,
       memberId,
       memberEpoch,
@@ -117,14 +150,5 @@ export class Membership {
       wantsLeases,
       ...(exceededLimit && { exceededLimit }),
     };
-    const response = await cluster.coordinators.send(
-      groupId,
-      ShareGroupHeartbeat,
-      request,
-      ({ errorCode }) => errorCode,
-      { channel: this.channel },
-    );
-    if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
-    return response;
   }
 }

@@ -334,7 +334,7 @@ export class ShareSession {
     const { cluster } = this.#host;
     this.pausedUntilMs =
       this.#nowMs() + retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
-    if (cluster.closed) return;
+    if (cluster.closed || this.#isClosed) return;
     cluster.noteRetry('fetch', error, this.#failures);
     if (isWorthReporting(error, this.#failures)) this.#host.onError(error);
   }
@@ -346,7 +346,7 @@ export class ShareSession {
     this.reportAtMs =
       this.#nowMs() + factor * retryDelayMs(cluster.limits, ++this.#reportFailures, cluster.runtime.random);
     this.#host.wake();
-    if (cluster.closed) return;
+    if (cluster.closed || this.#isClosed) return;
     cluster.noteRetry('fetch', error, this.#reportFailures);
     if (isWorthReporting(error, this.#reportFailures, factor)) this.#host.onError(error);
   }

@@ -32,11 +32,12 @@ export async function scene(
   await write(range(count));
 
   const app = (name: string, options: Omit<ConsumerOptions, 'key' | 'value'> = {}) => {
-    const { client, machine, warnings } = sim.program(name, undefined, 2027);
+    const { client, machine, warnings, page } = sim.program(name, undefined, 2027);
     const consumer = client.consumer({ group: 'g', key: string, value: string, ...options });
     return {
       client,
       machine,
+      page,
       consumer,
       messages: () => warnings.map(({ message }) => message),
       sleep: (delayMs: number) => sleep(machine.platform.timers, delayMs),

@@ -35,6 +35,22 @@ async function claimableQueue(nodes: 1 | 3 = 1) {
 }
 
 describe('a worker', () => {
+  test('releases its running job when its page is left, and claims again on return', async () => {
+    const { run, work, put, until } = await claimableQueue();
+    const tab = work(({ value }) => value === 'slow' && never());
+    await put('slow');
+    await until(() => tab.started.length === 1);
+    const other = work();
+    await run(other.worker.ready());
+    await tab.page.leave();
+    await until(() => other.completed.length === 1, 3_000);
+    expect(other.started).toEqual(['slow#1']);
+    await run(other.worker.close());
+    tab.page.show();
+    await put('later');
+    await until(() => tab.completed.length === 1, 3_000);
+  });
+
   test('that was running before the first claimable job runs it, with progress, log and result', async () => {
     const { queue, run, work, put, until } = await claimableQueue();
     const w = work(async ({ name }, { progress, log, transaction }) => {

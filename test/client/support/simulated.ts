@@ -6,7 +6,32 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { OdradekClient } from '../../../src/client/index.ts';
 import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
+import type { PageState } from '../../../src/platform/ports.ts';
 import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+
+/** The page of a client in a browser. */
+function simulatedPage(machine: { pause(): void; resume(): void }) {
+  const listeners = new Set<(state: PageState) => void>();
+  /** As in a browser, the microtasks of a listener belong to the event. */
+  const dispatch = (state: PageState) => {
+    for (const listener of listeners) listener(state);
+    return new Promise((resolve) => setImmediate(resolve));
+  };
+  return {
+    listeners,
+    onState(listener: (state: PageState) => void) {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+    hide: () => dispatch('hidden'),
+    /** Freezes the page with open connections, as the back/forward cache does. */
+    leave: () => dispatch('left').then(() => machine.pause()),
+    show() {
+      void dispatch('returned');
+      machine.resume();
+    },
+  };
+}
 
 export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConfigInput> = {}) {
   const world = new SimWorld({ seed });
@@ -26,6 +51,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
       ...silentLogger,
       warn: (fields: object, message: string) => warnings.push({ message, fields }),
     };
+    const page = simulatedPage(machine);
     const client = new OdradekClient(
       { bootstrap, edition },
       {
@@ -34,6 +60,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
         timers,
         random,
         logger,
+        onPageState: page.onState,
         runningTime: new RunningTime(new LoopClock({ clock, timers })),
       },
     );
@@ -43,7 +70,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
       await new Promise<void>((resolve) => world.node('outside').platform.timers.set(durationMs, resolve));
       machine.resume();
     };
-    return { machine, client, warnings, block };
+    return { machine, client, warnings, block, page };
   };
 
   const run = <T>(promise: Promise<T>): Promise<T> => world.settle(promise, 600_000);

@@ -321,6 +321,8 @@ export class Runner implements PartitionHost {
     const sinceMs = this.#nowMs() - maxPollIntervalMs;
     const [first] = this.calls;
     if (first === undefined || first.startedAtMs > sinceMs || this.#host.mode() !== 'group') return;
+    // A frozen page runs no handler, so each gets its full time again.
+    if (this.#host.cluster.page.returnedAtMs > sinceMs) return;
     const oldest = [...this.calls].find(({ progressAtMs }) => progressAtMs <= sinceMs);
     if (oldest === undefined) return;
     const { partition, offset } = oldest.tasks[oldest.handled] ?? (oldest.tasks[0] as Task);

@@ -24,7 +24,7 @@ const CLAIMS_MAX = 1_000;
 const CLIENT_NAME = 'odradek';
 
 export interface ClaimerHost<V, R> extends ClaimReporterHost<V, R> {
-  /** False while the worker is paused or closing. */
+  /** False while the worker is paused or closing, or its page is left. */
   readonly isActive: boolean;
   readonly hasFreeSlot: boolean;
   newLease(): string;

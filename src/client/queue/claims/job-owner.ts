@@ -73,8 +73,10 @@ export class JobOwner {
   /** Sends a batch at the end of this turn of the event loop. `take` returns it then, with the calls made meanwhile. */
   submit(isChange: boolean, take: () => CallBatch, attempt: Attempt): Promise<Outcome> {
     return new Promise((resolve, reject) => {
-      if (this.#submitted.push({ isChange, take, attempt, resolve, reject }) === 1)
-        this.cluster.runtime.timers.soon(() => this.#flush());
+      const count = this.#submitted.push({ isChange, take, attempt, resolve, reject });
+      // A page that is left has no further turn.
+      if (this.cluster.page.isLeft) void Promise.resolve().then(() => this.#flush());
+      else if (count === 1) this.cluster.runtime.timers.soon(() => this.#flush());
     });
   }
 

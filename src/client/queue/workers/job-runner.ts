@@ -82,7 +82,7 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   readonly #running = new Set<DeliveryReporter<V, R>>();
   readonly #settingsAlarm: Alarm;
   readonly #progress: ChangeSignal;
-  readonly #stopListening: () => void;
+  readonly #stopListening: readonly (() => void)[];
   readonly #warned = new Map<string, { atMs: number; count: number }>();
   /** Exists once a heartbeat has said that the queue may have claimable jobs. */
   #claimer: Claimer<V, R> | undefined;
@@ -135,6 +135,9 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
       },
       onError: (error) => this.onFailure(error),
       onAssigned: () => spec.onReady(),
+      onPageLeft: (cause) => {
+        for (const attempt of [...this.#running, ...(this.#claimer?.running ?? [])]) attempt.abandon(cause);
+      },
       onSurplus: () => {
         this.#prefetch.reset();
         this.#owesSlot = (this.#claimer?.running.size ?? 0) > 0;
@@ -145,10 +148,13 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
           this.#claimer = new Claimer(this, spec.handler, spec.options);
       },
     });
-    this.#stopListening = cluster.onReset(() => {
-      this.#isConfigured = false;
-      this.#settingsAlarm.set(0);
-    });
+    this.#stopListening = [
+      cluster.onReset(() => {
+        this.#isConfigured = false;
+        this.#settingsAlarm.set(0);
+      }),
+      cluster.page.onState((state) => state === 'returned' && this.wake()),
+    ];
     void this.#syncSettings();
   }
 
@@ -226,7 +232,12 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   }
 
   get isActive(): boolean {
-    return this.#isConfigured && this.#closing === undefined && !this.#spec.isPaused();
+    return (
+      this.#isConfigured &&
+      this.#closing === undefined &&
+      !this.#spec.isPaused() &&
+      !this.queue.cluster.page.isLeft
+    );
   }
 
   get hasFreeSlot(): boolean {
@@ -241,7 +252,7 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   async #close(): Promise<void> {
     const leftMs = () => this.#closeByMs - this.time.clock.monotonicMs();
     this.#settingsAlarm.clear();
-    this.#stopListening();
+    for (const stop of this.#stopListening) stop();
     this.wake();
     while (this.#running.size + (this.#claimer?.running.size ?? 0) + this.#held > 0 && leftMs() > 0)
       await this.#progress.next(this.#closeByMs);
