@@ -30,6 +30,7 @@ import {
   type CallOptions,
   ChangeSignal,
 } from '../waiting.ts';
+import { checkOffset, listOf, warnOfCallback } from './arguments.ts';
 import { ConsumerCommits } from './commits.ts';
 import { FetchPositions, type SeekTarget } from './fetch-positions.ts';
 import { Fetcher } from './fetcher.ts';
@@ -60,6 +61,8 @@ import { SubscriptionState } from './subscription-state.ts';
 import { ConsumerInput } from './transaction-input.ts';
 
 const CLOSE_TIMEOUT_MS = 10_000;
+
+type CommitCallback = (error: Error | undefined) => void;
 
 /**
  * The options of `poll`, besides its timeout.
@@ -265,6 +268,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * call `subscribe` or `assign` again. `timeoutMs` defaults to 10,000.
    */
   unsubscribe(options: CloseOptions = {}): Promise<void> {
+    warnOfCallback(this.#cluster, options);
     const { timeoutMs = CLOSE_TIMEOUT_MS } = options;
     return closeWithin(this.#cluster, options, (signal) =>
       this.#subscription.unsubscribe(this.#nowMs() + timeoutMs, signal),
@@ -280,7 +284,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the topic does not exist
    */
   assign(of: readonly TopicPartition[] | string, options?: CallOptions): Promise<void> {
-    return this.#call(options, (deadlineMs, signal) => this.#subscription.assign(of, deadlineMs, signal));
+    return this.#call(options, (deadlineMs, signal) =>
+      this.#subscription.assign(typeof of === 'string' ? of : listOf('assign', of), deadlineMs, signal),
+    );
   }
 
   /** Returns the partitions currently assigned to this consumer. */
@@ -409,7 +415,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * assignment if there has been none). The offsets are looked up in the background.
    */
   seekToBeginning(partitions?: readonly TopicPartition[]): void {
-    this.#seekTo(partitions, 'earliest');
+    this.#seekTo('seekToBeginning', partitions, 'earliest');
   }
 
   /**
@@ -417,7 +423,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * last stable offset with `read_committed`. The offsets are looked up in the background.
    */
   seekToEnd(partitions?: readonly TopicPartition[]): void {
-    this.#seekTo(partitions, 'latest');
+    this.#seekTo('seekToEnd', partitions, 'latest');
   }
 
   /**
@@ -426,7 +432,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * the background, once no transaction that includes them is open.
    */
   seekToCommitted(partitions?: readonly TopicPartition[]): void {
-    this.#seekTo(partitions, 'committed');
+    this.#seekTo('seekToCommitted', partitions, 'committed');
   }
 
   /**
@@ -442,9 +448,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     if (partitions === undefined && this.#positions.size === 0) {
       if (!Number.isSafeInteger(timestampMs) || timestampMs < 0)
         throw new ClientError('INVALID_STATE', `seekToTimestamp: ${shown(timestampMs)} is not a timestamp`);
-      return this.#seekTo(undefined, timestampMs);
+      return this.#seekTo('seekToTimestamp', undefined, timestampMs);
     }
-    partitions ??= this.assignment();
+    partitions = listOf('seekToTimestamp', partitions ?? this.assignment());
     const wanted = partitions.map((partition) => ({ ...partition, timestamp: timestampMs }));
     const found = await this.offsetsForTimes(wanted, options);
     for (const [i, partition] of partitions.entries()) {
@@ -468,7 +474,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     options?: CallOptions,
   ): Promise<(OffsetAndTimestamp | undefined)[]> {
     return this.#call(options, (deadlineMs, signal) =>
-      this.#lookups.offsetsForTimes(partitions, deadlineMs, signal),
+      this.#lookups.offsetsForTimes(listOf('offsetsForTimes', partitions), deadlineMs, signal),
     );
   }
 
@@ -510,7 +516,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     options?: CallOptions,
   ): Promise<(PartitionOffset | undefined)[]> {
     return this.#call(options, (deadlineMs, signal) =>
-      this.#lookups.committed(partitions, deadlineMs, signal),
+      this.#lookups.committed(listOf('committed', partitions), deadlineMs, signal),
     );
   }
 
@@ -592,15 +598,34 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws KafkaError if the coordinator rejects an offset or stays unavailable
    */
   commitSync(offsets?: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
-    return this.#call(options, (deadlineMs, signal) => this.#commits.commit(offsets, deadlineMs, signal));
+    return this.#call(options, (deadlineMs, signal) =>
+      this.#commits.commit(
+        offsets === undefined ? offsets : listOf('commitSync', offsets),
+        deadlineMs,
+        signal,
+      ),
+    );
   }
 
   /**
    * Commits like `commitSync`, but in the background. `callback` receives the error, or undefined on success.
    * Without a callback, failures are logged. Commits are applied in the order of the calls.
+   *
+   * @throws ClientError `INVALID_CONFIG` if `offsets` is not an array, or `callback` is not a function
    */
-  commitAsync(offsets?: readonly PartitionOffset[], callback?: (error: Error | undefined) => void): void {
-    this.#commits.commitAsync(offsets, this.#deadline(), callback);
+  commitAsync(offsets?: readonly PartitionOffset[], callback?: (error: Error | undefined) => void): void;
+  /** Commits the default offsets of `commitSync` in the background, and passes the outcome to `callback`. */
+  commitAsync(callback: (error: Error | undefined) => void): void;
+  commitAsync(first?: readonly PartitionOffset[] | CommitCallback, second?: CommitCallback): void {
+    const [offsets, callback] = typeof first === 'function' && !second ? [undefined, first] : [first, second];
+    if (callback && typeof callback !== 'function')
+      throw new ClientError(
+        'INVALID_CONFIG',
+        `commitAsync: the callback must be a function, not ${typeof callback}`,
+      );
+    const list =
+      offsets === undefined ? offsets : listOf('commitAsync', offsets as readonly PartitionOffset[]);
+    this.#commits.commitAsync(list, this.#deadline(), callback || undefined);
   }
 
   /** @internal The offsets that `sendOffsets` of a producer adds to its transaction: by default, the positions. */
@@ -631,6 +656,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * 10,000, or with an edition during `run` to `rebalanceTimeoutMs` if that is longer.
    */
   close(options: CloseOptions = {}): Promise<void> {
+    warnOfCallback(this.#cluster, options);
     const handlersMs =
       this.#cluster.runtime.edition && this.#readers.isRunning ? this.#settings.limits.rebalanceTimeoutMs : 0;
     const { timeoutMs = Math.max(CLOSE_TIMEOUT_MS, handlersMs) } = options;
@@ -692,8 +718,16 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     options: CallOptions | undefined,
     work: (deadlineMs: number, signal?: AbortSignal) => Promise<T>,
   ): Promise<T> {
+    warnOfCallback(this.#cluster, options);
     const deadlineMs = Math.max(this.#deadline(), this.#nowMs() + (options?.timeoutMs ?? 0));
-    return bounded(this.#cluster, options, ({ signal }) => work(deadlineMs, signal));
+    return bounded(this.#cluster, options, ({ signal }) => {
+      // A wrong argument rejects like any other failure. An async function would delay every result.
+      try {
+        return work(deadlineMs, signal);
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    });
   }
 
   #deadline(): number {
@@ -707,8 +741,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     throw new ClientError('INVALID_STATE', `${partitionName(partition)} is not assigned to this consumer`);
   }
 
-  #seekTo(partitions: readonly TopicPartition[] | undefined, target: SeekTarget): void {
-    const states = partitions && Array.from(partitions, (partition) => this.#state(partition));
+  #seekTo(method: string, partitions: readonly TopicPartition[] | undefined, target: SeekTarget): void {
+    const states = partitions
+      ? listOf(method, partitions).map((partition) => this.#state(partition))
+      : undefined;
     this.#seeks.toTarget(states, target);
     this.#work();
   }
@@ -751,11 +787,6 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     this.#fetcher.onLeadersChanged();
     this.#onChange();
   }
-}
-
-function checkOffset(method: string, offset: number): void {
-  if (!Number.isSafeInteger(offset) || offset < 0)
-    throw new ClientError('INVALID_STATE', `${method}: ${shown(offset)} is not an offset`);
 }
 
 const isObject = (value: unknown): value is CallOptions => typeof value === 'object' && value !== null;
