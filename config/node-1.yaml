@@ -41,6 +41,6 @@ voters:
 topicDefaults:
   partitions: 1
   replicationFactor: 3
-  minInsyncReplicas: 2
+  # Unset, minInsyncReplicas is 2 for topics with three or more replicas, and 1 for others.
 
 logLevel: info

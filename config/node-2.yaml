@@ -32,6 +32,5 @@ voters:
 topicDefaults:
   partitions: 1
   replicationFactor: 3
-  minInsyncReplicas: 2
 
 logLevel: info

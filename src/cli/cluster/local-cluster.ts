@@ -49,11 +49,9 @@ export class LocalCluster {
     const ids = Array.from({ length: nodes }, (_, index) => index + 1);
     const voters = ids.slice(0, VOTERS_MAX).map((id) => `${id}@127.0.0.1:${basePort + id}`);
     const replicas = Math.min(nodes, 3);
-    const overrides = [
-      `voters=${voters.join(',')}`,
-      `topicDefaults.replicationFactor=${replicas}`,
-      `topicDefaults.minInsyncReplicas=${replicas === 3 ? 2 : 1}`,
-    ];
+    const overrides = [`voters=${voters.join(',')}`, `topicDefaults.replicationFactor=${replicas}`];
+    // Larger clusters leave it unset, because a value of 2 would also apply to topics with two replicas.
+    if (replicas < 3) overrides.push('topicDefaults.minInsyncReplicas=1');
     overrides.push(...(this.security?.settings ?? []));
     if (allowedOrigins.length > 0) overrides.push(`allowedOrigins=${allowedOrigins.join(',')}`);
     const kafkaBase = kafkaBasePort ?? basePort + KAFKA_PORT_OFFSET;

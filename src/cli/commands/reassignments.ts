@@ -1,6 +1,8 @@
 /** The commands that move partitions between nodes. */
 
 import type { Argv } from 'yargs';
+import { fetchMinIsrs } from '../../client/admin/health/redundancy.ts';
+import type { PlannedReassignment } from '../../client/admin/operation-types.ts';
 import type { PlacedPartition } from '../../client/admin/rebalance/layout.ts';
 import { hiddenReplicasText, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
 import { assign, changeFactor, rebalance } from '../../client/admin/rebalance/plan.ts';
@@ -9,6 +11,7 @@ import { CONFIRMED } from '../../client/cluster/own-changes.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
+import { lacksSpareReplica, NO_SPARE_REPLICA } from '../../protocol/recovery/spare-replica.ts';
 import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
@@ -218,8 +221,20 @@ function move(options: MoveOptions): Promise<void> {
     const moves = to
       ? assign(partitions.filter(isChosen), to)
       : changeFactor(partitions, hosts, isChosen, factor ?? 0);
-    return await executePlan(connection, moves.map(toReassignment), options, moving.filter(isChosen));
+    const planned = moves.map(toReassignment);
+    await warnIfNoSpare(connection, planned);
+    return await executePlan(connection, planned, options, moving.filter(isChosen));
   });
+}
+
+/** Warns of each topic whose new replication factor is not above its `min.insync.replicas`, if that can be read. */
+async function warnIfNoSpare({ client }: Connection, moves: readonly PlannedReassignment[]): Promise<void> {
+  const resized = moves.filter(({ replicas, currentReplicas }) => replicas.length !== currentReplicas.length);
+  const factors = new Map(resized.map(({ topic, replicas }) => [topic, replicas.length]));
+  const minIsrs = await fetchMinIsrs(client.internalCluster(), [...factors.keys()]).catch(() => []);
+  for (const [topic, minIsr] of minIsrs)
+    if (lacksSpareReplica(factors.get(topic) ?? 0, minIsr))
+      note(`warning: topic ${topic}: ${NO_SPARE_REPLICA}.`);
 }
 
 /** Returns the topics that `--queue` and `--application` select. */

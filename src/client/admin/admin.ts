@@ -42,6 +42,7 @@ import type {
 import type { ReplicaCount } from './requests.ts';
 import { clusterDescription } from './responses.ts';
 import { check } from './retry.ts';
+import { checkSpare, MIN_ISR } from './spare-replica.ts';
 import { createPartitions, createTopic, deleteTopics } from './topic-changes.ts';
 import { describeTopics, listTopics } from './topics.ts';
 import type {
@@ -143,7 +144,7 @@ export class Admin {
   async [Symbol.asyncDispose](): Promise<void> {}
 
   /**
-   * Creates a topic and returns its id.
+   * Creates a topic and returns its id. It logs a warning if `min.insync.replicas` requires all of several replicas.
    * @throws KafkaError `TOPIC_ALREADY_EXISTS`, unless `ifNotExists` is set
    */
   createTopic(topic: NewTopic, options?: CallOptions): Promise<string> {
@@ -198,14 +199,25 @@ export class Admin {
    * (`{ brokerLogger: 1 }`), or the cluster-wide defaults (`{ broker: 'all' }`).
    * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
-  alterConfigs(
+  async alterConfigs(
     of: string | TopicConfigResource | GroupConfigResource | BrokerConfigResource | BrokerLoggerResource,
     configs: Readonly<Record<string, string | number | boolean | null>>,
     options?: CallOptions,
   ): Promise<void> {
-    return this.#calls.run(options, async (calls) => {
+    const { clock } = this.#cluster.runtime;
+    const endMs = clock.monotonicMs() + (options?.timeoutMs ?? this.#calls.timeoutMs);
+    await this.#calls.run(options, async (calls) => {
       await calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
     });
+    const { topic, broker } = Object(typeof of === 'string' ? { topic: of } : of);
+    // After a reset, any value may apply.
+    const minIsr = configs[MIN_ISR] === null ? Number.POSITIVE_INFINITY : Number(configs[MIN_ISR]);
+    if (!(minIsr > 1) || (topic === undefined && broker !== 'all')) return;
+    // The change has succeeded, so the check must not fail the call, or make it late.
+    const timeoutMs = Math.floor(Math.min(BEST_EFFORT_TIMEOUT_MS, endMs - clock.monotonicMs()));
+    await this.#calls
+      .run({ timeoutMs, signal: options?.signal }, (calls) => checkSpare(calls, topic, minIsr))
+      .catch(() => {});
   }
 
   /** Returns all configs of a topic, group or broker, or a broker's log levels. `{ broker: 'all' }` returns the configs set cluster-wide. */

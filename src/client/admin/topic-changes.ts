@@ -12,6 +12,7 @@ import { checkedLater, type Rules, unknownOptions } from '../option-rules.ts';
 import type { AdminCalls } from './calls.ts';
 import { configText } from './configs.ts';
 import { check, isUnknownTopic, only } from './retry.ts';
+import { warnIfNoSpare } from './spare-replica.ts';
 import { describeTopics, lookUpTopicIds, successorOf } from './topics.ts';
 import type { NewTopic } from './types.ts';
 
@@ -69,6 +70,11 @@ function create(
     // If an earlier attempt got no response, it may have created the topic. TOPIC_ALREADY_EXISTS then counts
     // as success.
     if (!maybeDone || result.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) check(result);
+    // The response lacks the configs if the principal may not describe them.
+    warnIfNoSpare(calls.cluster, name, result.replicationFactor, [
+      ...(result.configs ?? []),
+      ...topic.configs,
+    ]);
     return result.topicId;
   });
 }

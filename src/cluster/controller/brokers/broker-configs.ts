@@ -4,6 +4,7 @@ import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../../../protocol/messages/alter-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../../protocol/messages/incremental-alter-configs.ts';
+import { NO_SPARE_REPLICA } from '../../../protocol/recovery/spare-replica.ts';
 import {
   ALL_BROKERS,
   brokerConfigProblem,
@@ -17,6 +18,7 @@ import { isRecentDefault, MIN_INSYNC_REPLICAS, TOPIC_DEFAULTS } from '../../meta
 import { Draft } from '../draft.ts';
 import { checkGroupDefaults } from '../group-configs.ts';
 import { applyTopicConfig } from '../partitions/partitions.ts';
+import { factorWithoutSpare } from '../topics/spare-replica.ts';
 import { clientNameOf, markImplied, protectiveConfigs } from '../topics/topic-defaults.ts';
 import { checkDefaults, checkReplicationFactor, type TopicPolicy } from '../topics/topic-policy.ts';
 
@@ -103,6 +105,14 @@ function changeDefaults(
     [...new Set(protective.map(({ topicId }) => draft.image.topics.get(topicId)?.name))],
     'Set topic configs that protect topics from a cluster-wide default',
   );
+  const losesSpare = (before: TopicImage) =>
+    factorWithoutSpare(draft.image.topics.get(before.id)) && !factorWithoutSpare(before);
+  if (changed.some(({ name }) => name === MIN_INSYNC_REPLICAS))
+    noteTopics(
+      topics.filter(losesSpare).map(({ name }) => name),
+      NO_SPARE_REPLICA,
+      'warn',
+    );
   const minIsr = changed.find(({ name }) => name === MIN_INSYNC_REPLICAS)?.value;
   if (!minIsr) return;
   // Older releases did not record whether the cluster or the user chose a topic's value.

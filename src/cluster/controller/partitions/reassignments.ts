@@ -12,6 +12,7 @@ import type {
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse,
 } from '../../../protocol/messages/list-partition-reassignments.ts';
+import { lacksSpareReplica, NO_SPARE_REPLICA } from '../../../protocol/recovery/spare-replica.ts';
 import {
   type MetadataImage,
   minIsrOf,
@@ -46,6 +47,8 @@ export function alterReassignments(
     ),
   );
   const records: RecordOf<'Partition'>[] = [];
+  /** The topics whose new replication factor leaves no spare replica. */
+  const withoutSpare = new Map<string, number>();
   const responses = topics.map(({ name, partitions }) => ({
     name,
     partitions: partitions.map(({ partitionIndex, replicas }) => ({
@@ -60,11 +63,20 @@ export function alterReassignments(
         if (replicas) checkReplicationFactor(policy, name, replicas.length, replicationFactorOf(partition));
         const record = reassign(image, topic, partition, replicas);
         if (record) records.push(record);
+        const factor = replicas?.length ?? 0;
+        if (
+          record &&
+          factor !== replicationFactorOf(partition) &&
+          lacksSpareReplica(factor, topic.config.minInsyncReplicas)
+        )
+          withoutSpare.set(name, factor);
       }),
     })),
   }));
   const draft = new Draft(image);
   draft.pushAll(records);
+  for (const [topic, replicationFactor] of withoutSpare)
+    draft.note({ topic, replicationFactor }, NO_SPARE_REPLICA, 'warn');
   const reply = () => ({
     throttleTimeMs: 0,
     allowReplicationFactorChange,

@@ -29,6 +29,7 @@ import { checkTieringConfigs, dropRemoteLogsIfDisabled } from '../partitions/rem
 import { checkDelayConfigs, delayDefaultsFor } from '../queues/delay-topics.ts';
 import { checkStatusConfigs } from '../queues/status-topics.ts';
 import { attempt, countBy, unknownTopic } from '../responses.ts';
+import { warnIfNoSpare } from './spare-replica.ts';
 import { configsAfter, markImplied, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
 import { checkTopicConfigs, minIsrFloorOf, type TopicPolicy } from './topic-policy.ts';
 
@@ -296,6 +297,7 @@ function alterOne(
   applyTopicConfig(draft, topic);
   const configs = changes.map(({ name }) => name);
   draft.note({ topic: topic.name, topicId: topic.id, configs }, 'Altered the configs of a topic');
+  if (configs.includes(MIN_INSYNC_REPLICAS)) warnIfNoSpare(draft, id);
 }
 
 /** Lookups rely on the config for all records of the topic, and the existing ones were not checked. */

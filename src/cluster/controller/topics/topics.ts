@@ -35,6 +35,7 @@ import {
 import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from '../queues/status-topics.ts';
 import { attempt, countBy, unknownTopic } from '../responses.ts';
 import { checkNotReserved } from '../standbys/reserved-names.ts';
+import { warnIfNoSpare } from './spare-replica.ts';
 import { configRecord, initialMinIsrOf, minIsrConfigs } from './topic-configs.ts';
 import { configsAfter, markImplied, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
 import {
@@ -221,6 +222,7 @@ export class Topics {
       { topic: name, topicId, partitions: assignments.length },
       restoreId === undefined ? 'Created a topic' : 'Began to restore a topic',
     );
+    warnIfNoSpare(draft, topicId);
   }
 
   #adopt(draft: Draft, wanted: NewTopic, existing: TopicImage, budget: Budget, start: number): void {
