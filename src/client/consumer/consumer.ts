@@ -62,8 +62,6 @@ import { ConsumerInput } from './transaction-input.ts';
 
 const CLOSE_TIMEOUT_MS = 10_000;
 
-type CommitCallback = (error: Error | undefined) => void;
-
 /**
  * The options of `poll`, besides its timeout.
  * @deprecated Use `Abortable`.
@@ -609,22 +607,19 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /**
    * Commits like `commitSync`, but in the background. `callback` receives the error, or undefined on success.
-   * Without a callback, failures are logged. Commits are applied in the order of the calls.
+   * Without a callback, failures are logged. Commits are applied in the order of the calls. In JavaScript,
+   * the callback can also be the only argument.
    *
    * @throws ClientError `INVALID_CONFIG` if `offsets` is not an array, or `callback` is not a function
    */
-  commitAsync(offsets?: readonly PartitionOffset[], callback?: (error: Error | undefined) => void): void;
-  /** Commits the default offsets of `commitSync` in the background, and passes the outcome to `callback`. */
-  commitAsync(callback: (error: Error | undefined) => void): void;
-  commitAsync(first?: readonly PartitionOffset[] | CommitCallback, second?: CommitCallback): void {
-    const [offsets, callback] = typeof first === 'function' && !second ? [undefined, first] : [first, second];
+  commitAsync(offsets?: readonly PartitionOffset[], callback?: (error: Error | undefined) => void): void {
+    if (typeof offsets === 'function' && !callback) [offsets, callback] = [undefined, offsets];
     if (callback && typeof callback !== 'function')
       throw new ClientError(
         'INVALID_CONFIG',
         `commitAsync: the callback must be a function, not ${typeof callback}`,
       );
-    const list =
-      offsets === undefined ? offsets : listOf('commitAsync', offsets as readonly PartitionOffset[]);
+    const list = offsets === undefined ? offsets : listOf('commitAsync', offsets);
     this.#commits.commitAsync(list, this.#deadline(), callback || undefined);
   }
 

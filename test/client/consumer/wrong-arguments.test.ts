@@ -14,9 +14,9 @@ async function polled() {
 }
 
 test('commitAsync(callback) commits the positions, and calls back', async () => {
-  const { consumer, wait, committed, messages } = await polled();
+  const { call, wait, committed, messages } = await polled();
   const callback = vi.fn();
-  consumer.commitAsync(callback);
+  await call('commitAsync', callback);
   await wait(1_000);
   expect([await committed(), callback.mock.calls, messages()]).toEqual([3, [[undefined]], []]);
 });
