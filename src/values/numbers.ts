@@ -1,5 +1,7 @@
 /** Exact numbers, and conversions that return undefined instead of rounding. */
 
+import { consoleLogger, warnOnce } from '../platform/logging/console-logger.ts';
+
 /** A JSON number whose text a JavaScript number does not reproduce, such as `1.0` or `9007199254740993`. */
 export class NumberLiteral {
   readonly text: string;
@@ -23,6 +25,11 @@ const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
 /** Whether a text is a number in JSON's syntax (RFC 8259, section 6). `007` and `1,5` are not. */
 export const isNumberText = (text: string): boolean => NUMBER.test(text);
+
+const JOINED =
+  'The operators + and == treat a Decimal as text, so 19.99 + 5.00 is "19.995.00". Use plus or compare, and toString or a template literal for text';
+const ROUNDED =
+  'A Decimal was rounded by an operator or by Number. Use compare, plus, minus and times, or parseFloat to round it';
 
 /** An exact decimal number, equal to `unscaled * 10 ** -scale`. Serdes use it when `logicalTypes` is set. */
 export class Decimal {
@@ -128,6 +135,18 @@ export class Decimal {
     const isNegative = this.unscaled < 0n;
     const digits = String(isNegative ? -this.unscaled : this.unscaled).padStart(this.scale + 1, '0');
     return `${isNegative ? '-' : ''}${digits.slice(0, -this.scale)}.${digits.slice(-this.scale)}`;
+  }
+
+  /**
+   * Makes `<`, `>` and `Number` use the value instead of its text. The operator `+` still joins text, because
+   * JavaScript converts a decimal in the same way for `'$' + a` and for `a + b`. That, and rounding, log a warning.
+   */
+  [Symbol.toPrimitive](hint: string): string | number {
+    const text = this.toString();
+    if (hint === 'default') warnOnce(consoleLogger, {}, JOINED);
+    if (hint !== 'number') return text;
+    if (floatOf(this, 64) === undefined) warnOnce(consoleLogger, {}, ROUNDED);
+    return Number(text);
   }
 
   /** Returns the same text as `toString`, so that `JSON.stringify` loses no digits. */

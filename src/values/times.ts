@@ -80,6 +80,16 @@ export class TimeValue {
     return `${dateText(Number(days))}T${time}${this.kind === 'timestamp' ? 'Z' : ''}`;
   }
 
+  /**
+   * Makes `<`, `>` and `-` use milliseconds, as for a `Date`, because the text does not sort by time. The fraction
+   * distinguishes microseconds; compare `nanos` for more.
+   */
+  [Symbol.toPrimitive](hint: string): string | number {
+    if (hint !== 'number') return this.toString();
+    const { nanos } = this;
+    return Number(nanos / NANOS_PER.millis) + Number(nanos % NANOS_PER.millis) / 1e6;
+  }
+
   /** Returns the ISO 8601 text, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
