@@ -44,7 +44,9 @@ export interface JsonContext {
   /** @internal */
   readonly nodes?: SerdeCluster | undefined;
   /** Called for a serde that leaves `logicalTypes`, and so the form of its values, to the client's edition. */
-  readonly onLogicalTypes?: () => void;
+  readonly onLogicalTypes?: (() => void) | undefined;
+  /** @internal Set for the serde of the keys. With `keyOnly`, the values have no schema serde. */
+  readonly place?: 'key' | 'keyOnly';
 }
 
 const RULES: Rules<JsonOptions> = { numbers: oneOf('exact', 'rounded'), onLoss: oneOf('warn', 'throw') };

@@ -2,7 +2,7 @@
 
 import { writeUtf8 } from '../protocol/bytes/utf8.ts';
 import type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
-import { parseExact, stringifyExact } from './exact-json.ts';
+import { parseExact, stringifyExact, tagOf } from './exact-json.ts';
 import { type JsonContext, type JsonOptions, jsonOptions, lossHandler } from './json-options.ts';
 import { check } from './option-rules.ts';
 
@@ -19,6 +19,8 @@ export interface Serializer<T> {
   headersFor?(topic: string, headers: readonly RecordHeader[]): readonly RecordHeader[];
   /** @internal Returns a number that grows when the schema ids in earlier results of `serialize` become invalid. */
   idGeneration?(): number;
+  /** @internal True if `serialize` may read a property of this name, which may be a getter. */
+  readsProperty?(name: string): boolean;
 }
 
 /**
@@ -73,9 +75,15 @@ function encodeText(text: string): Uint8Array {
 // With `fatal`, bytes that are not UTF-8 are an error instead of turning into replacement characters.
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The serde for UTF-8 strings. Deserializing invalid UTF-8 throws a `TypeError`. */
+/** The serde for UTF-8 strings. Serializing another type, or deserializing invalid UTF-8, throws a `TypeError`. */
 export const string: Serde<string> = {
-  serialize: encodeText,
+  serialize(value) {
+    // Unlike Node.js, a browser's encoder would convert any value to text, such as `[object Object]`.
+    if (typeof value === 'string') return encodeText(value);
+    throw new TypeError(
+      `the serde string expects a string, not ${tagOf(value)}; use json() for other values`,
+    );
+  },
   deserialize: (bytes) => decoder.decode(bytes),
 };
 
@@ -164,6 +172,13 @@ export function forClient<S>(serde: S, client: JsonContext): S {
     ([name, own]) => typeof own === 'function' && !own[FOR_CLIENT] && variant[name],
   );
   return isOverridden || variant.serialize === serialize ? serde : { ...serde, ...variant };
+}
+
+/** Like `forClient`, for the serde of the keys. `value` is the serde of the same records' values. */
+export function keyForClient<S>(key: S, value: object | undefined, client: JsonContext): S {
+  const { json, warnings, edition, nodes, onLogicalTypes } = client;
+  const place = value && 'idGeneration' in value ? 'key' : 'keyOnly';
+  return forClient(key, { json, warnings, edition, nodes, onLogicalTypes, place });
 }
 
 /** The keys and values of a producer without serializers: text is sent as UTF-8, bytes as they are. */

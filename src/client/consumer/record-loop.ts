@@ -7,7 +7,7 @@ import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, DeserializationError } from '../errors.ts';
 import { check, deserializer, knownOptions } from '../option-rules.ts';
-import { bytes, type Deserializer, forClient } from '../serde.ts';
+import { bytes, type Deserializer, forClient, keyForClient } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 import { abortedError, type ChangeSignal, throwIfAborted } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
@@ -96,7 +96,8 @@ export class RecordLoop<K, V> {
     this.#cluster = cluster;
     this.#positions = positions;
     // The casts are safe: the options type allows omitting a deserializer only for `Uint8Array`.
-    this.#key = forClient(key, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<K>);
+    this.#key =
+      keyForClient(key, value, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<K>);
     this.#value = forClient(value, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<V>);
     if (this.#key.prepareFor || this.#value.prepareFor)
       this.#schemas = new SchemaLoader(cluster, { key: this.#key, value: this.#value }, autoRecover, () =>

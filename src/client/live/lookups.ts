@@ -9,7 +9,7 @@ import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError, DeserializationError, isRetriable } from '../errors.ts';
 import type { JsonContext } from '../json-options.ts';
 import { check, integer, object, ofType, type Rules, rule, withMethods } from '../option-rules.ts';
-import { forClient, type Serializer, string, type TextOrBytes, tagOf } from '../serde.ts';
+import { keyForClient, type Serializer, string, type TextOrBytes, tagOf } from '../serde.ts';
 import { type Abortable, abortable, bounded, CALL_RULES } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 import { haveLeft, LookupBatches, type LookupCall } from './lookup-batches.ts';
@@ -109,7 +109,7 @@ export class Lookups {
     let call: LookupCall;
     const read = async (limit: Abortable) => {
       call = { limit };
-      const serializer = forClient(options.key, runtime);
+      const serializer = keyForClient(options.key, options.value, runtime);
       const preparing = serializer?.prepare?.(topic);
       if (preparing) await abortable(preparing, limit.signal);
       const records: ConsumerRecord<K, V>[] = [];

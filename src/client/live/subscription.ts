@@ -30,7 +30,7 @@ import {
 } from '../errors.ts';
 import { type KeyFilter, keyFilterOf } from '../key-filter.ts';
 import { isRejectedCredential } from '../rejected-credentials.ts';
-import { type Deserializer, forClient, string } from '../serde.ts';
+import { type Deserializer, keyForClient, string } from '../serde.ts';
 import { bounded, type CallOptions } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 import {
@@ -149,7 +149,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     this.#options = withEdition(connection.runtime.edition, 'readers', options);
     const { key, value } = options;
     this.#deserializers = {
-      key: forClient(key ?? string, connection.runtime),
+      key: keyForClient(key ?? string, value, connection.runtime),
       value: valueDeserializerOf(value, connection.runtime),
     };
     this.#filter = keyFilterOf(options);

@@ -29,7 +29,7 @@ import type { ProducerRecord, RecordMetadata } from './record.ts';
 import { bufferBytesOf, Entry, entriesOf, RecordBuffer } from './record-buffer.ts';
 import { RecordRouter } from './record-router.ts';
 import {
-  copied,
+  type EarlyBytes,
   type IdCheck,
   isSerialized,
   RecordSerializer,
@@ -356,28 +356,27 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       delivery.failed(tag, new ClientError('INVALID_RECORD', message));
       return;
     }
-    if (!this.#preparing && !this.#prepare(record)) this.#acceptPrepared(record, timestamp, delivery, tag);
-    else this.#acceptLater(record, timestamp, delivery, tag);
-  }
-
-  #prepare(record: ProducerRecord<K, V>): Promise<unknown> | undefined {
-    return isSerialized(record) ? undefined : this.#serializer.prepare(record.topic);
+    if (this.#preparing || (!isSerialized(record) && this.#serializer.prepare(record.topic)))
+      this.#acceptLater(record, timestamp, delivery, tag);
+    else this.#acceptPrepared(record, timestamp, delivery, tag);
   }
 
   #acceptLater(record: ProducerRecord<K, V>, timestamp: number, delivery: Delivery, tag: number): void {
     const before = this.#preparing ?? READY;
+    const { topic } = record;
+    const hasBytes = isSerialized(record);
+    const load = () => (hasBytes ? undefined : this.#serializer.prepare(topic));
     const prepare = async () => {
-      // Copy the record, because the application may modify it after `send` returns.
-      const kept = copied(record);
+      const kept = this.#serializer.hold(record);
       // Records that wait together share the outcome of one load, instead of each waiting for its own retries.
-      const loading = this.#prepare(kept);
+      const loading = load();
       await before;
       await loading;
-      for (let left = this.#prepare(kept); left; left = this.#prepare(kept)) await left;
-      this.#acceptPrepared(kept, timestamp, delivery, tag);
+      for (let left = load(); left; left = load()) await left;
+      this.#acceptPrepared(kept.source(), timestamp, delivery, tag, kept.early);
     };
     const settled = prepare().catch((cause: unknown) => {
-      const message = `a record for ${record.topic} cannot be serialized: ${asError(cause).message}`;
+      const message = `a record for ${topic} cannot be serialized: ${asError(cause).message}`;
       delivery.failed(
         tag,
         new ClientError('SERIALIZATION_FAILED', message, { cause, retriable: Object(cause).isTemporary }),
@@ -389,7 +388,13 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     });
   }
 
-  #acceptPrepared(record: ProducerRecord<K, V>, timestamp: number, delivery: Delivery, tag: number): void {
+  #acceptPrepared(
+    record: ProducerRecord<K, V>,
+    timestamp: number,
+    delivery: Delivery,
+    tag: number,
+    early?: EarlyBytes,
+  ): void {
     if (this.#state === 'closed') {
       delivery.failed(tag, closedError('producer'));
       return;
@@ -397,7 +402,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     let input: RecordInput;
     let bufferBytes: number;
     try {
-      input = this.#serializer.serialize(record, timestamp);
+      input = this.#serializer.serialize(record, timestamp, early);
       bufferBytes = bufferBytesOf(input);
       if (bufferBytes > DECOMPRESSED_BYTES_MAX && this.#settings.compression !== COMPRESSION.none)
         throw new RangeError(
@@ -409,6 +414,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       return;
     }
     const entry = new Entry(record, input, delivery, tag, bufferBytes, ++this.#recordCount);
+    if (this.#hasPartitioner && entry.partition === undefined) entry.serializer = this.#serializer;
     if (this.#buffer.take(entry)) this.#router.route(entry);
   }
 

@@ -10,6 +10,7 @@ import { Alarm } from '../waiting.ts';
 import type { Delivery, ProducerBatch } from './accumulator.ts';
 import type { ProducerLimits } from './options.ts';
 import type { ProducerRecord } from './record.ts';
+import type { RecordSerializer } from './record-serializer.ts';
 
 /** The estimated memory overhead of a record: its promise and its bookkeeping in the batch. */
 const RECORD_OVERHEAD_BYTES = 64;
@@ -27,6 +28,10 @@ export class Entry<K, V> {
   readonly partition: number | undefined;
   /** The record as passed to `send`. */
   source: ProducerRecord<K, V>;
+  /** Set if a custom partitioner will read `source`. */
+  serializer: RecordSerializer<K, V> | undefined;
+  /** Returns `source` with its key and value as they were at the call. Set by `copyRecord` if `serializer` is. */
+  heldSource: (() => ProducerRecord<K, V>) | undefined;
   /** The serialized record. */
   record: RecordInput;
   /** True once `copyRecord` has replaced `source` and `record` with private copies. */
@@ -232,7 +237,15 @@ export function copyRecord<K, V>(entry: Entry<K, V>): void {
     value: copy(value),
     headers: headers.map((header) => ({ key: header.key, value: copy(header.value) })),
   };
-  entry.source = { ...entry.source };
+  const { source, topic, partition } = entry;
+  entry.heldSource = entry.serializer?.holdSource(source);
+  // The properties of a record that is a class instance may be getters.
+  entry.source = {
+    ...source,
+    topic,
+    partition,
+    expectedEndOffset: source.expectedEndOffset,
+  } as typeof source;
   entry.isCopied = true;
 }
 

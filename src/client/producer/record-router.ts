@@ -299,7 +299,7 @@ export class RecordRouter<K, V> {
     const partitionCount = topic.partitions.length;
     if (this.#partitioner !== undefined && !isSerialized(source)) {
       const chosen = this.#partitioner({
-        record: source,
+        record: entry.heldSource?.() ?? source,
         keyBytes: record.key,
         partitionCount,
         hasLeader: (partition) => topic.partitions[partition]?.leaderId !== undefined,

@@ -4,7 +4,15 @@ import type { RecordHeader, RecordInput } from '../../protocol/records/record-ba
 import { ClientError } from '../errors.ts';
 import type { JsonContext } from '../json-options.ts';
 import { check, knownOptions, shown, withMethods } from '../option-rules.ts';
-import { bufferReusingVariants, forClient, type Serializer, tagOf, textOrBytes } from '../serde.ts';
+import {
+  bufferReusingVariants,
+  forClient,
+  keyForClient,
+  type Serializer,
+  tagOf,
+  textOrBytes,
+} from '../serde.ts';
+import { held } from './held-value.ts';
 import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
 
@@ -65,6 +73,15 @@ export function idCheckOf(...serializers: Serializer<never>[]): IdCheck | undefi
       : new ClientError('SERIALIZATION_FAILED', message, { retriable: true });
 }
 
+/** The key and value of a record that waits, if their serializer had nothing to load. */
+export type EarlyBytes = Partial<Pick<RecordInput, 'key' | 'value'>>;
+
+/** A record that waits for a serializer to load, as it was at the call. */
+export interface HeldRecord<K, V> {
+  readonly early: EarlyBytes;
+  source(): ProducerRecord<K, V>;
+}
+
 export class RecordSerializer<K, V> {
   readonly #key: Serializer<K>;
   readonly #value: Serializer<V>;
@@ -74,7 +91,7 @@ export class RecordSerializer<K, V> {
     const serializer = withMethods('a serializer, such as string or json()', 'serialize');
     check('producer', knownOptions({ key: serializer, value: serializer }), { key, value });
     // The casts are safe: the options may only lack a serializer where text or bytes are sent.
-    this.#key = forClient(key, client) ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
+    this.#key = keyForClient(key, value, client) ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
     this.#value = forClient(value, client) ?? (textOrBytes as Serializer<unknown> as Serializer<V>);
     // Some serializers can write every value into one reusable buffer. That is unsafe with a custom
     // partitioner, which could call `send` and overwrite the buffer before the current value is copied into a
@@ -97,18 +114,43 @@ export class RecordSerializer<K, V> {
     return preparing;
   }
 
+  /** Takes a record that must wait for `prepare`, because the application may modify it after `send` returns. */
+  hold(record: ProducerRecord<K, V>): HeldRecord<K, V> {
+    if (isSerialized(record)) return { early: {}, source: held(record) };
+    const { topic, key, value } = record;
+    // The bytes are exact even if the value has a state that no copy can reach.
+    const early = {
+      ...(!this.#key.prepare && { key: copied(this.#keyBytes(key, topic)) }),
+      ...(!this.#value.prepare && { value: copied(this.#valueBytes(value, topic)) }),
+    };
+    return { early, source: this.holdSource(record) };
+  }
+
+  /** Returns a function that returns the record as it is now, without serializing it. */
+  holdSource(record: ProducerRecord<K, V>): () => ProducerRecord<K, V> {
+    const { topic, partition, timestamp, expectedEndOffset, headers } = record;
+    const key = held(record.key, this.#key);
+    const value = held(record.value, this.#value);
+    // A `Headers` object cannot be copied, and an iterator can be read only once.
+    const isIterable = headers !== undefined && Symbol.iterator in Object(headers);
+    const isCopyable = !isIterable || Array.isArray(headers) || headers instanceof Map;
+    const heldHeaders = held(isCopyable ? headers : headersOf(headers));
+    const fixed = { ...record, topic, partition, timestamp, expectedEndOffset };
+    return () => ({ ...fixed, key: key(), value: value(), headers: heldHeaders() }) as ProducerRecord<K, V>;
+  }
+
   /**
    * Serializes a record. The application or its serializers may reuse the returned buffers after `send`
    * returns.
    */
-  serialize(source: ProducerRecord<K, V>, timestamp: number): RecordInput {
+  serialize(source: ProducerRecord<K, V>, timestamp: number, early?: EarlyBytes): RecordInput {
     if (isSerialized(source))
       return { timestamp, key: source.key, value: source.value, headers: source.serializedHeaders };
     const { topic, key, value, headers } = source;
     if (!Number.isSafeInteger(timestamp) || timestamp < 0)
       throw new RangeError(`timestamp: ${shown(timestamp)} is not a number of milliseconds since the epoch`);
-    const keyBytes = this.#keyBytes(key, topic);
-    const valueBytes = value === null ? null : bytesOf('value', this.#valueWriter.serialize(value, topic));
+    const keyBytes = early?.key ?? this.#keyBytes(key, topic);
+    const valueBytes = early?.value ?? this.#valueBytes(value, topic);
     const written = this.#headersFor(topic, headers === undefined ? NO_HEADERS : headersOf(headers));
     const record =
       written.length === 0
@@ -123,6 +165,10 @@ export class RecordSerializer<K, V> {
   #headersFor(topic: string, given: readonly RecordHeader[]): readonly RecordHeader[] {
     const withKey = this.#key.headersFor?.(topic, given) ?? given;
     return this.#value.headersFor?.(topic, withKey) ?? withKey;
+  }
+
+  #valueBytes(value: V | null, topic: string): Uint8Array | null {
+    return value === null ? null : bytesOf('value', this.#valueWriter.serialize(value, topic));
   }
 
   #keyBytes(key: K | null | undefined, topic: string): Uint8Array | null {
@@ -158,7 +204,7 @@ export function headersOf(input: HeadersInput): RecordHeader[] {
   });
 }
 
-/** Deep-copies arrays, plain objects and byte arrays. Instances of other classes are not copied. */
+/** Deep-copies arrays, plain objects and byte arrays. For an application's value, use `held`. */
 export function copied<T>(value: T): T {
   if (Array.isArray(value)) return value.map(copied) as T;
   if (value instanceof Uint8Array) return new Uint8Array(value) as T;

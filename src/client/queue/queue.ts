@@ -7,7 +7,7 @@ import { closeWithin } from '../close-limit.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied } from '../producer/record-serializer.ts';
-import { forClient, json } from '../serde.ts';
+import { forClient, json, type Serde } from '../serde.ts';
 import { bounded, boundedIteration, type CallOptions, timeoutError } from '../waiting.ts';
 import { WriteDeadline, type WriteTimeout, within } from '../write-deadline.ts';
 import type {
@@ -23,6 +23,7 @@ import type {
 import type { DelayPages } from './adding/delayed-jobs.ts';
 import { DeadLetters } from './dead-letters/dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
+import { heldJobs } from './held-jobs.ts';
 import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
 import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './tracking/flow-types.ts';
@@ -80,6 +81,7 @@ export class Queue<V = unknown, R = unknown> {
   readonly #admin: Admin;
   readonly #options: QueueOptions<V, R>;
   readonly #subscribe: Subscribe;
+  readonly #valueSerde: Serde<V>;
   #workers: Worker<V, R>[] = [];
   #loading: Promise<QueueEngine<V, R>> | undefined;
   #engine: QueueEngine<V, R> | undefined;
@@ -96,6 +98,7 @@ export class Queue<V = unknown, R = unknown> {
     this.name = name;
     const value = forClient(options.value ?? json<V>(), cluster.runtime);
     this.deadLetters = new DeadLetters({ cluster, admin, name, value });
+    this.#valueSerde = value;
     this.#cluster = cluster;
     this.#admin = admin;
     this.#options = options;
@@ -108,8 +111,8 @@ export class Queue<V = unknown, R = unknown> {
    */
   add(value: V, options?: AddOptions<JobPriority | number>): Promise<AddedJob>;
   add(value: V, options: AddOptions = {}, third?: unknown): Promise<AddedJob> {
-    return this.#add([value, options] as const, options, ({ adder }, args, deadline) =>
-      adder.add(...args, deadline, third),
+    return this.#add({ value, options }, options, ({ adder }, kept, deadline) =>
+      adder.add(kept.value, kept.options, deadline, third),
     );
   }
 
@@ -252,8 +255,8 @@ export class Queue<V = unknown, R = unknown> {
 
   /** Creates or replaces the schedule `id`, which adds a job with this value at each tick of a cron expression. */
   schedule(id: string, value: V, options: ScheduleOptions<JobPriority | number>): Promise<void> {
-    return this.#add([id, value, options] as const, options, ({ adder }, args, deadline) =>
-      adder.schedule(...args, deadline),
+    return this.#add({ value, options }, options, ({ adder }, kept, deadline) =>
+      adder.schedule(id, kept.value, kept.options, deadline),
     );
   }
 
@@ -301,7 +304,7 @@ export class Queue<V = unknown, R = unknown> {
    */
   async request(value: V, options: RequestOptions = {}): Promise<R> {
     checkOptions('request', options);
-    return this.#call(value, (engine, kept) => engine.request(kept, options));
+    return this.#call({ value }, (engine, kept) => engine.request(kept.value, options));
   }
 
   /**
@@ -432,17 +435,12 @@ export class Queue<V = unknown, R = unknown> {
   /** Runs `call` at once if the engine is loaded. Otherwise it copies `input`, which the caller may modify. */
   #call<I, T>(input: I, call: (engine: QueueEngine<V, R>, input: I) => Promise<T>): Promise<T> {
     if (this.#engine && !this.#waiting && this.#state === 'open') return call(this.#engine, input);
-    let kept = input;
-    try {
-      kept = copied(input);
-    } catch {
-      // A circular value cannot be copied. Its serializer reports the better error.
-    }
+    const kept = heldJobs(input, this.#valueSerde);
     const loaded = this.#load();
     const done = () => this.#waiting--;
     this.#waiting++;
     loaded.then(done, done);
-    return loaded.then((engine) => call(engine, kept));
+    return loaded.then((engine) => call(engine, kept()));
   }
 
   #load(): Promise<QueueEngine<V, R>> {

@@ -10,7 +10,8 @@ import type { RecordHeader } from '../../protocol/records/record-batch-builder.t
 import { Consumer } from '../consumer/consumer.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
-import { copied, headersOf } from '../producer/record-serializer.ts';
+import { held } from '../producer/held-value.ts';
+import { headersOf } from '../producer/record-serializer.ts';
 import { errorText } from '../share/delivery.ts';
 import { type Abortable, Alarm, bounded } from '../waiting.ts';
 import type { JobAdder } from './adding/adder.ts';
@@ -82,14 +83,14 @@ export class Requester<V, R> {
     const id = uuidFrom(random.bytes(16));
     const headers = [...headersOf(options.headers ?? []), { key: REPLY_ID_HEADER, value: id }];
     // The application may modify the value before the job is added.
-    const kept = copied(value);
+    const kept = held(value, this.#queue.value);
     const replied = new Promise<ReplyRecord>((resolve, reject) => this.#pending.set(id, { resolve, reject }));
     replied.catch(() => {}); // Nothing awaits it if the signal has already fired.
     const fail = (error: unknown) => this.#pending.get(id)?.reject(error);
     const ask = async ({ signal }: Abortable) => {
       this.#listen()
         .then(() =>
-          this.#pending.has(id) ? this.#adder.add(kept, { ...options, headers, signal }) : undefined,
+          this.#pending.has(id) ? this.#adder.add(kept(), { ...options, headers, signal }) : undefined,
         )
         .catch(fail);
       return await this.#resultOf(await replied);

@@ -6,7 +6,7 @@ import type { RecordHeader } from '../../protocol/records/record-batch-builder.t
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
 import { ENLIST, type TransactionParticipant } from '../producer/transactional-producer.ts';
-import { bytes, type Deserializer, forClient } from '../serde.ts';
+import { bytes, type Deserializer, forClient, keyForClient } from '../serde.ts';
 import { abortedError, atMostUntil, ChangeSignal } from '../waiting.ts';
 import { type Delivery, errorText } from './delivery.ts';
 import { ShareMember } from './member.ts';
@@ -67,7 +67,8 @@ export class SharePoller<K, V> {
   constructor(cluster: Cluster, options: ShareConsumerOptions<K, V>, recordsMax: number) {
     this.#cluster = cluster;
     this.#key =
-      forClient(options.key, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<K>);
+      keyForClient(options.key, options.value, cluster.runtime) ??
+      (bytes as Deserializer<unknown> as Deserializer<K>);
     this.#value =
       forClient(options.value, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<V>);
     this.#recordsMax = recordsMax;

@@ -5,6 +5,7 @@ import {
   type Deserializer,
   forClient,
   json,
+  keyForClient,
   bytes as rawBytes,
   type Serializer,
   string,
@@ -72,7 +73,7 @@ const textKeys: Deserializer<string> = {
 };
 
 export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>, client: JsonContext): Source {
-  const keys = forClient(options.key ?? textKeys, client);
+  const keys = keyForClient(options.key ?? textKeys, options.value, client);
   const values = forClient(options.value ?? json<V>(), client);
   const extract = options.timestamp;
   const loadsSchemas = Boolean(keys.prepareFor ?? values.prepareFor);
@@ -164,7 +165,7 @@ export function sinkNode(
 ): Node {
   const defaults = forClient(json(), client);
   const values = forClient(options.value, client) ?? defaults;
-  const keys = options.key === string ? undefined : forClient(options.key, client);
+  const keys = options.key === string ? undefined : keyForClient(options.key, options.value, client);
   checkName('a topic name', topic);
   // The schema ID of the input would make consumers decode the newly encoded bytes with the wrong schema.
   const stillApplies = ({ key }: { key: string }) =>

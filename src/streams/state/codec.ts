@@ -6,8 +6,8 @@
 
 import { type Digits, digitsOf, rememberDigits } from '../../client/exact-json.ts';
 import { isNodeBytes, nodeBytesOf } from '../../platform/node-bytes.ts';
+import { avroBranch, rememberBranch } from '../../platform/record-names.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
-import { avroBranch, rememberBranch } from '../../values/branches.ts';
 import { Decimal } from '../../values/numbers.ts';
 import { Interval, TimeValue } from '../../values/times.ts';
 

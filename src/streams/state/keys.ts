@@ -11,7 +11,7 @@
  */
 
 import { isNodeBytes, nodeBytesOf } from '../../platform/node-bytes.ts';
-import { avroBranch, rememberBranch } from '../../values/branches.ts';
+import { avroBranch, rememberBranch } from '../../platform/record-names.ts';
 import { decodeState, defaultsOf, encodeState, isRecord } from './codec.ts';
 
 /** A key that `keyBy` converts to a string. Null and undefined mean that there is no key. */

@@ -7,6 +7,8 @@ import type { Delivery } from '../../producer/accumulator.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import {
   copied,
+  type EarlyBytes,
+  type HeldRecord,
   isSerialized,
   type RecordSerializer,
   recordError,
@@ -20,6 +22,8 @@ type AnyRecord = ProducerRecord<unknown, unknown>;
 
 export type OutputRecord = SerializedRecord &
   Pick<AnyRecord, 'partition' | 'timestamp' | 'expectedEndOffset'>;
+
+type Waiting = HeldRecord<unknown, unknown> & { readonly topic: string; readonly timestamp: number };
 
 const UNOBSERVED: Delivery = { delivered: () => {}, failed: () => {} };
 const ADDED = Promise.resolve();
@@ -62,7 +66,7 @@ export class CallOutput {
     try {
       const traced = this.#checked(records);
       if (this.#loading || traced.some(({ topic }) => this.#serializer.prepare(topic)))
-        return this.#addLater(copied(traced));
+        return this.#addLater(traced.map((record) => this.#hold(record)));
       for (const record of traced) this.#serialize(record);
       return ADDED;
     } catch (error) {
@@ -89,14 +93,19 @@ export class CallOutput {
     return traced?.records ?? records;
   }
 
-  #addLater(records: readonly AnyRecord[]): Promise<void> {
+  #hold(record: AnyRecord): Waiting {
+    const { topic, timestamp = this.#runtime.clock.wallMs() } = record;
+    return { ...this.#serializer.hold(record), topic, timestamp };
+  }
+
+  #addLater(records: readonly Waiting[]): Promise<void> {
     const before = this.#loading;
     const add = async () => {
       await before;
-      for (const record of records) {
-        const prepare = () => this.#serializer.prepare(record.topic);
+      for (const { topic, timestamp, source, early } of records) {
+        const prepare = () => this.#serializer.prepare(topic);
         for (let left = prepare(); left; left = prepare()) await left;
-        this.#serialize(record);
+        this.#serialize({ ...source(), timestamp }, early);
       }
     };
     const added = add().catch((error: unknown) => {
@@ -111,9 +120,9 @@ export class CallOutput {
     return added;
   }
 
-  #serialize(record: AnyRecord): void {
+  #serialize(record: AnyRecord, early?: EarlyBytes): void {
     const { topic, partition, expectedEndOffset, timestamp = this.#runtime.clock.wallMs() } = record;
-    const { key, value, headers = [] } = this.#serializer.serialize(record, timestamp);
+    const { key, value, headers = [] } = this.#serializer.serialize(record, timestamp, early);
     this.#records.push({
       topic,
       timestamp,

@@ -15,6 +15,7 @@ import { findRetries, removeRetries } from '../../admin/queues/retries.ts';
 import { isUnknownTopic } from '../../admin/retry.ts';
 import type { CloseOptions } from '../../close-limit.ts';
 import { ClientError } from '../../errors.ts';
+import { held } from '../../producer/held-value.ts';
 import { Producer } from '../../producer/producer.ts';
 import type { RecordMetadata } from '../../producer/record.ts';
 import {
@@ -358,8 +359,9 @@ export class JobAdder<V> {
     const kept = {
       ...write,
       job: { ...write.job, headers: copied(write.job.headers) },
-      value: schema && copied(write.value),
+      value: undefined,
     };
+    const value = held(schema && write.value, context.value);
     const record = schema ? undefined : copied(this.#recordOf(write));
     const passed = (async () => {
       await before;
@@ -367,7 +369,7 @@ export class JobAdder<V> {
       const outdated = idCheck?.();
       if (outdated) throw outdated;
       throwIfAborted(write.options.signal);
-      return { sent: this.#send(kept, record ?? this.#recordOf(kept)) };
+      return { sent: this.#send(kept, record ?? this.#recordOf({ ...kept, value: value() })) };
     })();
     const done = () => {
       if (this.#preparing === turn) this.#preparing = undefined;

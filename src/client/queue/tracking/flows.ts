@@ -9,8 +9,9 @@ import {
 } from '../../../protocol/messages/update-jobs.ts';
 import { childIdOf } from '../../../protocol/queues/job-tracking.ts';
 import { ClientError } from '../../errors.ts';
+import { held } from '../../producer/held-value.ts';
 import { copied, type IdCheck, RecordSerializer } from '../../producer/record-serializer.ts';
-import { string } from '../../serde.ts';
+import { type Serializer, string } from '../../serde.ts';
 import { bounded, throwIfAborted } from '../../waiting.ts';
 import type { WriteDeadline } from '../../write-deadline.ts';
 import type { QueueAddOptions } from '../adding/add-types.ts';
@@ -38,6 +39,8 @@ export type QueueResolver = (queue: NonNullable<FlowChild['queue']>) => Promise<
 
 interface FlowNode {
   readonly job: FlowChild;
+  /** Returns the value and the headers as they were at the call. */
+  readonly content: () => Pick<FlowChild, 'value' | 'headers'>;
   readonly queue: FlowChild['queue'];
   /** The index of the parent, or -1. */
   readonly parent: number;
@@ -64,7 +67,7 @@ export class FlowAdder<V> {
     const { transaction, signal } = options;
     const token = this.#tracked.newToken();
     const nodes: FlowNode[] = [];
-    flatten(flow, undefined, -1, 1, nodes);
+    flatten(flow, undefined, -1, 1, nodes, this.#context.value);
     const { jobId, replace = false } = flow;
     if (replace && jobId === undefined) throw invalidJob('replace requires a jobId');
     const id = jobId ?? token;
@@ -85,7 +88,7 @@ export class FlowAdder<V> {
     checkOptions('children', options);
     if (!Array.isArray(children)) throw invalidJob('addChildren expects an array of jobs, [{ value }, ...]');
     const nodes: FlowNode[] = [];
-    for (const child of children) flatten(child, undefined, -1, 2, nodes);
+    for (const child of children) flatten(child, undefined, -1, 2, nodes, this.#context.value);
     const notFound = () =>
       new ClientError(
         'JOB_NOT_FOUND',
@@ -155,7 +158,7 @@ export class FlowAdder<V> {
       await Promise.all([...roles.map((each) => context.ensure(each)), serializer.prepare(name)]);
       const outdated = idCheck();
       if (outdated) throw outdated;
-      const { key, value, headers = [] } = serialized(serializer, name, job);
+      const { key, value, headers = [] } = serialized(serializer, name, { ...job, ...node.content() });
       checkHeaders(headers);
       jobs.push({
         queue: name,
@@ -197,6 +200,7 @@ function flatten(
   parent: number,
   depth: number,
   nodes: FlowNode[],
+  serde: Serializer<never>,
 ): void {
   checkOptions(depth === 1 ? 'flow' : 'child', job);
   checkValue(job.value);
@@ -205,8 +209,9 @@ function flatten(
   if (depth > FLOW_LIMITS.depth) throw invalidJob(`a flow may have at most ${FLOW_LIMITS.depth} levels`);
   if (nodes.length === FLOW_LIMITS.jobs)
     throw invalidJob(`a flow may have at most ${FLOW_LIMITS.jobs} jobs${IN_PARTS}`);
-  const index = nodes.push({ job: { ...job, ...kept(job) }, queue, parent, depth }) - 1;
-  for (const child of children) flatten(child, queue, index, depth + 1, nodes);
+  const content = held({ value: job.value, headers: job.headers }, serde);
+  const index = nodes.push({ job: { ...job }, content, queue, parent, depth }) - 1;
+  for (const child of children) flatten(child, queue, index, depth + 1, nodes, serde);
 }
 
 /** Returns the ids of the nodes from `start` on. The topmost of them follow the first `count` children of `token`. */
@@ -221,15 +226,6 @@ function idsOf(nodes: readonly FlowNode[], start: number, token: string, count: 
     parents.set(at, own);
   }
   return top.children;
-}
-
-function kept({ value, headers }: FlowChild): Pick<FlowChild, 'value' | 'headers'> {
-  try {
-    return copied({ value, headers });
-  } catch {
-    // A circular value cannot be copied. Its serializer reports the better error.
-    return { value, headers };
-  }
 }
 
 function serialized(

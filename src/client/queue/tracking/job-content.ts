@@ -4,6 +4,7 @@ import { asError } from '../../../platform/as-error.ts';
 import type { JobContent } from '../../../protocol/queues/job-tracking.ts';
 import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { ClientError } from '../../errors.ts';
+import { held } from '../../producer/held-value.ts';
 import { copied, type IdCheck, RecordSerializer } from '../../producer/record-serializer.ts';
 import { bytes, forClient, json, type Serde } from '../../serde.ts';
 import type { QueueContext } from '../context.ts';
@@ -38,9 +39,13 @@ export async function withValue<V>(
 ): Promise<JobContent & { headers: RecordHeader[]; idCheck: IdCheck | undefined }> {
   const options = { key: bytes, value: serdeOf(owner, queue, content) };
   const serializer = new RecordSerializer<Uint8Array, V>(options as never, owner.cluster.runtime);
+  const kept = held(value, options.value);
   await serializer.prepare(queue);
   try {
-    const record = serializer.serialize({ topic: queue, key: null, value, headers: content.headers }, 0);
+    const record = serializer.serialize(
+      { topic: queue, key: null, value: kept(), headers: content.headers },
+      0,
+    );
     const changed = copied({ key: content.key, value: record.value, headers: [...(record.headers ?? [])] });
     return { ...changed, idCheck: serializer.idCheck() };
   } catch (cause) {

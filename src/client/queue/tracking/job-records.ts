@@ -18,6 +18,7 @@ import { promoteDelayed } from '../../admin/queues/promote.ts';
 import { TrackedRemoval } from '../../admin/queues/tracked-removal.ts';
 import { ClientError } from '../../errors.ts';
 import { check, integer, object, ofType, oneOf } from '../../option-rules.ts';
+import { held } from '../../producer/held-value.ts';
 import { CALL_RULES } from '../../waiting.ts';
 import {
   checkOptions,
@@ -185,6 +186,7 @@ export class JobRecords<V, R> {
     const isTimed = delayMs !== undefined || at !== undefined;
     if (value === undefined && priority === undefined && !isTimed)
       throw invalidJob('updateJob requires a value, delayMs, at or priority');
+    const kept = held(value, this.#queue.value);
     const job = await this.#find(id);
     if (!job || job.status.finishedAt !== undefined) return false;
     const { status, content } = job;
@@ -195,7 +197,7 @@ export class JobRecords<V, R> {
       throw invalidJob('a job with a key cannot have a numeric priority');
     if (value !== undefined) {
       if (!content) throw withoutValue(id);
-      const { idCheck, ...changed } = await withValue(this.#queue, queue, content, value);
+      const { idCheck, ...changed } = await withValue(this.#queue, queue, content, kept() as V);
       const jobs = [{ queue, topic: isClaimable(status) ? queue : status.tracking.topic, ...changed }];
       // The value goes first, so that the job never runs early with the old one.
       if (!(await this.#change(JOB_COMMAND.update, job, { jobs, idCheck }))) return false;
