@@ -3,6 +3,7 @@
 import { hasFallbackToJson } from '../platform/text/json-safe.ts';
 import { ValueError } from './errors.ts';
 import { Decimal, NumberLiteral } from './numbers.ts';
+import { whyOpaque, whyOpaqueKeys } from './opaque.ts';
 import { DEPTH_MAX, isFields, isList, type Value } from './value.ts';
 
 /**
@@ -24,7 +25,7 @@ export function isOrdinary(value: unknown, depth = 0): boolean {
  * Converts a JavaScript value to a `Value` by the rules of `JSON.stringify`, except that bigints and decimals
  * keep their digits, a `Map` becomes an object and a `Set` a list. Returns undefined for a value that JSON
  * omits.
- * @throws ValueError for NaN and the infinities, which `JSON.stringify` turns into null
+ * @throws ValueError for what `JSON.stringify` turns into null or `{}`, such as NaN, an invalid date or a promise
  */
 export function fromPlain(given: unknown, path = '', depth = 0): Value | undefined {
   if (typeof given === 'string' || typeof given === 'bigint' || given instanceof Decimal) return given;
@@ -35,12 +36,15 @@ export function fromPlain(given: unknown, path = '', depth = 0): Value | undefin
     typeof toJSON === 'function' && !hasFallbackToJson(given) ? toJSON.call(given) : unboxed(given);
   if (typeof value === 'number' && !Number.isFinite(value))
     throw new ValueError(path, `JSON has no number ${value}`);
+  if (given instanceof Date && value === null) throw new ValueError(path, 'the date is invalid');
   // Adding zero turns -0 into 0.
   if (typeof value === 'number') return value + 0;
   if (value === null || typeof value === 'boolean' || typeof value === 'string') return value;
   if (typeof value !== 'object') return undefined;
   if (Array.isArray(value) || value instanceof Set)
     return Array.from(value, (item, index) => fromPlain(item, `${path}[${index}]`, depth + 1) ?? null);
+  const problem = value instanceof Map ? whyOpaqueKeys(value) : whyOpaque(value);
+  if (problem) throw new ValueError(path, problem);
   const fields = new Map<string, Value>();
   for (const [key, each] of value instanceof Map ? value : Object.entries(value)) {
     const field = fromPlain(each, `${path}${path && '.'}${key}`, depth + 1);

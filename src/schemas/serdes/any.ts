@@ -1,23 +1,24 @@
 import type { Serde } from '../../client/index.ts';
 import { avro } from './avro.ts';
 import { Cache, SchemaCache } from './cache.ts';
-import { editionSerde } from './edition.ts';
+import { editionSerde, reportProblems, type SerdeUser } from './edition.ts';
 import { jsonSchema } from './json-schema.ts';
+import type { SchemaOptions } from './options.ts';
 import { protobuf } from './protobuf.ts';
 import { RegistrySession } from './registry-session.ts';
-import { registryOf, type SchemaOptions } from './serde.ts';
+import { isMissing, registryOf } from './schema-loader.ts';
 import { byTopic, subjectHints } from './subjects.ts';
-import { idIn, NO_TAG, tagIn } from './wire-format.ts';
+import { idIn, NO_TAG, tagFinder } from './wire-format.ts';
 
 /**
  * Creates a serde for any schema format. It reads each value with the schema that the record names, and
  * writes with the latest schema of the subject. Use it in tools that do not know the format in advance.
  */
 export function anySchema(options: Omit<SchemaOptions, 'register'>): Serde<unknown> {
-  return editionSerde(options, anySerde);
+  return editionSerde({ name: 'anySchema', options: [] }, options, anySerde);
 }
 
-function anySerde(options: SchemaOptions): Serde<unknown> {
+function anySerde(options: SchemaOptions, user: SerdeUser): Serde<unknown> {
   const registry = registryOf(options.registry);
   const shared = { ...options, registry };
   const serdes = {
@@ -25,11 +26,20 @@ function anySerde(options: SchemaOptions): Serde<unknown> {
     JSON: jsonSchema(shared),
     PROTOBUF: protobuf<object>(shared) as Serde<unknown>,
   };
-  const { subject = byTopic, isKey = false, session = new RegistrySession() } = options;
+  const { subject = byTopic, place, isKey = place !== undefined, session = new RegistrySession() } = options;
+  const tagIn = tagFinder(options);
   const ofTopic = new Cache(
     async (topic: string) => {
-      const { schemaType = 'AVRO' } = await session.retrying(() =>
-        registry.version(subject({ topic, record: '', isKey }), 'latest', undefined, { session }),
+      reportProblems(user);
+      const latest = (ofKey: boolean) =>
+        session.retrying(() =>
+          registry.version(subject({ topic, record: '', isKey: ofKey }), 'latest', undefined, { session }),
+        );
+      // The serde of the format warns if only the subject of the values exists.
+      const { schemaType = 'AVRO' } = await latest(isKey).catch((error: unknown) =>
+        place === 'keyOnly' && isMissing(error)
+          ? latest(false).catch(() => Promise.reject(error))
+          : Promise.reject(error),
       );
       return serdes[schemaType];
     },
@@ -39,6 +49,7 @@ function anySerde(options: SchemaOptions): Serde<unknown> {
   const hintFor = subjectHints(subject, '', isKey);
   const ofId = new SchemaCache(
     async (id, hint) => {
+      reportProblems(user);
       const { schemaType = 'AVRO' } = await registry.schema(id, undefined, hint, { session });
       return serdes[schemaType];
     },
@@ -50,7 +61,7 @@ function anySerde(options: SchemaOptions): Serde<unknown> {
     return loading ? loading.then(() => prepare(topic)) : ofTopic.get(topic).prepare?.(topic);
   };
   const prepareFor: NonNullable<Serde<unknown>['prepareFor']> = (bytes, topic, headers = []) => {
-    const tag = tagIn(bytes, headers, isKey);
+    const tag = tagIn(bytes, headers);
     if (!tag) return undefined;
     const loading = ofId.load(idIn(tag), hintFor(topic));
     if (loading) return loading.then(() => prepareFor(bytes, topic, headers));
@@ -60,10 +71,11 @@ function anySerde(options: SchemaOptions): Serde<unknown> {
     prepare,
     prepareFor,
     idGeneration: session.generation,
+    readsProperty: () => true,
     serialize: (value, topic) => ofTopic.get(topic).serialize(value, topic),
     headersFor: (topic, headers) => ofTopic.get(topic).headersFor?.(topic, headers) ?? headers,
     deserialize(bytes, topic, headers = []) {
-      const tag = tagIn(bytes, headers, isKey);
+      const tag = tagIn(bytes, headers);
       if (!tag) throw new TypeError(NO_TAG);
       return ofId.get(idIn(tag), hintFor(topic)).deserialize(bytes, topic, headers);
     },

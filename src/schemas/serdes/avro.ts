@@ -3,12 +3,16 @@ import { EDITION, warnOfDefault } from '../../platform/editions.ts';
 import { warnOnce } from '../../platform/logging/console-logger.ts';
 import { qualified } from '../registry/formats/avro/names.ts';
 import { parseAvro } from '../registry/formats/avro/parse.ts';
+import type { AvroType } from '../registry/formats/avro/types.ts';
 import { isMarkedRaw, rawMarker, withLength, withoutLength } from './avro/raw-bytes.ts';
-import { readerOf } from './avro/reader.ts';
+import { topReaderOf } from './avro/reader.ts';
 import { writerOf } from './avro/writer.ts';
-import { checkedWriter, editionSerde, type SerdeUser } from './edition.ts';
+import { checkedWriters, editionSerde, type SerdeUser } from './edition.ts';
+import type { SchemaOptions } from './options.ts';
 import type { SchemaReference } from './registry-client.ts';
-import { parsedSchema, type ResolvedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
+import type { Read, ResolvedSchema } from './schema-loader.ts';
+import { ownSchemas, parsedSchema, schemaSerde } from './serde.ts';
+import { byTopicAndRecord } from './subjects.ts';
 
 const LOGICAL_TYPE = /"logicalType"\s*:\s*"(?!uuid)/;
 const AMBIGUOUS_BYTES = `An Avro bytes value starts with its own length, which edition ${EDITION} keeps and the earlier default removes. Set rawBytes to false if an early release of Odradek wrote the topic, and otherwise to true`;
@@ -21,6 +25,11 @@ export interface AvroOptions extends SchemaOptions {
    * record's writer schema.
    */
   readonly schema?: string | object;
+  /**
+   * Several named schemas in place of `schema`, to write and read several record types with one serde. Each is registered
+   * on its own. A value is written as the type of its `recordName`, or else as the only type that it fits.
+   */
+  readonly schemas?: readonly (string | object)[];
   /** The registered schemas that `schema` references. */
   readonly references?: readonly SchemaReference[];
   /**
@@ -38,54 +47,72 @@ export interface AvroOptions extends SchemaOptions {
  * bigint. Logical types follow `logicalTypes`.
  */
 export function avro<T = unknown>(options: AvroOptions): Serde<T> {
-  return editionSerde(options, (filled, user) => avroSerde<T>(filled, user, options.rawBytes !== undefined));
+  const kind = { name: 'avro', options: ['schema', 'schemas', 'references', 'rawBytes'] };
+  return editionSerde(kind, options, (filled, user) =>
+    avroSerde<T>(filled, user, options.rawBytes !== undefined),
+  );
 }
 
 function avroSerde<T>(
-  { schema, references = [], rawBytes = false, ...options }: AvroOptions,
+  { schema, schemas, references = [], rawBytes = false, ...options }: AvroOptions,
   user: SerdeUser,
   hasChosenRaw: boolean,
 ): Serde<T> {
-  const own = schema === undefined || typeof schema === 'string' ? schema : JSON.stringify(schema);
-  const { isKey = false } = options;
-  const typeOf = ({ text, referenced }: ResolvedSchema) => parseAvro(text, referenced, 'stored').type;
+  const owns = ownSchemas(schema, schemas).map((text) => ({ schema: text, references }));
+  const types = owns.map((own) => ({ own, record: nameIn(parsedSchema(own.schema) as Named | null) }));
+  const { place, isKey = place !== undefined } = options;
+  const readerFor = (written: ResolvedSchema, wanted: readonly ResolvedSchema[]): Read<T> => {
+    const type = typeOf(written);
+    const read = topReaderOf(type, wanted.length > 0 ? wanted.map(typeOf) : [type], options);
+    const hasLogicalTypes = (wanted.length > 0 ? wanted : [written]).some(({ text }) =>
+      LOGICAL_TYPE.test(text),
+    );
+    if (user.warnings && options.logicalTypes === undefined && hasLogicalTypes)
+      warnOfDefault(
+        user.warnings,
+        {},
+        'Avro decimals and times are read as raw bytes and numbers',
+        'logicalTypes',
+      );
+    const onAmbiguous = (): void => {
+      if (user.warnings && !hasChosenRaw) warnOnce(user.warnings, { rawBytes }, AMBIGUOUS_BYTES);
+    };
+    if (type.type !== 'bytes') return (value) => read(value) as T;
+    return (value, _, headers) => {
+      const isRaw = isMarkedRaw(headers, isKey) || (place === 'keyOnly' && isMarkedRaw(headers, false));
+      return read(isRaw ? withLength(value, true) : withLength(value, rawBytes, onAmbiguous)) as T;
+    };
+  };
   return schemaSerde<T>(
     {
-      own: own === undefined ? undefined : { schema: own, references },
-      record: own === undefined ? '' : nameIn(parsedSchema(own) as Named | null),
-      writer: (whole) => {
+      type: 'AVRO',
+      types: types.length > 0 ? types : [{ own: undefined, record: '' }],
+      writers(whole) {
         const type = typeOf(whole);
-        const write = checkedWriter(options, user, (strict) => writerOf(type, { ...options, strict }));
-        return type.type === 'bytes' ? withoutLength(write) : write;
+        const isBytes = type.type === 'bytes';
+        const writers = checkedWriters<T>(options, user, (strict) => {
+          const write = writerOf(type, { ...options, strict });
+          return isBytes ? withoutLength(write) : write;
+        });
+        return [
+          {
+            name: 'name' in type ? type.name : '',
+            marker: isBytes ? rawMarker(isKey) : undefined,
+            ...writers,
+          },
+        ];
       },
-      marker: (whole) => (typeOf(whole).type === 'bytes' ? rawMarker(isKey) : undefined),
-      reader: (written, wanted) => {
-        const type = typeOf(written);
-        const read = readerOf(type, wanted ? typeOf(wanted) : type, options);
-        if (
-          user.warnings &&
-          options.logicalTypes === undefined &&
-          LOGICAL_TYPE.test((wanted ?? written).text)
-        )
-          warnOfDefault(
-            user.warnings,
-            {},
-            'Avro decimals and times are read as raw bytes and numbers',
-            'logicalTypes',
-          );
-        const onAmbiguous = (): void => {
-          if (user.warnings && !hasChosenRaw) warnOnce(user.warnings, { rawBytes }, AMBIGUOUS_BYTES);
-        };
-        if (type.type !== 'bytes') return (value) => read(value) as T;
-        return (value, _, headers) =>
-          read(
-            isMarkedRaw(headers, isKey) ? withLength(value, true) : withLength(value, rawBytes, onAmbiguous),
-          ) as T;
+      async reader(written, { resolve }) {
+        const wanted = await Promise.all(owns.map((own) => resolve(own)));
+        return () => readerFor(written, wanted);
       },
     },
-    options,
+    schemas ? { ...options, subject: options.subject ?? byTopicAndRecord } : options,
+    user,
   );
 }
+
+const typeOf = ({ text, referenced }: ResolvedSchema): AvroType => parseAvro(text, referenced, 'stored').type;
 
 interface Named {
   readonly name?: string;

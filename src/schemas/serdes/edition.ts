@@ -5,35 +5,68 @@ import { check, editionRule, knownOptions } from '../../client/option-rules.ts';
 import { inheriting, type Serde } from '../../client/serde.ts';
 import { asError } from '../../platform/as-error.ts';
 import { warnOfDefault, withEdition } from '../../platform/editions.ts';
+import { consoleLogger, warnOnce } from '../../platform/logging/console-logger.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { Output, type Writer } from './bytes.ts';
+import type { SchemaOptions } from './options.ts';
+import { optionProblems } from './options.ts';
+import type { TypeWriter } from './record-types.ts';
 import { RegistrySession } from './registry-session.ts';
-import type { SchemaOptions } from './serde.ts';
 
 /** Has the logger of the last client that has used a serde. */
 export interface SerdeUser {
   warnings?: Logger | undefined;
+  /** The problems of the options that have not been logged yet. */
+  readonly problems: string[];
 }
 
-/** Creates a serde. Clients with an edition share a second one, because the cached readers and writers differ. */
+/** The name of a serde, and its options besides the common ones. */
+interface SerdeKind {
+  readonly name: string;
+  readonly options: readonly string[];
+}
+
+/**
+ * Creates a serde. There is a variant for each edition and for keys, because their cached readers and writers differ.
+ * Clients that need the same variant share it.
+ */
 export function editionSerde<T, Options extends SchemaOptions>(
+  kind: SerdeKind,
   options: Options,
   create: (options: Options, user: SerdeUser) => Serde<T>,
 ): Serde<T> {
   check('schema', knownOptions({ edition: editionRule }), options);
-  const user: SerdeUser = {};
-  const variantsOf = (edition: number | undefined) =>
-    perClient((session) => create({ session, ...withEdition(edition, 'schemas', options) }, user));
-  const own = variantsOf(options.edition);
-  let inherited: typeof own | undefined;
-  return inheriting(own({}), (client) => {
-    const { edition, warnings, onLogicalTypes } = client;
+  const user: SerdeUser = { problems: optionProblems(kind.name, kind.options, options) };
+  const variants = new Map<string, (client: JsonContext) => Serde<T>>();
+  const variantFor = (client: JsonContext): Serde<T> => {
+    const edition = options.edition ?? client.edition;
+    const place = options.place ?? (options.isKey === undefined ? client.place : undefined);
+    const variant =
+      variants.get(`${edition} ${place}`) ??
+      perClient((session) => create({ session, ...withEdition(edition, 'schemas', options), place }, user));
+    variants.set(`${edition} ${place}`, variant);
+    return variant(client);
+  };
+  return inheriting(variantFor({}), (client) => {
+    const { warnings, onLogicalTypes, place } = client;
     user.warnings = warnings;
+    reportProblems(user);
+    if (warnings && options.isKey === !place)
+      warn(
+        user,
+        `${kind.name}: isKey is ${options.isKey}, but the serde is used for ${place ? 'keys' : 'values'}`,
+      );
     if (!options.edition && options.logicalTypes === undefined) onLogicalTypes?.();
-    if (options.edition || !edition) return own(client);
-    inherited ??= variantsOf(edition);
-    return inherited(client);
+    return variantFor(client);
   });
+}
+
+export const warn = ({ warnings = consoleLogger }: SerdeUser, message: string): void =>
+  warnOnce(warnings, {}, message);
+
+/** Logs the problems of the options. This waits for the first use of a serde, which shows its logger. */
+export function reportProblems(user: SerdeUser): void {
+  for (const problem of user.problems.splice(0)) warn(user, problem);
 }
 
 /** Returns the serde of each client. It is the same for all that may share schema ids. */
@@ -54,16 +87,17 @@ function perClient<T>(create: (session: RegistrySession) => Serde<T>): (client: 
 /** The strict writer would double the cost of a value, so it checks the first ones and then a sample. */
 const CHECKED = { first: 100, every: 97 };
 
-/** Returns the writer for the option `strict`. If that is not set, the writer warns of what it loses. */
-export function checkedWriter<T>(
+/** Returns the writers for the option `strict`. If that is not set, `write` warns of what it loses. */
+export function checkedWriters<T>(
   { strict }: SchemaOptions,
   user: SerdeUser,
   writerOf: (strict: boolean) => Writer<T>,
-): Writer<T> {
-  if (strict !== undefined) return writerOf(strict);
-  const [write, writeStrictly] = [writerOf(false), writerOf(true)];
+): Pick<TypeWriter<T>, 'write' | 'writeStrictly'> {
+  const writeStrictly = writerOf(true);
+  const write = strict ? writeStrictly : writerOf(false);
+  if (strict !== undefined) return { write, writeStrictly };
   let count = 0;
-  return (value, output, at) => {
+  const writeAndWarn: Writer<T> = (value, output, at) => {
     const end = write(value, output, at);
     if (!user.warnings || (++count > CHECKED.first && count % CHECKED.every !== 0)) return end;
     try {
@@ -78,4 +112,5 @@ export function checkedWriter<T>(
     }
     return end;
   };
+  return { write: writeAndWarn, writeStrictly };
 }

@@ -3,13 +3,14 @@
  * @packageDocumentation
  */
 
-export { avroBranch } from '../../values/branches.ts';
+export { avroBranch, recordName, withRecordName } from '../../platform/record-names.ts';
 export { Decimal } from '../../values/numbers.ts';
 export { Interval, type TimeKind, type TimeUnit, TimeValue } from '../../values/times.ts';
 export { anySchema } from './any.ts';
 export type { AvroValue } from './avro/value-type.ts';
 export { type AvroOptions, avro } from './avro.ts';
 export { type JsonSchemaOptions, jsonSchema } from './json-schema.ts';
+export type { SchemaOptions } from './options.ts';
 export { type ProtobufOptions, protobuf } from './protobuf.ts';
 export {
   type RegistryCallOptions,
@@ -20,7 +21,6 @@ export {
   type SchemaText,
   type SchemaVersion,
 } from './registry-client.ts';
-export type { SchemaOptions } from './serde.ts';
 export {
   byRecord,
   byTopic,

@@ -1,16 +1,32 @@
 import type { Serde } from '../../client/index.ts';
+import { rememberRecordName } from '../../platform/record-names.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';
 import { decimalOf, floatOf, type NumberLiteral } from '../../values/numbers.ts';
 import { fromPlain, isOrdinary, toPlain } from '../../values/plain.ts';
-import { editionSerde } from './edition.ts';
-import { validatorOf } from './json-schema/validator.ts';
+import type { Writer } from './bytes.ts';
+import { editionSerde, type SerdeUser } from './edition.ts';
+import { converterOf } from './json-schema/conversion.ts';
+import { isOfShape } from './json-schema/reasons.ts';
+import { approximate, Subschemas, validatorOf } from './json-schema/validator.ts';
+import type { SchemaOptions } from './options.ts';
+import { otherType } from './record-types.ts';
 import type { SchemaReference } from './registry-client.ts';
-import { parsedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
+import type { ResolvedSchema } from './schema-loader.ts';
+import { ownSchemas, parsedSchema, schemaSerde } from './serde.ts';
+import { byTopicAndRecord } from './subjects.ts';
 
 /** Options for the `jsonSchema` serde. */
 export interface JsonSchemaOptions extends SchemaOptions {
-  /** The JSON Schema, as text or an object. Defaults to the latest schema of the subject. */
+  /**
+   * The JSON Schema, as text or an object. A producer writes with it, and a consumer converts the values of other versions
+   * to it. If omitted, a producer uses the latest schema of the subject, and a consumer gets each value as it was written.
+   */
   readonly schema?: string | object;
+  /**
+   * Several schemas in place of `schema`, each with a `title`, to write and read several record types with one serde. A
+   * value is written as the type of its `recordName`, or else as the only type that it fits.
+   */
+  readonly schemas?: readonly (string | object)[];
   /** The registered schemas that `schema` references. Each `name` is the URI of a `$ref`. */
   readonly references?: readonly SchemaReference[];
 }
@@ -20,22 +36,33 @@ const MAYBE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/;
 
 /**
  * Creates a serde for JSON keys or values. Values are validated against the JSON Schema when they are
- * serialized, but not when they are deserialized. An integer that a `number` would round is read as a bigint.
+ * serialized. A consumer checks only the types and the required properties, and only in values of another schema than its
+ * own. An integer that a `number` would round is read as a bigint.
  */
 export function jsonSchema<T = unknown>(options: JsonSchemaOptions): Serde<T> {
-  return editionSerde(options, jsonSchemaSerde<T>);
+  return editionSerde(
+    { name: 'jsonSchema', options: ['schema', 'schemas', 'references'] },
+    options,
+    jsonSchemaSerde<T>,
+  );
 }
 
-function jsonSchemaSerde<T>({ schema, references = [], ...options }: JsonSchemaOptions): Serde<T> {
-  const own = schema === undefined || typeof schema === 'string' ? schema : JSON.stringify(schema);
+function jsonSchemaSerde<T>(
+  { schema, schemas, references = [], ...options }: JsonSchemaOptions,
+  user: SerdeUser,
+): Serde<T> {
+  const types = ownSchemas(schema, schemas).map((text) => ({
+    own: { schema: text, schemaType: 'JSON', references } as const,
+    record: titleOf(text),
+  }));
   const decoder = new TextDecoder('utf-8', { fatal: true });
   return schemaSerde<T>(
     {
-      own: own === undefined ? undefined : { schema: own, schemaType: 'JSON', references },
-      record: own === undefined ? '' : ((parsedSchema(own) as { title?: string }).title ?? ''),
-      writer: (whole) => {
-        const validate = validatorOf(whole, own !== undefined);
-        return (given, output, at) => {
+      type: 'JSON',
+      types: types.length > 0 ? types : [{ own: undefined, record: '' }],
+      writers(whole) {
+        const validate = validatorOf(whole, types.length > 0);
+        const write: Writer<T> = (given, output, at) => {
           // Validate the serialized form, which is what consumers see: functions are dropped and dates are
           // strings.
           const json = jsonOf(given);
@@ -43,17 +70,66 @@ function jsonSchemaSerde<T>({ schema, references = [], ...options }: JsonSchemaO
           if (violation) throw new TypeError(`${violation.location}: ${violation.reason}`);
           return output.utf8(at, json);
         };
+        return [{ name: titleOf(whole.text), write, writeStrictly: write }];
       },
-      reader: () => (value) => {
-        const json = decoder.decode(value.rest());
-        const parsed: unknown = JSON.parse(json);
-        const keepsFractions = options.strict || options.logicalTypes;
-        if (keepsFractions ? !MAYBE_INEXACT.test(json) : isOrdinary(parsed)) return parsed as T;
-        return toPlain(parseJson(json), (literal) => numberOf(literal, options)) as T;
+      async reader(written, source) {
+        const title = titleOf(written.text);
+        const [only] = types.length === 1 ? types : [];
+        // A title is optional, and a later version of the same subject may change it.
+        const type =
+          types.find(({ record }) => record === title) ??
+          (only && (!title || !only.record || (await source.isOfOwnSubject())) ? only : undefined);
+        const wanted = type && new Subschemas(await source.resolve(type.own), true);
+        return () => {
+          const titles = types.map(({ record }) => record);
+          if (types.length > 0 && !type)
+            throw otherType(
+              title || 'value without a title',
+              titles,
+              'to read several types, list them in schemas',
+            );
+          const convert = wanted && conversionOf(written, wanted);
+          const name = type?.record || title;
+          return (input) => {
+            const value = parsed(decoder.decode(input.rest()), options);
+            convert?.(value);
+            return (name ? rememberRecordName(value, name) : value) as T;
+          };
+        };
       },
     },
-    options,
+    schemas ? { ...options, subject: options.subject ?? byTopicAndRecord } : options,
+    user,
   );
+}
+
+const titleOf = (schema: string): string => (parsedSchema(schema) as { title?: string } | null)?.title ?? '';
+
+function parsed(json: string, options: SchemaOptions): unknown {
+  const value: unknown = JSON.parse(json);
+  const keepsFractions = options.strict || options.logicalTypes;
+  if (keepsFractions ? !MAYBE_INEXACT.test(json) : isOrdinary(value)) return value;
+  return toPlain(parseJson(json), (literal) => numberOf(literal, options));
+}
+
+/** Returns a function that converts a value in place and checks its types, or undefined if the schemas are the same. */
+function conversionOf(written: ResolvedSchema, wanted: Subschemas): ((value: unknown) => void) | undefined {
+  if (
+    JSON.stringify(parsedSchema(written.text)) === JSON.stringify(wanted.root) &&
+    written.referenced.length === 0
+  )
+    return undefined;
+  const convert = converterOf(new Subschemas(written, false), wanted);
+  const from = titleOf(written.text) || 'the writer schema';
+  const to = wanted.root.title ?? 'the schema of this serde';
+  return (value) => {
+    convert(value);
+    const violation = wanted.violations(approximate(value)).find(isOfShape);
+    if (violation)
+      throw new TypeError(
+        `a value of ${from} cannot be read as ${to}: ${violation.location}: ${violation.reason}`,
+      );
+  };
 }
 
 function jsonOf(given: unknown): string {

@@ -11,10 +11,11 @@ import { Input } from './bytes.ts';
 import { SchemaCache } from './cache.ts';
 import type { Codec } from './codec.ts';
 import { jsonSchemaCodec } from './json-schema/codec.ts';
+import type { SchemaOptions } from './options.ts';
 import { protobufCodec } from './protobuf/codec.ts';
 import type { SchemaRegistry } from './registry-client.ts';
 import { RegistrySession } from './registry-session.ts';
-import { type ResolvedSchema, registryOf, type SchemaOptions, sizeOfSchema } from './serde.ts';
+import { type ResolvedSchema, registryOf, sizeOfSchema } from './schema-loader.ts';
 import { idBytes, idIn, NO_TAG, type Origin, type SchemaId, tagIn, tagOf } from './wire-format.ts';
 
 export interface Decoded extends Typed {

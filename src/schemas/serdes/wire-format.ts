@@ -6,6 +6,7 @@
 import { readUint32, writeInt32 } from '../../protocol/bytes/bytes.ts';
 import { guidFromBytes, guidToBytes } from '../../protocol/bytes/uuid.ts';
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { SchemaOptions } from './options.ts';
 
 const ID = 0;
 const ID_BYTES = 5;
@@ -54,6 +55,25 @@ export function tagIn(
     if (tag) return idBytes(tag) > 0 ? tag : undefined;
   }
   return value[0] === ID && value.length >= ID_BYTES ? value : undefined;
+}
+
+/**
+ * Returns `tagIn` for a serde. In release 1.0, a key serde without `isKey` put its id into the header of the value.
+ * That header is used for a key without an id, unless it belongs to the schema serde of the values.
+ */
+export function tagFinder({
+  isKey,
+  place,
+  idIn,
+}: Pick<SchemaOptions, 'isKey' | 'place' | 'idIn'>): (
+  bytes: Uint8Array,
+  headers: readonly RecordHeader[],
+) => Uint8Array | undefined {
+  if (place !== 'keyOnly') return (bytes, headers) => tagIn(bytes, headers, isKey ?? place !== undefined);
+  return (bytes, headers) => {
+    const tag = tagIn(bytes, headers, true);
+    return tag && (tag !== bytes || idIn !== 'header') ? tag : tagIn(bytes, headers, false);
+  };
 }
 
 export const idIn = (tag: Uint8Array): SchemaId =>

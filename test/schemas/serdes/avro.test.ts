@@ -7,6 +7,7 @@ import type { AvroValue } from '../../../src/schemas/serdes/avro/value-type.ts';
 import { writerOf } from '../../../src/schemas/serdes/avro/writer.ts';
 import { Input, Output } from '../../../src/schemas/serdes/bytes.ts';
 import { avroBranch, Decimal } from '../../../src/schemas/serdes/index.ts';
+import { TimeValue } from '../../../src/values/times.ts';
 import { randomAvroTwins } from '../registry/formats/random-avro.ts';
 import { draw, randomValue } from './random-values.ts';
 
@@ -107,6 +108,10 @@ test('the compiler derives the type of a value from its schema', () => {
   }
   expectTypeOf<AvroValue<typeof schema>>().toEqualTypeOf<Order>();
   expectTypeOf<AvroValue<{ type: string }>>().toBeUnknown();
+  expectTypeOf<AvroValue<typeof schema, 2027>['placed']>().toEqualTypeOf<Date>();
+  type Money = { type: 'array'; items: ['null', { type: 'bytes'; logicalType: 'decimal' }] };
+  expectTypeOf<AvroValue<Money, true>>().toEqualTypeOf<readonly (Decimal | null)[]>();
+  expectTypeOf<AvroValue<{ type: 'long'; logicalType: 'time-micros' }, 2027>>().toEqualTypeOf<TimeValue>();
 });
 
 test('longs beyond 2^53 keep their digits, and a type may contain itself', () => {
@@ -119,7 +124,7 @@ test('longs beyond 2^53 keep their digits, and a type may contain itself', () =>
 test('a branch name selects between two matching types', () => {
   const of = (name: string) => ({ type: 'record', name, fields: [{ name: 'at', type: 'int' }] });
   const schema = [of('Opened'), of('Closed')];
-  expect(written(schema, { at: 1 })[0]).toBe(0);
+  expect(() => written(schema, { at: 1 })).toThrow('fits Opened and Closed');
   expect(written(schema, { Closed: { at: 1 } })[0]).toBe(2);
 });
 
@@ -194,8 +199,10 @@ test('logical types are stored values, or decimals and dates on request', () => 
   const bytes = written(schema, value, options);
   expect(read(bytes, schema)).toEqual({ total: Uint8Array.of(0x07, 0xcf), at: 1_704_067_200_001 });
   expect(written(schema, { total: '19.99', at: '2024-01-01T00:00:00.001Z' }, options)).toEqual(bytes);
-  for (const wanted of [schema, order(4, 'micros')])
-    expect(readerOf(parse(schema), parse(wanted), options)(new Input(bytes, 0))).toEqual(value);
+  const readAs = (wanted: object) => readerOf(parse(schema), parse(wanted), options)(new Input(bytes, 0));
+  expect(readAs(schema)).toEqual(value);
+  const at = new TimeValue('timestamp', 1_704_067_200_001_000n, 'micros');
+  expect(readAs(order(4, 'micros'))).toEqual({ ...value, at });
   expect(() => written(schema, { ...value, total: 19.999 }, options)).toThrow(
     /^total .*more than 2 decimal places/,
   );

@@ -5,7 +5,7 @@ import type { Typed } from '../../../values/type.ts';
 import { parseAvro } from '../../registry/formats/avro/parse.ts';
 import { type Input, Output } from '../bytes.ts';
 import type { Codec } from '../codec.ts';
-import type { ResolvedSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../schema-loader.ts';
 import { decoderOf } from './decoder.ts';
 import { encoderOf } from './encoder.ts';
 import { modelOf } from './model.ts';

@@ -1,6 +1,6 @@
 /** Matches plain JavaScript values to Avro types and union branches. */
 
-import { avroBranch } from '../../../values/branches.ts';
+import { avroBranch, recordName } from '../../../platform/record-names.ts';
 import { Mismatch } from '../../../values/conform-scalar.ts';
 import { Decimal } from '../../../values/numbers.ts';
 import { Interval, TimeValue } from '../../../values/times.ts';
@@ -9,13 +9,16 @@ import { logicalTypeOf } from './logical-types.ts';
 import { branchName } from './model.ts';
 import { storedValue } from './rich-values.ts';
 
-/** The index of a union branch, and the value to encode with that branch. */
-type Choice = readonly [number, unknown];
+/**
+ * The index of a union branch, the value to encode with that branch, and the other branches that the value may be meant
+ * for. If one of those accepts the value too, it is ambiguous.
+ */
+type Choice = readonly [index: number, value: unknown, rivals?: readonly number[]];
 
 /**
- * Returns a function that lists the union branches to try for a value, best match first. Only the branches
- * that drop the fewest fields are listed. As in Avro's JSON encoding, an object with one key may name its
- * branch: `{ string: 'Ada' }`.
+ * Returns a function that lists the union branches to try for a value, best match first. A decoded or marked object
+ * has only its own branch. Otherwise the branches that drop the fewest fields are listed. As in Avro's JSON encoding, an
+ * object with one key may name its branch: `{ string: 'Ada' }`.
  */
 export function branchesFor(
   { branches }: UnionType,
@@ -23,36 +26,65 @@ export function branchesFor(
 ): (value: unknown) => readonly Choice[] {
   const names = branches.map(branchName);
   const logicals = branches.map((branch) => (logicalTypes ? logicalTypeOf(branch) : undefined));
-  const double = names.indexOf('double');
+  const indexes = [...branches.keys()];
+  const typeAt = (index: number): AvroType => branches[index] as AvroType;
+  const namedScalars = indexes.filter((index) => ['enum', 'fixed'].includes(typeAt(index).type));
+  const holds = (index: number, value: unknown): boolean => {
+    const logical = logicals[index];
+    return logical !== undefined && !(storedValue(logical, value) instanceof Mismatch);
+  };
 
   const forScalar = (value: unknown): readonly Choice[] => {
-    let index = branches.findIndex((branch) => fits(branch, value));
-    if (index < 0)
-      index = logicals.findIndex((each) => each && !(storedValue(each, value) instanceof Mismatch));
+    const own = typeof value === 'object' && value !== null ? names.indexOf(avroBranch(value) ?? '') : -1;
+    const isScalar = !isObject(value);
+    if (own >= 0 && ((isScalar && fits(typeAt(own), value)) || holds(own, value))) return [[own, value]];
+    let index = isScalar ? branches.findIndex((branch) => fits(branch, value)) : -1;
+    if (index < 0) index = indexes.findIndex((each) => holds(each, value));
     // If no union branch matches the value, try the first branch with a logical type. If its writer rejects
     // the value, the error is more specific than a general union mismatch.
     if (index < 0 && value !== null && value !== undefined) index = logicals.findIndex((each) => each);
-    if (names[index] === 'float' && double >= 0 && Math.fround(value as number) !== value) index = double;
-    return index < 0 ? [] : [[index, value]];
+    if (names[index] === 'float' && Math.fround(value as number) !== value)
+      index = indexes.find((each) => each !== index && fits(typeAt(each), value)) ?? index;
+    if (index < 0) return [];
+    if (namedScalars.length < 2 || !namedScalars.includes(index)) return [[index, value]];
+    const isRival = (each: number): boolean =>
+      each !== index && (fits(typeAt(each), value) || holds(each, value));
+    return [[index, value, namedScalars.filter(isRival)]];
   };
 
   return (value) => {
     if (!isObject(value) || (logicalTypes && isRich(value))) return forScalar(value);
+    const remembered = recordName(value);
+    const own = remembered === undefined ? -1 : names.indexOf(remembered);
+    if (own >= 0) return [[own, value]];
     const keys = Object.keys(value);
-    const remembered = avroBranch(value);
     const tagged = keys.length === 1 && remembered === undefined ? names.indexOf(keys[0] as string) : -1;
     const wrapped: readonly Choice[] = tagged < 0 ? [] : [[tagged, value[keys[0] as string]]];
-    if (tagged >= 0 && 'name' in (branches[tagged] as AvroType)) return wrapped;
-    const fitting = branches.flatMap((branch, index) => (fits(branch, value) ? index : []));
+    if (tagged >= 0 && 'name' in typeAt(tagged)) return wrapped;
+    const fitting = indexes.filter((index) => fits(typeAt(index), value));
     if (fitting.length === 1 && tagged < 0) return [[fitting[0] as number, value]];
-    const ranked = fitting.map((index) => ({ index, ...distance(branches[index] as AvroType, value) }));
+    const ranked = fitting.map((index) => ({ index, ...distance(typeAt(index), value) }));
     const fewest = Math.min(...ranked.map(({ dropped }) => dropped));
     if (tagged >= 0 && fewest > 0) return wrapped;
-    const rank = ({ index, absent }: (typeof ranked)[number]) => (names[index] === remembered ? -1 : absent);
-    const best = ranked.filter(({ dropped }) => dropped === fewest).sort((a, b) => rank(a) - rank(b));
-    return [...best.map(({ index }) => [index, value] as const), ...wrapped];
+    const best = ranked.filter(({ dropped }) => dropped === fewest).sort((a, b) => a.absent - b.absent);
+    // A type with exactly the object's fields, or a map, is no guess against a type that would add defaults.
+    const choices = best.map(({ index, absent }, at): Choice => {
+      const rivals = best
+        .slice(at + 1)
+        .filter((each) => (absent >= 1 || each.absent === absent) && mayAccept(typeAt(each.index), value));
+      return [index, value, rivals.map((each) => each.index)];
+    });
+    return [...choices, ...wrapped];
   };
 }
+
+/** False if a scalar field, such as an enum that tells the types apart, rules out a record. It saves an exception. */
+const mayAccept = (type: AvroType, value: Record<string, unknown>): boolean =>
+  type.type !== 'record' ||
+  type.fields.every(({ name, type: field }) => {
+    const isSimple = field.type !== 'union' && !field.extra.has('logicalType');
+    return !isSimple || value[name] === undefined || fits(field, value[name]);
+  });
 
 /**
  * Scores how well a record or map type matches an object. A map ranks just below a record with exactly the

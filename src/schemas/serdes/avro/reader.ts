@@ -3,15 +3,19 @@
  * "Schema Resolution").
  */
 
-import { rememberBranch } from '../../../values/branches.ts';
+import { isPlainObject } from '../../../platform/plain-object.ts';
+import { rememberBranch, rememberRecordName } from '../../../platform/record-names.ts';
+import { shortName } from '../../registry/formats/avro/names.ts';
 import { avroIncompatibilities } from '../../registry/formats/avro/resolution.ts';
 import type { AvroType, EnumType, RecordType } from '../../registry/formats/avro/types.ts';
 import type { Json } from '../../registry/formats/json.ts';
 import type { Reader } from '../bytes.ts';
+import { otherType } from '../record-types.ts';
 import { plainDefault } from './defaults.ts';
+import { logicalTypeOf } from './logical-types.ts';
 import { branchName } from './model.ts';
 import { recordReader } from './records.ts';
-import { richValue } from './rich-values.ts';
+import { convertedTime, richValue } from './rich-values.ts';
 
 interface Context {
   /** The readers built so far, by writer type and then by reader type. */
@@ -32,6 +36,53 @@ export function readerOf(
   return resolve(written, wanted, { known: new Map(), logicalTypes });
 }
 
+/**
+ * Like `readerOf`, for a whole key or value and the types that the consumer reads. Each record is marked with its name.
+ * @throws TypeError if the writer's type is none of them
+ */
+export function topReaderOf(
+  written: AvroType,
+  types: readonly AvroType[],
+  options: { readonly logicalTypes?: boolean },
+): Reader {
+  const wanted: AvroType = types.length === 1 ? (types[0] as AvroType) : { type: 'union', branches: types };
+  checkName(written, wanted);
+  const read = readerOf(written, wanted, options);
+  const [only, ...others] = branchesOf(wanted).filter(isKeyed);
+  if (only?.type !== 'record' || others.length > 0) return read;
+  if (only === wanted) return (input) => rememberRecordName(read(input), only.name);
+  return (input) => {
+    const value = read(input);
+    return isPlainObject(value) ? rememberRecordName(value, only.name) : value;
+  };
+}
+
+const branchesOf = (type: AvroType): readonly AvroType[] => (type.type === 'union' ? type.branches : [type]);
+const isKeyed = ({ type }: AvroType): boolean => type === 'record' || type === 'map';
+/** Several such types can have the same values: bytes, or a `Date` or `Decimal`. */
+const isScalarObject = (type: AvroType): boolean =>
+  type.type === 'bytes' || type.type === 'fixed' || logicalTypeOf(type) !== undefined;
+
+/**
+ * Rejects a named type that the reader does not know. This applies where the data could be of several types: at the top,
+ * and in a union. The type of any other field may be renamed without an alias.
+ */
+function checkName(written: AvroType, wanted: AvroType): void {
+  const named = branchesOf(wanted).filter((each) => 'name' in each);
+  if (!('name' in written) || named.length === 0) return;
+  if (
+    named.some(
+      ({ name, aliases }) => shortName(name) === shortName(written.name) || aliases.includes(written.name),
+    )
+  )
+    return;
+  throw otherType(
+    written.name,
+    named.map(({ name }) => name),
+    'to read several types, list them in schemas; for a renamed type, add its old name to aliases',
+  );
+}
+
 function resolve(written: AvroType, wanted: AvroType, context: Context): Reader {
   const { known } = context;
   const ofWritten = known.get(written) ?? new Map<AvroType, Reader>();
@@ -49,20 +100,26 @@ function resolve(written: AvroType, wanted: AvroType, context: Context): Reader 
 
 /**
  * Wraps a reader so that it returns logical types as objects such as `Date` and `Decimal`. The writer
- * schema's unit or scale takes precedence over the reader schema's.
+ * schema's unit or scale says what the data means, and the reader schema whether a time is a `Date`.
  */
 function enriched(read: Reader, written: AvroType, wanted: AvroType): Reader {
   const asWanted = richValue(wanted);
   if (!asWanted) return read;
   const asWritten = richValue(written);
   const readStored = asWritten ? readerOf(written, written) : read;
-  return (input) => (asWritten ?? asWanted)(readStored(input));
+  const convert = convertedTime(written, wanted) ?? asWritten ?? asWanted;
+  return (input) => convert(readStored(input));
 }
 
 function create(written: AvroType, wanted: AvroType, context: Context): Reader {
   if (written.type === 'union') {
     // Resolve branches lazily: an incompatible branch is an error only if a value uses it.
-    const readers = written.branches.map((branch) => lazily(() => resolve(branch, wanted, context)));
+    const readers = written.branches.map((branch) =>
+      lazily(() => {
+        checkName(branch, wanted);
+        return resolve(branch, wanted, context);
+      }),
+    );
     return (input) => {
       const reader = readers[Number(input.long())];
       if (!reader) throw new RangeError('the union branch index is out of range');
@@ -75,8 +132,8 @@ function create(written: AvroType, wanted: AvroType, context: Context): Reader {
     const branch = [...same, ...wanted.branches].find((each) => each === written || canRead(each, written));
     if (!branch) throw unreadable(written, wanted);
     const read = resolve(written, branch, context);
-    const objects = wanted.branches.filter(({ type }) => type === 'record' || type === 'map');
-    if (objects.length < 2 || !objects.includes(branch)) return read;
+    const similar = wanted.branches.filter(isKeyed(branch) ? isKeyed : isScalarObject);
+    if (similar.length < 2 || !similar.includes(branch)) return read;
     return (input) => rememberBranch(read(input), branchName(branch));
   }
   if (wanted.type !== written.type) return promoted(written, wanted);
@@ -97,6 +154,7 @@ function create(written: AvroType, wanted: AvroType, context: Context): Reader {
     case 'bytes':
       return (input) => input.raw(input.length());
     case 'fixed':
+      if (written.size !== (wanted as typeof written).size) throw unreadable(written, wanted);
       return (input) => input.raw(written.size);
     case 'enum':
       return symbolReader(written, wanted as EnumType);

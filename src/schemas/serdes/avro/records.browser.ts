@@ -2,7 +2,8 @@ import type { Field } from '../../registry/formats/avro/types.ts';
 import type { Reader, Writer } from '../bytes.ts';
 import { within } from './type-error.ts';
 
-export type RecordWriter = Writer<Readonly<Record<string, unknown>>>;
+/** Throws for a value that cannot be written as the record. */
+export type RecordCheck = (value: unknown) => void;
 
 /** Reads one field. If `name` is undefined, the field is read and discarded. */
 export interface ReadStep {
@@ -11,9 +12,15 @@ export interface ReadStep {
 }
 
 /** Combines the writers of a record's fields into a writer of the record. */
-export function recordWriter(fields: readonly Field[], writers: readonly Writer[]): RecordWriter {
+export function recordWriter(
+  fields: readonly Field[],
+  writers: readonly Writer[],
+  check: RecordCheck,
+): Writer {
   const names = fields.map(({ name }) => name);
-  return (value, output, at) => {
+  return (given, output, at) => {
+    check(given);
+    const value = given as Readonly<Record<string, unknown>>;
     // Most objects have their keys in schema order. `Object.values` is then faster than a lookup per name.
     const keys = Object.keys(value);
     const isInOrder = names.every((name, index) => name === keys[index]);

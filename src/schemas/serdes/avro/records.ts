@@ -17,9 +17,16 @@ const INT_BYTES_MAX = 5;
  */
 const FIELDS_MAX = 200;
 
-/** Generates a record writer. It encodes 32-bit integers inline, and calls `writers` for all other values. */
-export function recordWriter(fields: readonly Field[], writers: readonly Writer[]): inBrowsers.RecordWriter {
-  if (fields.length > FIELDS_MAX) return inBrowsers.recordWriter(fields, writers);
+/**
+ * Generates a record writer. It encodes 32-bit integers inline, and calls `writers` for all other values. It skips
+ * `check` for a plain object.
+ */
+export function recordWriter(
+  fields: readonly Field[],
+  writers: readonly Writer[],
+  check: inBrowsers.RecordCheck,
+): Writer {
+  if (fields.length > FIELDS_MAX) return inBrowsers.recordWriter(fields, writers, check);
   const reserve = `bytes = output.reserve(at, ${INT_BYTES_MAX * fields.length});`;
   const reads = fields.map(({ name }, index) => `const v${index} = value[${JSON.stringify(name)}];`);
   const writes = fields.map(({ type }, index) => {
@@ -29,6 +36,7 @@ export function recordWriter(fields: readonly Field[], writers: readonly Writer[
       : write;
   });
   const source = `return (value, output, at) => {
+    if (value?.constructor !== Object || value.then !== undefined || value[Symbol.toStringTag]) check(value);
     ${reads.join('\n')}
     let field = 0, bits = 0, ${reserve}
     try {
@@ -40,10 +48,11 @@ export function recordWriter(fields: readonly Field[], writers: readonly Writer[
   }`;
   const named = {
     within,
+    check,
     fields,
     ...Object.fromEntries(writers.map((write, index) => [`w${index}`, write])),
   };
-  return generated(source, named) ?? inBrowsers.recordWriter(fields, writers);
+  return generated(source, named) ?? inBrowsers.recordWriter(fields, writers, check);
 }
 
 export function recordReader(names: readonly string[], steps: readonly inBrowsers.ReadStep[]): Reader {

@@ -16,13 +16,34 @@ import { type LogicalType, logicalTypeOf, type Stored } from './logical-types.ts
 export function richValue(type: AvroType): ((stored: unknown) => unknown) | undefined {
   const logical = logicalTypeOf(type);
   if (!logical) return undefined;
-  const { type: declared } = logical;
-  const isDate = declared.kind === 'date' || (declared.kind === 'timestamp' && declared.unit === 'millis');
+  const isDate = isReadAsDate(logical);
   return (stored) => {
     const value = logical.fromStored(stored as Stored);
     const date = isDate ? (value as TimeValue).toDate() : undefined;
     // A JavaScript `Date` cannot represent years beyond 275760, so such a value stays a `TimeValue`.
     return date && !Number.isNaN(date.getTime()) ? date : value;
+  };
+}
+
+const isReadAsDate = ({ type }: LogicalType): boolean =>
+  type.kind === 'date' || (type.kind === 'timestamp' && type.unit === 'millis');
+
+/** Returns the converter for a time if only one of the writer and the reader schema makes it a `Date`. */
+export function convertedTime(
+  written: AvroType,
+  wanted: AvroType,
+): ((stored: unknown) => unknown) | undefined {
+  const [from, to] = [logicalTypeOf(written), logicalTypeOf(wanted)];
+  if (!from || !to || isReadAsDate(from) === isReadAsDate(to)) return undefined;
+  const asWanted = richValue(wanted) as (stored: unknown) => unknown;
+  return (stored) => {
+    const value = from.fromStored(stored as Stored);
+    const converted = storedValue(to, value);
+    if (!(converted instanceof Mismatch)) return asWanted(converted);
+    const [writer, reader] = [written, wanted].map(
+      (type) => 'extra' in type && type.extra.get('logicalType'),
+    );
+    throw new RangeError(`the ${writer} ${value} cannot be read exactly as a ${reader}`);
   };
 }
 

@@ -1,4 +1,6 @@
-import type { AvroType, NamedType } from '../../registry/formats/avro/types.ts';
+import type { AvroType, NamedType, UnionType } from '../../registry/formats/avro/types.ts';
+import { ambiguity } from '../record-types.ts';
+import { branchName } from './model.ts';
 
 /**
  * Thrown for a value that does not match its Avro type. Enclosing records and arrays prepend their part of
@@ -11,7 +13,7 @@ export class AvroTypeError extends TypeError {
   /** @param detail the cause of the mismatch or its remedy, which is appended to the error message */
   constructor(type: AvroType, value: unknown, detail = '') {
     const wanted = type.type === 'union' ? 'value of its union' : 'name' in type ? nameOf(type) : type.type;
-    const given = value === undefined ? 'missing' : `${JSON.stringify(value, bigints)?.slice(0, 80)}`;
+    const given = value === undefined ? 'missing' : shown(value);
     const reason = `is ${given}, which is not a valid ${wanted}${detail && `: ${detail}`}`;
     super(`the value ${reason}`);
     this.#reason = reason;
@@ -23,9 +25,26 @@ export class AvroTypeError extends TypeError {
   }
 }
 
+/** Thrown for a value that several branches of a union accept, instead of guessing its type. */
+export class AmbiguousValue extends AvroTypeError {
+  constructor(type: UnionType, value: unknown, indexes: readonly number[]) {
+    const names = indexes.map((index) => branchName(type.branches[index] as AvroType));
+    const wrapping = `fits ${names.join(' and ')}; choose one, as in { '${names[0]}': value }`;
+    super(type, value, `it ${typeof value === 'object' ? ambiguity(names) : wrapping}`);
+  }
+}
+
 export function within(step: string, error: unknown): unknown {
   if (error instanceof AvroTypeError) error.addStep(step);
   return error;
+}
+
+function shown(value: unknown): string {
+  try {
+    return `${JSON.stringify(value, bigints)?.slice(0, 80)}`;
+  } catch {
+    return 'an object without a JSON form';
+  }
 }
 
 const nameOf = ({ type, name }: NamedType) => `${type} ${name}`;

@@ -1,3 +1,6 @@
+import type { Decimal } from '../../../values/numbers.ts';
+import type { Interval, TimeValue } from '../../../values/times.ts';
+
 interface Primitives {
   readonly null: null;
   readonly boolean: boolean;
@@ -16,22 +19,48 @@ interface Field {
   readonly type: unknown;
 }
 
+type TimeType = `time-${'millis' | 'micros'}` | `${'' | 'local-'}timestamp-${'millis' | 'micros' | 'nanos'}`;
+
+/** The value of a logical type, or `never` for one that is read as its underlying type. */
+type LogicalValue<Schema> = Schema extends { readonly logicalType: infer Name }
+  ? Name extends 'date' | 'timestamp-millis'
+    ? Date
+    : Name extends TimeType
+      ? TimeValue
+      : Name extends 'decimal' | 'big-decimal'
+        ? Decimal
+        : Name extends 'duration'
+          ? Interval
+          : Name extends 'uuid'
+            ? string
+            : never
+  : never;
+
 /**
- * Infers the TypeScript type of values from an Avro schema declared `as const`: `avro<AvroValue<typeof
- * schema>>({ registry, schema })`. A reference to a named type is inferred as `unknown`.
+ * Infers the TypeScript type of values from an Avro schema declared `as const`: `avro<AvroValue<typeof schema,
+ * 2027>>({ registry, schema })`. With an edition, or `true` for the option `logicalTypes`, logical types are a `Date`,
+ * `Decimal`, `TimeValue` or `Interval`. Otherwise they are their underlying types. A reference to a named type is
+ * inferred as `unknown`.
  */
-export type AvroValue<Schema> = Schema extends keyof Primitives
+export type AvroValue<Schema, Edition extends number | boolean = false> = Schema extends keyof Primitives
   ? Primitives[Schema]
   : Schema extends readonly (infer Branch)[]
-    ? AvroValue<Branch>
-    : Schema extends { readonly type: 'record'; readonly fields: readonly (infer Each extends Field)[] }
-      ? { [F in Each as F['name']]: AvroValue<F['type']> }
-      : Schema extends { readonly type: 'enum'; readonly symbols: readonly (infer Symbol)[] }
-        ? Symbol
-        : Schema extends { readonly type: 'array'; readonly items: infer Item }
-          ? readonly AvroValue<Item>[]
-          : Schema extends { readonly type: 'map'; readonly values: infer Value }
-            ? Readonly<Record<string, AvroValue<Value>>>
-            : Schema extends { readonly type: infer Inner }
-              ? AvroValue<Inner>
-              : unknown;
+    ? AvroValue<Branch, Edition>
+    : [Edition extends false ? never : LogicalValue<Schema>] extends [never]
+      ? ComplexValue<Schema, Edition>
+      : LogicalValue<Schema>;
+
+type ComplexValue<Schema, Edition extends number | boolean> = Schema extends {
+  readonly type: 'record';
+  readonly fields: readonly (infer Each extends Field)[];
+}
+  ? { [F in Each as F['name']]: AvroValue<F['type'], Edition> }
+  : Schema extends { readonly type: 'enum'; readonly symbols: readonly (infer Symbol)[] }
+    ? Symbol
+    : Schema extends { readonly type: 'array'; readonly items: infer Item }
+      ? readonly AvroValue<Item, Edition>[]
+      : Schema extends { readonly type: 'map'; readonly values: infer Value }
+        ? Readonly<Record<string, AvroValue<Value, Edition>>>
+        : Schema extends { readonly type: infer Inner }
+          ? AvroValue<Inner, Edition>
+          : unknown;

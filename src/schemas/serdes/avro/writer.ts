@@ -6,14 +6,15 @@
 import { nearest } from '../../../platform/text/nearest.ts';
 import { Mismatch } from '../../../values/conform-scalar.ts';
 import { floatOf, shortestFloat32 } from '../../../values/numbers.ts';
+import { whyOpaque, whyOpaqueKeys } from '../../../values/opaque.ts';
 import type { AvroType, Field, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
-import type { Writer } from '../bytes.ts';
+import { Output, type Writer } from '../bytes.ts';
 import { plainDefault } from './defaults.ts';
 import { logicalTypeOf } from './logical-types.ts';
 import { branchesFor, fits, isLong, isObject, unknownFields } from './matching.ts';
 import { recordWriter } from './records.ts';
 import { storedValue } from './rich-values.ts';
-import { AvroTypeError, within } from './type-error.ts';
+import { AmbiguousValue, AvroTypeError, within } from './type-error.ts';
 
 interface Context {
   readonly known: Map<AvroType, Writer>;
@@ -97,6 +98,8 @@ function create(type: AvroType, context: Context): Writer {
       const write = build(type.values, context);
       return (value, output, at) => {
         if (!isObject(value)) throw new AvroTypeError(type, value);
+        const problem = value instanceof Map ? whyOpaqueKeys(value) : whyOpaque(value);
+        if (problem) throw new AvroTypeError(type, value, problem);
         const entries = value instanceof Map ? [...value] : Object.entries(value);
         let end = entries.length > 0 ? output.long(at, entries.length) : at;
         for (const [key, item] of entries) {
@@ -112,11 +115,11 @@ function create(type: AvroType, context: Context): Writer {
     }
     case 'record': {
       const writers = type.fields.map((field) => fieldWriter(field, context));
-      const write = recordWriter(type.fields, writers);
-      return (value, output, at) => {
+      return recordWriter(type.fields, writers, (value) => {
         if (!isObject(value)) throw new AvroTypeError(type, value);
-        return write(value, output, at);
-      };
+        const problem = whyOpaque(value, type.fields);
+        if (problem) throw new AvroTypeError(type, value, problem);
+      });
     }
     case 'union':
       return unionWriter(type, context);
@@ -141,14 +144,28 @@ function fieldWriter({ name, type, default: defaultValue }: Field, context: Cont
 function unionWriter(type: UnionType, context: Context): Writer {
   const writers = type.branches.map((branch) => build(branch, context));
   const choose = branchesFor(type, context.logicalTypes);
+  const accepts = (index: number, value: unknown): boolean => {
+    try {
+      (writers[index] as Writer)(value, new Output(), 0);
+      return true;
+    } catch (error) {
+      return error instanceof AmbiguousValue;
+    }
+  };
   return (value, output, at) => {
     let failure: unknown;
-    for (const [index, chosen] of choose(value)) {
+    for (const [index, chosen, rivals] of choose(value)) {
+      let end: number;
       try {
-        return (writers[index] as Writer)(chosen, output, output.long(at, index));
+        end = (writers[index] as Writer)(chosen, output, output.long(at, index));
       } catch (error) {
+        if (error instanceof AmbiguousValue) throw error;
         failure ??= error;
+        continue;
       }
+      const others = rivals?.filter((rival) => accepts(rival, chosen));
+      if (!others?.length) return end;
+      throw new AmbiguousValue(type, value, [index, ...others]);
     }
     throw failure ?? new AvroTypeError(type, value);
   };
@@ -171,11 +188,19 @@ function strictly(type: AvroType, write: Writer): Writer {
 }
 
 function unknownField(type: RecordType, value: Record<string, unknown>): string | undefined {
+  if (hasOnlyFieldsInOrder(type, value)) return undefined;
   const [name] = unknownFields(type, value);
   if (name === undefined) return undefined;
   const names = type.fields.map((field) => field.name);
   const similar = nearest(name, names);
   return `it has no field ${JSON.stringify(name)}${similar ? `; the nearest is "${similar}"` : ''}`;
+}
+
+/** Most objects have their keys in schema order, which this confirms without allocating. */
+function hasOnlyFieldsInOrder({ fields }: RecordType, value: object): boolean {
+  let index = 0;
+  for (const key in value) if (fields[index++]?.name !== key) return false;
+  return true;
 }
 
 function fromRich(type: AvroType, write: Writer): Writer {

@@ -7,7 +7,7 @@ import { conform } from '../../../values/conform.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { parseJson, printJson } from '../../../values/json.ts';
 import type { Codec } from '../codec.ts';
-import type { ResolvedSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../schema-loader.ts';
 import { modelOf } from './model.ts';
 import { validatorOf } from './validator.ts';
 

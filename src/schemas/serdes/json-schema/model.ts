@@ -4,7 +4,7 @@
  */
 
 import { ANY, type Field, isNullable, nullable, type Type } from '../../../values/type.ts';
-import type { ResolvedSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../schema-loader.ts';
 
 type Keywords = Readonly<Record<string, unknown>>;
 

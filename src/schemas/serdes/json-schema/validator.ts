@@ -1,35 +1,61 @@
 /** Validates JSON text against a JSON Schema. */
 
-import { type SchemaDraft, Validator } from '@cfworker/json-schema';
+import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/json-schema';
 import { expandedSize, REGEX_SIZE_MAX } from '../../../platform/text/patterns.ts';
-import type { ResolvedSchema } from '../serde.ts';
+import { printJson } from '../../../values/json.ts';
+import { fromPlain, isOrdinary } from '../../../values/plain.ts';
+import type { ResolvedSchema } from '../schema-loader.ts';
+import { type Violation, violationsOf } from './reasons.ts';
 
 const DRAFTS: readonly SchemaDraft[] = ['2020-12', '2019-09', '4'];
 
-export interface Violation {
-  /** The location of the invalid value, as a JSON pointer in a URI fragment, such as `#/items/2`. */
-  readonly location: string;
-  readonly reason: string;
+/** A parsed JSON Schema with its references. */
+export class Subschemas {
+  readonly root: Schema;
+  readonly #draft: SchemaDraft;
+  readonly #lookup: Record<string, Schema | boolean>;
+
+  /**
+   * @param isTrusted true if the application supplied the schema. Regular expressions in a schema from the
+   * registry are limited in size.
+   */
+  constructor({ text, referenced }: ResolvedSchema, isTrusted: boolean) {
+    const read = (json: string): Schema => JSON.parse(json, isTrusted ? undefined : limitPatterns);
+    this.root = read(text);
+    this.#draft = DRAFTS.find((each) => this.root.$schema?.includes(each === '4' ? 'draft-04' : each)) ?? '7';
+    this.#lookup = dereference(this.root);
+    for (const { name, schema } of referenced) dereference({ ...read(schema), $id: name }, this.#lookup);
+  }
+
+  referencedBy(schema: Schema): Schema | boolean | undefined {
+    return schema.$ref === undefined ? undefined : this.#lookup[schema.__absolute_ref__ ?? schema.$ref];
+  }
+
+  matches(schema: Schema, value: unknown): boolean {
+    return validate(approximate(value), schema, this.#draft, this.#lookup).valid;
+  }
+
+  /** @param value a result of `JSON.parse` or of `approximate` */
+  violations(value: unknown): Violation[] {
+    if (validate(value, this.root, this.#draft, this.#lookup).valid) return [];
+    // Only a full validation shows the discriminator of each branch, wherever it comes among the properties.
+    const violations = violationsOf(validate(value, this.root, this.#draft, this.#lookup, false).errors);
+    return violations.length > 0
+      ? violations
+      : [{ location: '#', keyword: '', reason: 'The schema is not met.' }];
+  }
 }
 
-/**
- * @param isTrusted true if the application supplied the schema. Regular expressions in a schema from the
- * registry are limited in size.
- */
+/** The library knows neither bigints nor decimals, which a consumer may have decoded. */
+export const approximate = (value: unknown): unknown =>
+  isOrdinary(value) ? value : JSON.parse(printJson(fromPlain(value) ?? null, { numbers: 'bare' }));
+
 export function validatorOf(
-  { text, referenced }: ResolvedSchema,
+  schema: ResolvedSchema,
   isTrusted: boolean,
 ): (json: string) => Violation | undefined {
-  const read = (json: string) => JSON.parse(json, isTrusted ? undefined : limitPatterns);
-  const parsed = read(text) as { $schema?: string };
-  const draft = DRAFTS.find((each) => parsed.$schema?.includes(each === '4' ? 'draft-04' : each)) ?? '7';
-  const validator = new Validator(parsed, draft);
-  for (const { name, schema } of referenced) validator.addSchema(read(schema), name);
-  return (json) => {
-    const { valid, errors } = validator.validate(JSON.parse(json));
-    const last = errors.at(-1);
-    return valid ? undefined : { location: last?.instanceLocation ?? '#', reason: last?.error ?? '' };
-  };
+  const subschemas = new Subschemas(schema, isTrusted);
+  return (json) => subschemas.violations(JSON.parse(json))[0];
 }
 
 /** A reviver for `JSON.parse` that rejects regular expressions of excessive size. */

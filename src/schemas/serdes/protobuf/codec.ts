@@ -4,7 +4,7 @@
  */
 
 import type { Codec } from '../codec.ts';
-import type { ResolvedSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../schema-loader.ts';
 import { Decoder } from './decoder.ts';
 import { encodeMessage } from './encoder.ts';
 import { messageIndexes, SchemaFile } from './file.ts';

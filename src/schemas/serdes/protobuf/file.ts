@@ -11,7 +11,7 @@ import {
 import { nearest } from '../../../platform/text/nearest.ts';
 import { builtInFile } from '../../registry/formats/protobuf/built-in.ts';
 import { type Input, Output } from '../bytes.ts';
-import type { ResolvedSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../schema-loader.ts';
 import { isReadAs, type Layout, Layouts } from './layout.ts';
 import { linked } from './link.ts';
 
@@ -37,12 +37,18 @@ export class SchemaFile {
     const found = name === undefined ? this.#file.messages[0] : this.#registry.getMessage(name);
     if (found?.file === this.#file) return this.layouts.of(found);
     if (name === undefined) throw new TypeError('the schema has no message');
-    const own = [...this.#registry].filter((each) => each.kind === 'message' && each.file === this.#file);
     const similar = nearest(
       name,
-      own.map(({ typeName }) => typeName),
+      this.messages().map(({ typeName }) => typeName),
     );
     throw new TypeError(`the schema has no message ${name}${similar ? `; the nearest is ${similar}` : ''}`);
+  }
+
+  /** Lists the message types that this file defines, including the nested ones. */
+  messages(): DescMessage[] {
+    return [...this.#registry].filter(
+      (each): each is DescMessage => each.kind === 'message' && each.file === this.#file,
+    );
   }
 
   /**

@@ -8,6 +8,7 @@ import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { isWrapperDesc } from '@bufbuild/protobuf/wkt';
 import { ValueError } from '../../../values/errors.ts';
 import { Decimal } from '../../../values/numbers.ts';
+import { whyOpaque, whyOpaqueKeys } from '../../../values/opaque.ts';
 import { TimeValue } from '../../../values/times.ts';
 import type { Value } from '../../../values/value.ts';
 import { ANY_MESSAGE, checkNesting, type Layout, type Slot, UNKNOWN, within } from './layout.ts';
@@ -28,7 +29,7 @@ export class ObjectReader {
     if (mapping?.isJson) return jsonOf(desc.name, given, depth);
     if (!isObject(given))
       return isWrapperDesc(desc) ? this.#item(layout.slots[0] as Slot, given, depth) : untyped(given, depth);
-    const object = plain(given);
+    const object = plain(given, desc.members);
     if (desc.typeName === ANY_MESSAGE && '@type' in object) return untyped(object, depth);
     const fields = new Map<string, Value>();
     for (const key of keysOf(layout, object)) {
@@ -96,7 +97,14 @@ const isScalarObject = (value: object): boolean =>
 const isObject = (value: unknown): value is Plain =>
   typeof value === 'object' && value !== null && !Array.isArray(value) && !isScalarObject(value);
 
-const plain = (object: Plain): Plain => (object instanceof Map ? Object.fromEntries(object) : object);
+/** @throws ValueError for an object whose contents would be lost, such as a promise */
+function plain(object: Plain, members?: readonly { readonly localName: string }[]): Plain {
+  const isOrdinary = object.constructor === Object;
+  const fields = isOrdinary ? undefined : members?.map(({ localName }) => ({ name: localName }));
+  const problem = object instanceof Map ? whyOpaqueKeys(object) : whyOpaque(object, fields);
+  if (problem) throw new ValueError('', problem);
+  return object instanceof Map ? Object.fromEntries(object) : object;
+}
 
 /**
  * Lists the properties of an object to encode. For a class instance, this includes all field names of the

@@ -1,7 +1,7 @@
 import { protobuf } from '../../../../src/schemas/registry/formats/protobuf/index.ts';
 import { Input } from '../../../../src/schemas/serdes/bytes.ts';
 import { protobufCodec } from '../../../../src/schemas/serdes/protobuf/codec.ts';
-import type { ResolvedSchema } from '../../../../src/schemas/serdes/serde.ts';
+import type { ResolvedSchema } from '../../../../src/schemas/serdes/schema-loader.ts';
 import type { ConformOptions } from '../../../../src/values/conform.ts';
 import { parseJson, printJson } from '../../../../src/values/json.ts';
 import type { Typed } from '../../../../src/values/type.ts';

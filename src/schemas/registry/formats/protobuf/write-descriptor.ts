@@ -3,6 +3,7 @@ import {
   type EnumDescriptor,
   encodeDescriptor,
   type FieldDescriptor,
+  type FileDescriptor,
   type MessageDescriptor,
   type Options,
   type Range,
@@ -21,7 +22,10 @@ import {
 } from './syntax.ts';
 import { findType, join, mapOf, SCALARS, type Types } from './types.ts';
 
-export function writeDescriptor(file: ProtoFile, types: Types): string {
+export const writeDescriptor = (file: ProtoFile, types: Types): string =>
+  encodeDescriptor(descriptorOf(file, types));
+
+export function descriptorOf(file: ProtoFile, types: Types): FileDescriptor {
   const fullName = (name: string, scope: string): string => {
     const type = findType(types, name, scope);
     return type ? `.${type.fullName}` : name;
@@ -110,7 +114,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
   const isEdition = file.syntax.startsWith('edition');
   const imports = file.imports.filter(({ kind }) => kind !== 'option');
   const indexesOf = (kind: string): number[] => imports.flatMap((each, at) => (each.kind === kind ? at : []));
-  return encodeDescriptor({
+  return {
     name: 'default',
     package: file.package,
     ...(isEdition && { syntax: 'editions', edition: `EDITION_${file.syntax.slice(8)}` }),
@@ -137,7 +141,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
       ...optionsOf(service.options, 'ServiceOptions'),
     })),
     ...optionsOf(file.options, 'FileOptions'),
-  });
+  };
 }
 
 const visibilityOf = ({ visibility }: Message | Enum): { readonly visibility?: string } =>
