@@ -17,6 +17,7 @@ import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
 
 const NO_HEADERS: readonly RecordHeader[] = [];
+const HEADER_READER = { readsProperty: (name: string) => name === 'key' || name === 'value' };
 const SHAPE = '{ topic, key, value }';
 
 /** Validates the shape of a record. Returns an `INVALID_RECORD` error, or undefined if the record is valid. */
@@ -134,7 +135,7 @@ export class RecordSerializer<K, V> {
     // A `Headers` object cannot be copied, and an iterator can be read only once.
     const isIterable = headers !== undefined && Symbol.iterator in Object(headers);
     const isCopyable = !isIterable || Array.isArray(headers) || headers instanceof Map;
-    const heldHeaders = held(isCopyable ? headers : headersOf(headers));
+    const heldHeaders = held(isCopyable ? headers : headersOf(headers), HEADER_READER);
     const fixed = { ...record, topic, partition, timestamp, expectedEndOffset };
     return () => ({ ...fixed, key: key(), value: value(), headers: heldHeaders() }) as ProducerRecord<K, V>;
   }

@@ -92,7 +92,15 @@ function resolve(written: AvroType, wanted: AvroType, context: Context): Reader 
   // A type may be recursive, so cache a forwarding function before building the real reader.
   let reader: Reader = () => undefined;
   ofWritten.set(wanted, (input) => reader(input));
-  reader = create(written, wanted, context);
+  try {
+    reader = create(written, wanted, context);
+  } catch (error) {
+    // The forwarding function stays cached, and the next value of a union branch reaches it.
+    reader = () => {
+      throw error;
+    };
+    throw error;
+  }
   if (context.logicalTypes && written.type !== 'union') reader = enriched(reader, written, wanted);
   ofWritten.set(wanted, reader);
   return reader;

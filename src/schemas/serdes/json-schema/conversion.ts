@@ -49,7 +49,7 @@ function applying(subschemas: Subschemas, given: readonly unknown[], value: unkn
   return [...found];
 }
 
-/** A value of another version may match no branch before it is converted. Then its type and its constants decide. */
+/** A value of another version may match no branch before it is converted. Then its type, constants and required properties decide. */
 function branchOf(subschemas: Subschemas, branches: readonly Schema[], value: unknown): Schema | undefined {
   const matching = branches.find((branch) => subschemas.matches(branch, value));
   if (matching) return matching;
@@ -62,7 +62,11 @@ function branchOf(subschemas: Subschemas, branches: readonly Schema[], value: un
       return !isConstant || field === undefined || subschemas.matches(each, field);
     });
   const possible = branches.filter((branch) => applying(subschemas, [branch], undefined).every(isPossible));
-  return possible.length === 1 ? possible[0] : undefined;
+  if (possible.length === 1) return possible[0];
+  const hasRequired = ({ required = [] }: Schema): boolean =>
+    required.every((name) => Object.hasOwn(value as Fields, name));
+  const complete = possible.filter((branch) => applying(subschemas, [branch], undefined).every(hasRequired));
+  return complete.length === 1 ? complete[0] : undefined;
 }
 
 const declares = ({ properties = {} }: Schema, name: string): boolean => Object.hasOwn(properties, name);
