@@ -26,6 +26,7 @@ import { TIER_BUGS } from './tiers.ts';
 import { TRACKED_JOB_BUGS } from './tracked-jobs.ts';
 import { TRANSACTION_BUGS } from './transactions.ts';
 import { UPGRADE_BUGS } from './upgrades.ts';
+import { VALUE_BUGS } from './values.ts';
 import { VOTER_BUGS } from './voters.ts';
 import { WRONG_NODE_BUGS } from './wrong-node.ts';
 
@@ -59,4 +60,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...APPLICATION_BUGS,
   ...WRONG_NODE_BUGS,
   ...PROGRAM_BUGS,
+  ...VALUE_BUGS,
 ];
