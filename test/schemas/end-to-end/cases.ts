@@ -53,7 +53,7 @@ export type Draft =
   | { readonly kind: 'record'; readonly fields: readonly FieldDraft[] };
 
 /** How the application names a record type: `{ 'ns.Name': value }` or `$typeName`, `withRecordName`, or not at all. */
-export type Naming = 'inline' | 'marked' | 'unnamed';
+type Naming = 'inline' | 'marked' | 'unnamed';
 
 export interface Message {
   /** Selects the samples of all drafts. */
