@@ -3,6 +3,7 @@
  * and a second pass runs only for the values that they would alter.
  */
 
+import { hasOnlyPrivateFields } from '../platform/plain-object.ts';
 import { hasFallbackToJson } from '../platform/text/json-safe.ts';
 
 /** The original text of the rounded numbers in an object or array, by field. */
@@ -146,6 +147,8 @@ function problemOf(given: unknown, value: unknown): string | undefined {
   const tag = tagOf(value);
   if (ArrayBuffer.isView(value))
     return `${tag} has no JSON form; convert it to base64 or an array, or use the serde for bytes`;
+  if (hasOnlyPrivateFields(value))
+    return 'an instance with only private fields would be serialized as {}; add toJSON';
   return tag !== '[object Object]' && Object.keys(value).length === 0 && JSON.stringify(value) === '{}'
     ? `${tag} would be serialized as {}; convert it to a plain object or an array`
     : undefined;

@@ -47,6 +47,8 @@ export interface JsonContext {
   readonly onLogicalTypes?: (() => void) | undefined;
   /** @internal Set for the serde of the keys. With `keyOnly`, the values have no schema serde. */
   readonly place?: 'key' | 'keyOnly';
+  /** @internal Set by a test driver. It cannot load schemas, so a key serde must stay the one that the test has prepared. */
+  readonly ignoresPlace?: true;
 }
 
 const RULES: Rules<JsonOptions> = { numbers: oneOf('exact', 'rounded'), onLoss: oneOf('warn', 'throw') };

@@ -19,8 +19,8 @@ export interface Serializer<T> {
   headersFor?(topic: string, headers: readonly RecordHeader[]): readonly RecordHeader[];
   /** @internal Returns a number that grows when the schema ids in earlier results of `serialize` become invalid. */
   idGeneration?(): number;
-  /** @internal True if `serialize` may read a property of this name, which may be a getter. */
-  readsProperty?(name: string): boolean;
+  /** @internal Whether `serialize` reads this property of an instance. Undefined means only if it is enumerable. */
+  readsProperty?(name: string): boolean | undefined;
 }
 
 /**
@@ -176,6 +176,7 @@ export function forClient<S>(serde: S, client: JsonContext): S {
 
 /** Like `forClient`, for the serde of the keys. `value` is the serde of the same records' values. */
 export function keyForClient<S>(key: S, value: object | undefined, client: JsonContext): S {
+  if (client.ignoresPlace) return forClient(key, client);
   const { json, warnings, edition, nodes, onLogicalTypes } = client;
   const place = value && 'idGeneration' in value ? 'key' : 'keyOnly';
   return forClient(key, { json, warnings, edition, nodes, onLogicalTypes, place });

@@ -5,6 +5,18 @@
  * small record several times as expensive.
  */
 
+import { isPlainObject } from './plain-object.ts';
+
+export interface Mark {
+  readonly name: string;
+  /** True for a record or map that was decoded as, or chosen from, one of several types. */
+  readonly isBranch: boolean;
+  /** True if the application has set the name. */
+  readonly isChosen?: boolean;
+  /** The number of fields of a decoded Avro record. If that changes, the application may mean another type. */
+  readonly fieldCount?: number | undefined;
+}
+
 /** A constructor that returns its argument makes a subclass add its private fields to that object. */
 class Existing {
   constructor(value: object) {
@@ -13,13 +25,9 @@ class Existing {
   }
 }
 
-/** A record name, or the name of a union branch. */
-type Mark = string | { readonly branch: string };
-
 class Marked extends Existing {
   #mark: Mark;
 
-  /** Throws if the object already has a mark. */
   constructor(value: object, mark: Mark) {
     super(value);
     this.#mark = mark;
@@ -37,28 +45,25 @@ class Marked extends Existing {
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
-/** Marks a decoded object with its type, which is one of several in a union. */
-export function rememberBranch<T>(value: T, branch: string): T {
-  if (isObject(value)) Marked.set(value, { branch });
+export const markOf: (value: unknown) => Mark | undefined = Marked.of;
+
+/** Marks a value if it is an object, and returns it. */
+export function setMark<T>(value: T, mark: Mark): T {
+  if (isObject(value)) Marked.set(value, mark);
   return value;
 }
 
-/** Marks an object that was just decoded, and has no mark yet, with its type. */
-export const rememberRecordName = <T>(value: T, name: string): T =>
-  isObject(value) ? (new Marked(value, name) as T) : value;
-
-export function copyTypeName(original: object, copy: object): void {
-  const mark = Marked.of(original);
-  if (mark) Marked.set(copy, mark);
-}
+/** Marks a value with its type, which is one of several. A `Date` or bytes have a name, but no `avroBranch`. */
+export const rememberBranch = <T>(value: T, name: string): T =>
+  setMark(value, { name, isBranch: isPlainObject(value) || Array.isArray(value) });
 
 /**
  * Returns the full name of the union branch that a decoded object was written as. It is defined only for
  * unions with several record or map types. Serializing the same object again keeps that branch.
  */
 export function avroBranch(value: object): string | undefined {
-  const mark = Marked.of(value);
-  return typeof mark === 'object' ? mark.branch : undefined;
+  const mark = markOf(value);
+  return mark?.isBranch ? mark.name : undefined;
 }
 
 /**
@@ -67,14 +72,13 @@ export function avroBranch(value: object): string | undefined {
  * except in Protobuf, where `$typeName` holds it.
  */
 export function recordName(value: unknown): string | undefined {
-  const mark = Marked.of(value);
-  if (mark) return typeof mark === 'object' ? mark.branch : mark;
-  const name = isObject(value) ? (value as { readonly $typeName?: unknown }).$typeName : undefined;
+  const name = markOf(value)?.name ?? (value as { readonly $typeName?: unknown } | null)?.$typeName;
   return typeof name === 'string' ? name : undefined;
 }
 
 /**
- * Marks an object with the type to write it as, and returns the same object. It selects among the `schemas` or
+ * Returns an object that is marked with the type to write it as: a shallow copy of a plain object, or else the
+ * object itself. The mark selects among the `schemas` or
  * `messages` of a serde, and among the branches of an Avro union: `withRecordName('shop.Refunded', { ...refund, cents })`.
  *
  * @throws TypeError if the value is not an object
@@ -82,5 +86,9 @@ export function recordName(value: unknown): string | undefined {
 export function withRecordName<T extends object>(name: string, value: T): T {
   if (typeof name !== 'string' || !isObject(value))
     throw new TypeError('withRecordName expects the name of a type, and then an object');
-  return rememberBranch(value, name);
+  const isPlain = isPlainObject(value);
+  const marked = isPlain
+    ? Object.create(Object.getPrototypeOf(value), Object.getOwnPropertyDescriptors(value))
+    : value;
+  return setMark(marked, { name, isBranch: isPlain, isChosen: true });
 }

@@ -173,11 +173,32 @@ class Conversion {
     let failure: Failure | undefined;
     for (const candidate of candidates) {
       const result = this.#branch(candidate, candidates.length > 1);
-      if (!(result instanceof Failure))
-        return result !== null && withoutNull(type) === type ? new Branch(candidate.name, result) : result;
-      failure ??= result;
+      if (result instanceof Failure) {
+        failure ??= result;
+        continue;
+      }
+      const twin = type.isTagged && !(value instanceof Branch) && this.#twinOf(candidate, value, candidates);
+      if (twin)
+        return new Failure(
+          () =>
+            `${excerpt(value)} fits ${candidate.name} and ${twin.name}; name one, as in {"${twin.name}":{...}}`,
+        );
+      return result !== null && withoutNull(type) === type ? new Branch(candidate.name, result) : result;
     }
     return failure && (candidates.length === 1 || failure.path !== '') ? failure : typeMismatch(value, type);
+  }
+
+  /** Returns another record that fits a value without a branch name as well as the chosen one does. */
+  #twinOf(chosen: Candidate, value: Value, candidates: readonly Candidate[]): Candidate | undefined {
+    if (chosen.type.kind !== 'record' || chosen.value !== value || !isFields(value)) return undefined;
+    return candidates.find(
+      (other) =>
+        other.name !== chosen.name &&
+        other.value === value &&
+        other.type.kind === 'record' &&
+        distance(value, other.type) === distance(value, chosen.type) &&
+        !(this.#branch(other, true) instanceof Failure),
+    );
   }
 
   #branch({ value, type, isText }: Candidate, isOneOfSeveral: boolean): Result {

@@ -1,5 +1,6 @@
 /** Recognizes objects whose contents are not their properties, which a serializer would write as an empty value. */
 
+import { hasOnlyPrivateFields } from '../platform/plain-object.ts';
 import { Decimal } from './numbers.ts';
 import { Interval, TimeValue } from './times.ts';
 
@@ -17,7 +18,9 @@ export function whyOpaque(
   const isScalar = value instanceof Decimal || value instanceof TimeValue || value instanceof Interval;
   const isIterable = Symbol.iterator in value || Symbol.asyncIterator in value;
   const hasProperties = Object.keys(value).length > 0 && !ArrayBuffer.isView(value) && tag !== 'String';
-  const isRecord = !isIterable && (tag === 'Object' || fields.some(({ name }) => name in value));
+  const isRecord =
+    !isIterable &&
+    ((tag === 'Object' && !hasOnlyPrivateFields(value)) || fields.some(({ name }) => name in value));
   if (!isScalar && (hasProperties || isRecord)) return undefined;
   const kind = tag === 'Object' ? (value.constructor?.name ?? tag) : tag;
   return `the contents of this ${kind} are not properties; convert it to a plain object first`;

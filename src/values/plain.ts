@@ -25,12 +25,15 @@ export function isOrdinary(value: unknown, depth = 0): boolean {
  * Converts a JavaScript value to a `Value` by the rules of `JSON.stringify`, except that bigints and decimals
  * keep their digits, a `Map` becomes an object and a `Set` a list. Returns undefined for a value that JSON
  * omits.
+ * @param isStrict rejects a `Buffer`, which would be read back as `{ type, data }`
  * @throws ValueError for what `JSON.stringify` turns into null or `{}`, such as NaN, an invalid date or a promise
  */
-export function fromPlain(given: unknown, path = '', depth = 0): Value | undefined {
+export function fromPlain(given: unknown, isStrict = false, path = '', depth = 0): Value | undefined {
   if (typeof given === 'string' || typeof given === 'bigint' || given instanceof Decimal) return given;
   if (depth > DEPTH_MAX)
     throw new ValueError('', `the value is circular or nested deeper than ${DEPTH_MAX} levels`);
+  if (isStrict && ArrayBuffer.isView(given))
+    throw new ValueError(path, 'JSON has no bytes; convert them to base64');
   const { toJSON } = (given ?? {}) as { readonly toJSON?: unknown };
   const value: unknown =
     typeof toJSON === 'function' && !hasFallbackToJson(given) ? toJSON.call(given) : unboxed(given);
@@ -42,12 +45,15 @@ export function fromPlain(given: unknown, path = '', depth = 0): Value | undefin
   if (value === null || typeof value === 'boolean' || typeof value === 'string') return value;
   if (typeof value !== 'object') return undefined;
   if (Array.isArray(value) || value instanceof Set)
-    return Array.from(value, (item, index) => fromPlain(item, `${path}[${index}]`, depth + 1) ?? null);
+    return Array.from(
+      value,
+      (item, index) => fromPlain(item, isStrict, `${path}[${index}]`, depth + 1) ?? null,
+    );
   const problem = value instanceof Map ? whyOpaqueKeys(value) : whyOpaque(value);
   if (problem) throw new ValueError(path, problem);
   const fields = new Map<string, Value>();
   for (const [key, each] of value instanceof Map ? value : Object.entries(value)) {
-    const field = fromPlain(each, `${path}${path && '.'}${key}`, depth + 1);
+    const field = fromPlain(each, isStrict, `${path}${path && '.'}${key}`, depth + 1);
     if (field !== undefined) fields.set(String(key), field);
   }
   return fields;

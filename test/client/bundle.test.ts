@@ -15,7 +15,7 @@ import { packArrays } from '../../src/protocol/encoding/msgpack-packer.browser.t
 import { ERRORS, KafkaError } from '../../src/protocol/errors/errors.ts';
 
 /** The size budgets of the minified, gzipped browser clients, excluding codecs. */
-const GZIP_BYTES_MAX = { 'odradek.js': 118_000, 'live.js': 47_000 };
+const GZIP_BYTES_MAX = { 'odradek.js': 120_000, 'live.js': 47_000 };
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;

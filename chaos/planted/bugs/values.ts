@@ -18,7 +18,7 @@ export const VALUE_BUGS: readonly PlantedBug[] = [
     name: 'sent value loses its union branch while the schema loads',
     row: 'a new producer forwards a decoded Refunded event of an Avro union as Paid',
     file: 'src/client/producer/held-value.ts',
-    replace: 'copyTypeName(original, copy);',
+    replace: "if (mark) add('mark', mark, false);",
     by: '',
     // A value without its branch is ambiguous, so the producer rejects it.
     ...caughtBy('choose one, as in withRecordName'),
@@ -27,8 +27,8 @@ export const VALUE_BUGS: readonly PlantedBug[] = [
     name: 'sent value of a class is not copied while the schema loads',
     row: 'an instance that is reused for 1 to 5 arrives as 5, 5, 5, 5, 5',
     file: 'src/client/producer/held-value.ts',
-    replace: 'const INSTANCES_MAX = 100_000;',
-    by: 'const INSTANCES_MAX = 0;',
+    replace: 'const isInstance = !isPlainObject(value) && !isArray;',
+    by: 'const isInstance = !isPlainObject(value) && !isArray; if (isInstance) return [];',
     ...caughtBy('AssertionError: sent'),
   },
   {

@@ -1,133 +1,200 @@
 /**
  * Keeps an application's value as it was at a call that must wait, for a schema or metadata, before it uses the value.
  *
- * A copy of a class instance lacks its private fields, so its methods may fail. The original is therefore used if it
- * has not changed, and the copy stores the results of `toJSON` and of the getters that the serializer may read.
+ * It notes the contents of each object at the call, and later replaces only those that have changed. A replacement lacks
+ * the private fields of its class, so it stores the results of `toJSON` and of the getters that the serializer reads.
  */
 
-import { copyTypeName, recordName } from '../../platform/record-names.ts';
+import { isPlainObject } from '../../platform/plain-object.ts';
+import { type Mark, markOf, setMark } from '../../platform/record-names.ts';
+import { hasFallbackToJson } from '../../platform/text/json-safe.ts';
 import { digitsOf, rememberDigits, tagOf } from '../exact-json.ts';
 import type { Serializer } from '../serde.ts';
 
 type Reader = Pick<Serializer<never>, 'readsProperty'>;
 
-/** An instance can refer to a large part of the program, such as its database client. Further ones are not copied. */
-const INSTANCES_MAX = 100_000;
+/** An instance can refer to a large part of the program, such as its database client. What is further away is not noted. */
+const OBJECTS_IN_INSTANCES_MAX = 100_000;
+const DEPTH_MAX = 500;
 
-/** Returns a function that returns the value as it is now. */
+/** Returns a function that returns the value as it is now. Use its result at once, because it may be the original. */
 export function held<T>(value: T, reader?: Reader): () => T {
-  if (typeof value !== 'object' || value === null) return () => value;
-  const first = new Snapshot(value, reader);
-  return () => (first.instances > 0 && first.equals(new Snapshot(value, reader)) ? value : (first.copy as T));
+  if (!isObject(value)) return () => value;
+  const noted = new Notes(reader).of(value, 0, false);
+  return () => new Restorer(reader).of(noted) as T;
 }
 
-class Snapshot {
-  readonly copy: unknown;
-  instances = 0;
+/**
+ * One part of an object: an enumerable or hidden property, the result of `toJSON`, or the contents of a collection or
+ * `Date`. An object in a part that is not followed is compared only by identity.
+ */
+interface Part {
+  readonly kind: 'field' | 'hidden' | 'json' | 'contents' | 'mark';
+  readonly key: string | symbol;
+  readonly value: unknown;
+  readonly isFollowed: boolean;
+}
+
+/** An object as it was at the call. The values of its parts are primitives, objects that are not followed, or `Noted`. */
+class Noted {
+  readonly original: object;
+  /** True for a result of `toJSON`, whose own `toJSON` is not called. */
+  readonly isJson: boolean;
+  parts: readonly Part[] = [];
+
+  constructor(original: object, isJson: boolean) {
+    this.original = original;
+    this.isJson = isJson;
+  }
+}
+
+class Notes {
   readonly #reader: Reader | undefined;
-  /** Everything that was read, in order. */
-  readonly #trace: unknown[] = [];
-  readonly #copies = new Map<object, object>();
+  readonly #known = new Map<unknown, Noted>();
+  #inInstances = 0;
 
-  constructor(value: object, reader: Reader | undefined) {
+  constructor(reader: Reader | undefined) {
     this.#reader = reader;
-    this.copy = this.#copyOf(value);
-    // The loop also visits the entries that it adds, so neither cycles nor depth overflow the stack.
-    for (const [original, copy] of this.#copies) this.#fill(original, copy);
   }
 
-  equals(other: Snapshot): boolean {
-    const same = (a: unknown, b: unknown): boolean =>
-      Object.is(a, b) || (isTypedArray(a) && isTypedArray(b) && sameItems(a, b));
-    const sameItems = (a: readonly unknown[] | Uint8Array, b: ArrayLike<unknown>): boolean =>
-      a.length === b.length && a.every((item, i) => same(item, b[i]));
-    return sameItems(this.#trace, other.#trace);
-  }
-
-  #copyOf(value: unknown): unknown {
-    const copy = typeof value === 'object' && value !== null ? this.#emptyCopyOf(value) : undefined;
-    this.#trace.push(copy ? this.#copies.size : value);
-    return copy ?? value;
-  }
-
-  /** Returns undefined for an object whose state is out of reach, such as a promise. */
-  #emptyCopyOf(value: object): object | undefined {
-    let copy = this.#copies.get(value);
-    if (copy) return copy;
-    if (isTypedArray(value)) {
-      // The `slice` of a Buffer does not copy.
-      copy = Uint8Array.prototype.slice.call(value);
-      this.#trace.push(copy);
-      return copy;
-    }
-    if (!isPlain(value) && ++this.instances > INSTANCES_MAX) return undefined;
-    const tag = tagOf(value).slice('[object '.length, -1);
-    if (Array.isArray(value)) copy = new Array(value.length);
-    else if (tag === 'Date') copy = new Date(value as Date);
-    else if (tag === 'Map') copy = new Map();
-    else if (tag === 'Set') copy = new Set();
-    else if (tag === 'Object' || 'toJSON' in value) copy = {};
-    if (copy) this.#copies.set(value, copy);
-    return copy;
-  }
-
-  #fill(original: object, copy: object): void {
-    this.#trace.push(recordName(original), copy instanceof Date && copy.getTime());
-    if (copy instanceof Map)
-      for (const [key, item] of original as typeof copy) copy.set(this.#copyOf(key), this.#copyOf(item));
-    if (copy instanceof Set) for (const item of original as typeof copy) copy.add(this.#copyOf(item));
-    for (const key of Object.keys(original)) this.#define(copy, key, original[key as never], true);
-    const digits = digitsOf(original);
-    if (digits) rememberDigits(copy, digits);
-    copyTypeName(original, copy);
-    if (!(copy instanceof Date) && (!isPlain(original) || 'toJSON' in original))
-      this.#fillHidden(original, copy);
-    // This comes last, so that no setter of the class runs.
-    Object.setPrototypeOf(copy, Object.getPrototypeOf(original));
-  }
-
-  /** Stores the properties that are not enumerable, and the results of getters and of `toJSON`. */
-  #fillHidden(original: object, copy: object): void {
-    for (let owner = original; owner && owner !== Object.prototype; owner = Object.getPrototypeOf(owner)) {
-      for (const key of Reflect.ownKeys(owner)) {
-        const { get } = Object.getOwnPropertyDescriptor(owner, key) as PropertyDescriptor;
-        const isRead = get
-          ? typeof key === 'string' && this.#reader?.readsProperty?.(key)
-          : owner === original;
-        if (isRead && !Object.hasOwn(copy, key)) attempt(() => this.#defineHidden(original, copy, key));
-      }
-    }
-    attempt(() => {
-      const { toJSON } = original as { readonly toJSON?: () => unknown };
-      if (typeof toJSON !== 'function') return;
-      const json = this.#copyOf(toJSON.call(original));
-      Object.defineProperty(copy, 'toJSON', { value: () => json });
-    });
-  }
-
-  #defineHidden(original: object, copy: object, key: string | symbol): void {
-    const value: unknown = original[key as never];
-    // A getter such as `inverse` creates another instance of its class each time, without end.
-    const isEndless = Object(value).constructor === original.constructor && value !== original[key as never];
-    if (!isEndless) this.#define(copy, key, value, false);
-  }
-
-  #define(copy: object, key: string | symbol, given: unknown, enumerable: boolean): void {
-    this.#trace.push(key);
-    const value = this.#copyOf(given);
-    if (enumerable && key !== '__proto__') (copy as Record<typeof key, unknown>)[key] = value;
-    else Object.defineProperty(copy, key, { value, enumerable, configurable: true });
+  of(value: unknown, depth: number, isInInstance: boolean, isJson = false): unknown {
+    const known = this.#known.get(value);
+    if (known || !isObject(value) || depth > DEPTH_MAX) return known ?? value;
+    if (isInInstance && ++this.#inInstances > OBJECTS_IN_INSTANCES_MAX) return value;
+    const noted = new Noted(value, isJson);
+    this.#known.set(value, noted);
+    const isInside = isInInstance || !isData(value);
+    noted.parts = partsOf(value, this.#reader, isJson).map((part) => ({
+      ...part,
+      value: part.isFollowed
+        ? this.of(part.value, depth + 1, isInside, part.kind === 'json')
+        : (this.#known.get(part.value) ?? part.value),
+    }));
+    return noted;
   }
 }
 
-/** A getter or `toJSON` that throws does so again when the serializer calls it, and that error is reported. */
+class Restorer {
+  readonly #reader: Reader | undefined;
+  /** The last comparison of each object. One that is in progress counts as equal, which ends a cycle. */
+  readonly #compared = new Map<Noted, { readonly now: object; isSame: boolean }>();
+  readonly #copies = new Map<Noted, object>();
+
+  constructor(reader: Reader | undefined) {
+    this.#reader = reader;
+  }
+
+  of(noted: unknown): unknown {
+    if (!(noted instanceof Noted)) return noted;
+    return (
+      this.#copies.get(noted) ?? (this.#isSame(noted, noted.original) ? noted.original : this.#copyOf(noted))
+    );
+  }
+
+  /** Compares contents instead of identities, because a getter may return a new object each time. */
+  #isSame(noted: unknown, now: unknown): boolean {
+    if (!(noted instanceof Noted) || !isObject(now)) return Object.is(noted, now);
+    const known = this.#compared.get(noted);
+    if (known && (known.now === now || known.isSame)) return known.now === now && known.isSame;
+    const result = { now, isSame: true };
+    this.#compared.set(noted, result);
+    const parts = partsOf(now, this.#reader, noted.isJson);
+    result.isSame =
+      parts.length === noted.parts.length &&
+      noted.parts.every(({ kind, key, value }, i) => {
+        const part = parts[i] as Part;
+        if (kind !== part.kind || key !== part.key) return false;
+        if (kind !== 'contents' || !isTypedArray(value)) return this.#isSame(value, part.value);
+        return (
+          value.length === (now as Uint8Array).length && value.every((item, at) => item === now[at as never])
+        );
+      });
+    return result.isSame;
+  }
+
+  #copyOf(noted: Noted): object {
+    const { original, parts } = noted;
+    const contents = parts.find(({ kind }) => kind === 'contents')?.value;
+    const copy = emptyCopyOf(original, contents);
+    this.#copies.set(noted, copy);
+    for (const { kind, key, value: given } of parts) {
+      const value = this.of(given);
+      if (kind === 'mark') setMark(copy, value as Mark);
+      else if (kind !== 'contents') {
+        const property = { value: kind === 'json' ? () => value : value, enumerable: kind === 'field' };
+        Object.defineProperty(copy, key, { ...property, configurable: true });
+      } else if (copy instanceof Map) for (const [name, item] of value as typeof copy) copy.set(name, item);
+      else if (copy instanceof Set) for (const item of value as typeof copy) copy.add(item);
+    }
+    const digits = digitsOf(original);
+    return Object.setPrototypeOf(
+      digits ? rememberDigits(copy, digits) : copy,
+      Object.getPrototypeOf(original),
+    );
+  }
+}
+
+function emptyCopyOf(original: object, contents: unknown): object {
+  if (isTypedArray(contents)) return contents;
+  if (Array.isArray(original)) return new Array(contents);
+  if (contents instanceof Noted) return kindOf(original) === 'Map' ? new Map() : new Set();
+  return typeof contents === 'number' ? new Date(contents) : {};
+}
+
+function partsOf(value: object, reader: Reader | undefined, isJson: boolean): Part[] {
+  const parts: Part[] = [];
+  const add = (kind: Part['kind'], part: unknown, isFollowed = true, key: Part['key'] = 'toJSON'): void => {
+    parts.push({ kind, key, value: part, isFollowed });
+  };
+  const mark = markOf(value);
+  if (mark) add('mark', mark, false);
+  const kind = kindOf(value);
+  // The `slice` of a Buffer does not copy.
+  if (isTypedArray(value)) add('contents', Uint8Array.prototype.slice.call(value), false);
+  else if (kind === 'Date') add('contents', (value as Date).getTime());
+  if (isTypedArray(value) || kind === 'Date') return parts;
+  const isArray = Array.isArray(value);
+  if (isArray) add('contents', value.length);
+  else if (kind === 'Map' || kind === 'Set') add('contents', [...(value as Set<unknown>)]);
+  const { toJSON } = value as { readonly toJSON?: () => unknown };
+  const hasJson = !isJson && typeof toJSON === 'function' && !hasFallbackToJson(value);
+  // What throws here does so again when the serializer reads it, and that error is reported.
+  if (hasJson) attempt(() => add('json', toJSON.call(value)));
+  const isInstance = !isPlainObject(value) && !isArray;
+  const isRead = (key: Part['key']): boolean | undefined =>
+    typeof key === 'string' ? reader?.readsProperty?.(key) : undefined;
+  const isFollowed = (key: Part['key']): boolean => !isInstance || (isRead(key) ?? !hasJson);
+  const names = new Set<Part['key']>(Object.keys(value));
+  for (const key of names)
+    if (key !== 'toJSON' || !hasJson) add('field', value[key as never], isFollowed(key), key);
+  for (
+    let owner = value;
+    !isArray && owner && owner !== Object.prototype;
+    owner = Object.getPrototypeOf(owner)
+  )
+    for (const key of Reflect.ownKeys(owner)) {
+      if (names.has(key) || key === 'toJSON') continue;
+      if (!(Object.getOwnPropertyDescriptor(owner, key)?.get ? isRead(key) : owner === value)) continue;
+      names.add(key);
+      attempt(() => {
+        const part: unknown = value[key as never];
+        // A getter such as `inverse` creates another instance of its class each time, without end.
+        const isEndless =
+          isObject(part) && part.constructor === value.constructor && part !== value[key as never];
+        add('hidden', part, !isEndless && isFollowed(key), key);
+      });
+    }
+  return parts;
+}
+
 function attempt(read: () => void): void {
   try {
     read();
   } catch {}
 }
 
+const kindOf = (value: object): string => tagOf(value).slice('[object '.length, -1);
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 const isTypedArray = (value: unknown): value is Uint8Array => ArrayBuffer.isView(value) && 'length' in value;
-
-const isPlain = (value: object): boolean =>
-  [Object.prototype, Array.prototype, Date.prototype, null].includes(Object.getPrototypeOf(value));
+const isData = (value: object): boolean =>
+  (isPlainObject(value) || Array.isArray(value)) && !('toJSON' in value);

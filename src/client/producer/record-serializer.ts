@@ -17,7 +17,7 @@ import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
 
 const NO_HEADERS: readonly RecordHeader[] = [];
-const HEADER_READER = { readsProperty: (name: string) => name === 'key' || name === 'value' };
+const HEADER_READER = { readsProperty: (name: string) => name === 'key' || name === 'value' || undefined };
 const SHAPE = '{ topic, key, value }';
 
 /** Validates the shape of a record. Returns an `INVALID_RECORD` error, or undefined if the record is valid. */

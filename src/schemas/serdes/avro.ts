@@ -9,6 +9,7 @@ import { topReaderOf } from './avro/reader.ts';
 import { writerOf } from './avro/writer.ts';
 import { checkedWriters, editionSerde, type SerdeUser } from './edition.ts';
 import type { SchemaOptions } from './options.ts';
+import { hasOtherNamespace, otherType } from './record-types.ts';
 import type { SchemaReference } from './registry-client.ts';
 import type { Read, ResolvedSchema } from './schema-loader.ts';
 import { ownSchemas, parsedSchema, schemaSerde } from './serde.ts';
@@ -102,9 +103,18 @@ function avroSerde<T>(
           },
         ];
       },
-      async reader(written, { resolve }) {
+      async reader(written, { resolve, isOfOwnSubject }) {
         const wanted = await Promise.all(owns.map((own) => resolve(own)));
-        return () => readerFor(written, wanted);
+        const name = nameIn(parsedSchema(written.text) as Named | null);
+        const names = types.map(({ record }) => record);
+        const isForeign =
+          hasOtherNamespace(name, names) &&
+          !owns.some((own) => own.schema.includes('"aliases"')) &&
+          !(await isOfOwnSubject());
+        return () => {
+          if (isForeign) throw otherType(name, names, 'for a renamed type, add its old name to aliases');
+          return readerFor(written, wanted);
+        };
       },
     },
     schemas ? { ...options, subject: options.subject ?? byTopicAndRecord } : options,

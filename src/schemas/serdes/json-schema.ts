@@ -1,5 +1,5 @@
 import type { Serde } from '../../client/index.ts';
-import { rememberRecordName } from '../../platform/record-names.ts';
+import { setMark } from '../../platform/record-names.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';
 import { decimalOf, floatOf, type NumberLiteral } from '../../values/numbers.ts';
 import { fromPlain, isOrdinary, toPlain } from '../../values/plain.ts';
@@ -65,7 +65,7 @@ function jsonSchemaSerde<T>(
         const write: Writer<T> = (given, output, at) => {
           // Validate the serialized form, which is what consumers see: functions are dropped and dates are
           // strings.
-          const json = jsonOf(given);
+          const json = jsonOf(given, options.strict);
           const violation = validate(json);
           if (violation) throw new TypeError(`${violation.location}: ${violation.reason}`);
           return output.utf8(at, json);
@@ -79,7 +79,8 @@ function jsonSchemaSerde<T>(
         const type =
           types.find(({ record }) => record === title) ??
           (only && (!title || !only.record || (await source.isOfOwnSubject())) ? only : undefined);
-        const wanted = type && new Subschemas(await source.resolve(type.own), true);
+        const wanted =
+          type && new Subschemas(await source.resolve(type.own), true).withoutPatterns('invalid');
         return () => {
           const titles = types.map(({ record }) => record);
           if (types.length > 0 && !type)
@@ -89,11 +90,11 @@ function jsonSchemaSerde<T>(
               'to read several types, list them in schemas',
             );
           const convert = wanted && conversionOf(written, wanted);
-          const name = type?.record || title;
+          const mark = { name: type?.record || title, isBranch: types.length > 1 };
           return (input) => {
             const value = parsed(decoder.decode(input.rest()), options);
             convert?.(value);
-            return (name ? rememberRecordName(value, name) : value) as T;
+            return (mark.name ? setMark(value, mark) : value) as T;
           };
         };
       },
@@ -119,7 +120,7 @@ function conversionOf(written: ResolvedSchema, wanted: Subschemas): ((value: unk
     written.referenced.length === 0
   )
     return undefined;
-  const convert = converterOf(new Subschemas(written, false), wanted);
+  const convert = converterOf(new Subschemas(written, true).withoutPatterns('all'), wanted);
   const from = titleOf(written.text) || 'the writer schema';
   const to = wanted.root.title ?? 'the schema of this serde';
   return (value) => {
@@ -132,9 +133,9 @@ function conversionOf(written: ResolvedSchema, wanted: Subschemas): ((value: unk
   };
 }
 
-function jsonOf(given: unknown): string {
+function jsonOf(given: unknown, isStrict?: boolean): string {
   if (given !== undefined && typeof given !== 'symbol' && isOrdinary(given)) return JSON.stringify(given);
-  const value = fromPlain(given);
+  const value = fromPlain(given, isStrict);
   if (value === undefined) throw new TypeError(`a ${typeof given} has no JSON form`);
   return printJson(value, { numbers: 'bare' });
 }

@@ -1,14 +1,15 @@
 import type { DescMessage, Message } from '@bufbuild/protobuf';
 import type { Serde } from '../../client/index.ts';
+import { asError } from '../../platform/as-error.ts';
 import { checkedWriters, editionSerde, type SerdeUser } from './edition.ts';
 import type { SchemaOptions } from './options.ts';
 import { messageReader } from './protobuf/conversion.ts';
 import { encodeMessage } from './protobuf/encoder.ts';
 import { messageIndexes, SchemaFile } from './protobuf/file.ts';
 import { ObjectReader } from './protobuf/objects.ts';
-import { otherType, type TypeWriter } from './record-types.ts';
+import { hasOtherNamespace, otherType, type TypeWriter } from './record-types.ts';
 import type { SchemaReference, SchemaText } from './registry-client.ts';
-import type { Read, ReaderSource } from './schema-loader.ts';
+import type { Read, ReaderSource, ResolvedSchema } from './schema-loader.ts';
 import { schemaSerde } from './serde.ts';
 
 /** Options for the `protobuf` serde. */
@@ -81,12 +82,25 @@ function protobufSerde<T extends object = Record<string, unknown>>(
         const wanted =
           ownFile &&
           (names.length > 0 ? names.map((name) => ownFile.message(name).desc) : ownFile.messages());
-        return () => readerOf(new SchemaFile(written), wanted, names) as Read<T>;
+        const file = linked(written);
+        const wantedNames = wanted?.map(({ typeName }) => typeName) ?? names;
+        const hasMoved = file.messages().some(({ typeName }) => hasOtherNamespace(typeName, wantedNames));
+        const allowsPackage = !hasMoved || (await source.isOfOwnSubject());
+        return () => readerOf(file, wanted, names, allowsPackage) as Read<T>;
       },
     },
     options,
     user,
   );
+}
+
+/** No retry repairs a writer schema that cannot be linked, so a consumer may skip its records. */
+function linked(written: ResolvedSchema): SchemaFile {
+  try {
+    return new SchemaFile(written);
+  } catch (error) {
+    throw Object.assign(asError(error), { retriable: false });
+  }
 }
 
 async function parsed(own: SchemaText, { resolve }: ReaderSource): Promise<SchemaFile> {
@@ -101,14 +115,20 @@ async function parsed(own: SchemaText, { resolve }: ReaderSource): Promise<Schem
 /**
  * @param wanted the messages of the consumer's own schema, if it has one
  * @param names the messages that the options name
+ * @param allowsPackage true if a message of another package may be the same type
  */
 function readerOf(
   file: SchemaFile,
   wanted: readonly DescMessage[] | undefined,
   names: readonly string[],
+  allowsPackage: boolean,
 ): Read<Message> {
   const counterpart = (written: DescMessage): DescMessage | undefined => {
-    if (!wanted) return names.length === 0 || names.includes(written.typeName) ? written : undefined;
+    const wantedNames = wanted?.map(({ typeName }) => typeName) ?? names;
+    if (!allowsPackage && hasOtherNamespace(written.typeName, wantedNames)) return undefined;
+    const isNamed =
+      names.length === 0 || names.some((name) => `.${name}`.endsWith(`.${withoutPackage(written)}`));
+    if (!wanted) return isNamed ? written : undefined;
     return (
       wanted.find(({ typeName }) => typeName === written.typeName) ??
       wanted.find((each) => withoutPackage(each) === withoutPackage(written))

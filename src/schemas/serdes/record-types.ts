@@ -1,7 +1,7 @@
 /** Chooses the record type to write a value as, for a serde that has several. */
 
 import { asError } from '../../platform/as-error.ts';
-import { recordName } from '../../platform/record-names.ts';
+import { markOf, recordName } from '../../platform/record-names.ts';
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { Output, type Writer } from './bytes.ts';
 
@@ -33,12 +33,24 @@ export function typeChooser<T, W extends TypeWriter<T>>(
   return (value) => {
     const name = recordName(value);
     const named = name === undefined ? undefined : byName.get(name);
-    if (named) return named;
+    if (named && (named === first || !hasDefault || markOf(value))) return named;
+    // A copy such as `{ ...request, status }` has the `$typeName` of its origin, but may be meant as the default.
+    if (named) return !accepts(named, value) && accepts(first, value) ? first : named;
     if (!hasDefault && name === undefined) return onlyFit(writers, value);
-    if (!hasDefault) throw new TypeError(`the value is a ${name}, but this serde writes ${namesOf(writers)}`);
+    if (!hasDefault || (first.name !== '' && markOf(value)?.isChosen))
+      throw new TypeError(`the value is a ${name}, but this serde writes ${namesOf(writers)}`);
     if (name !== undefined && first.name !== '') onRenamed(name, first.name);
     return first;
   };
+}
+
+function accepts<T>({ writeStrictly }: TypeWriter<T>, value: T): boolean {
+  try {
+    writeStrictly(value, new Output(), 0);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 function onlyFit<T, W extends TypeWriter<T>>(writers: readonly W[], value: T): W {
@@ -71,3 +83,12 @@ export const ambiguity = (names: readonly string[]): string =>
 /** The error for a record of a type that the consumer does not read. */
 export const otherType = (written: string, wanted: readonly string[], remedy: string): TypeError =>
   new TypeError(`the record is a ${written}, but this serde reads ${wanted.join(' and ')}; ${remedy}`);
+
+/**
+ * True if a type differs from a wanted one only in its namespace. It is the same type only within one subject, where a
+ * version may change the namespace.
+ */
+export function hasOtherNamespace(written: string, wanted: readonly string[]): boolean {
+  const suffix = written.slice(written.lastIndexOf('.'));
+  return written.includes('.') && !wanted.includes(written) && wanted.some((name) => name.endsWith(suffix));
+}

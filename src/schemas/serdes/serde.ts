@@ -6,7 +6,7 @@ import { Input, Output } from './bytes.ts';
 import { Cache, SchemaCache } from './cache.ts';
 import type { SerdeUser } from './edition.ts';
 import type { SchemaOptions } from './options.ts';
-import { type OwnType, SchemaLoader, type SerdeFormat } from './schema-loader.ts';
+import { SchemaLoader, type SerdeFormat } from './schema-loader.ts';
 import { byTopic, subjectHints } from './subjects.ts';
 import { headerName, idBytes, idIn, NO_TAG, tagFinder } from './wire-format.ts';
 
@@ -82,7 +82,7 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions, u
     prepare: (topic) => writers.load(topic),
     serialize,
     idGeneration: session.generation,
-    readsProperty: propertyFilter(types),
+    readsProperty: propertyFilter(format),
     headersFor(topic, headers) {
       const needed = isInHeader || writers.has(topic) ? writers.get(topic).latest.headers : [];
       if (headers.length === 0) return needed;
@@ -108,11 +108,14 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions, u
 }
 
 /** A getter may have effects, such as a query. So only those whose name occurs in the schema are read, if it is known. */
-function propertyFilter(types: readonly OwnType[]): (name: string) => boolean {
+function propertyFilter({
+  type,
+  types,
+}: Pick<SerdeFormat<never>, 'type' | 'types'>): (name: string) => boolean | undefined {
   if (types.some(({ own }) => !own || own.references?.length)) return () => true;
   const folded = (text: string): string => text.replaceAll('_', '').toLowerCase();
-  const words = new Set(types.flatMap(({ own }) => folded(own?.schema ?? '').split(/\W+/)));
-  return (name) => words.has(folded(name));
+  const words = new Set(types.flatMap(({ own }) => folded(`${own?.schema}`).split(/\W+/)));
+  return (name) => words.has(folded(name)) || (type === 'JSON' ? undefined : false);
 }
 
 const BUFFER_BYTES_KEPT_MAX = 4 * 1024 * 1024;

@@ -72,7 +72,9 @@ export function tagFinder({
   if (place !== 'keyOnly') return (bytes, headers) => tagIn(bytes, headers, isKey ?? place !== undefined);
   return (bytes, headers) => {
     const tag = tagIn(bytes, headers, true);
-    return tag && (tag !== bytes || idIn !== 'header') ? tag : tagIn(bytes, headers, false);
+    // A key without an id can start with a zero byte too, but an id is small.
+    const hasId = tag !== bytes || (idIn !== 'header' && bytes[1] === 0 && readUint32(bytes, 1) > 0);
+    return tag && hasId ? tag : tagIn(bytes, headers, false);
   };
 }
 

@@ -3,14 +3,7 @@
 import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import { type JsonContext, type JsonOptions, jsonOptions } from '../../client/json-options.ts';
 import { checkedLater, editionRule, integer, ofType, rule } from '../../client/option-rules.ts';
-import {
-  type Deserializer,
-  forClient,
-  json,
-  keyForClient,
-  type Serializer,
-  string,
-} from '../../client/serde.ts';
+import { type Deserializer, forClient, json, type Serializer, string } from '../../client/serde.ts';
 import { type EditionOption, withEdition } from '../../platform/editions.ts';
 import { murmur2 } from '../../protocol/keys/murmur2.ts';
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
@@ -148,7 +141,7 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
       keepRecords: ofType('boolean'),
       ...VIEW_RULES,
     });
-    this.#client = { edition, json: withEdition(edition, 'json', options.json) };
+    this.#client = { edition, json: withEdition(edition, 'json', options.json), ignoresPlace: true };
     useClient(this, this.#client);
     this.#semantics = options.semantics ?? 2;
     const { previous, reset = false, keepRecords } = options;
@@ -179,7 +172,7 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
   ): void {
     this.#checkInput(topic);
     const defaults = forClient(json(), this.#client);
-    const keys = keyForClient(serdes.key, serdes.value, this.#client);
+    const keys = forClient(serdes.key, this.#client);
     const values = forClient(serdes.value, this.#client) ?? defaults;
     for (const { key, value, timestamp = this.#now, headers = [] } of [records].flat()) {
       const token = tokenOf(key);
@@ -223,7 +216,7 @@ export class TestDriver<E extends number = number> extends StreamsBuilder<E> {
     this.#start();
     const records = this.#outputs.get(topic);
     if (!records) throw new TopologyError(`the topology does not write the topic ${JSON.stringify(topic)}`);
-    const keys = keyForClient(serdes.key ?? string, serdes.value, this.#client);
+    const keys = forClient(serdes.key ?? string, this.#client);
     const values = forClient(serdes.value ?? json<V>(), this.#client);
     const unmarked = records.splice(0).map((record) => ({
       ...record,

@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { json, string } from '../../../src/client/index.ts';
+import { avroCodec } from '../../../src/schemas/serdes/avro/codec.ts';
 import {
   anySchema,
   avro,
@@ -14,7 +15,9 @@ import {
   TimeValue,
   withRecordName,
 } from '../../../src/schemas/serdes/index.ts';
+import { decodeState, encodeState } from '../../../src/streams/state/codec.ts';
 import { startCluster } from '../../../src/testing/index.ts';
+import { parseJson } from '../../../src/values/json.ts';
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 let registry: SchemaRegistry;
@@ -64,6 +67,7 @@ const PAID = record('shop.Paid', { cents: 'int' });
 const REFUNDED = record('shop.Refunded', { cents: 'int' });
 const proto = (text: string) => `syntax = "proto3"; package shop; ${text}`;
 const EVENTS = proto('message Paid { int32 cents = 1; } message Refunded { int32 cents = 1; }');
+const THEN = 'then';
 const titled = (title: string) => ({ title, type: 'object', properties: { cents: { type: 'integer' } } });
 
 const PAYMENTS = {
@@ -77,6 +81,12 @@ class Public {
   cents = 0;
   set(cents: number) {
     this.cents = cents;
+  }
+}
+class Secret {
+  #id = 1;
+  reveal() {
+    return this.#id;
   }
 }
 class Private {
@@ -136,6 +146,7 @@ describe.each(Object.entries(PAYMENTS))('%s', (_, serde) => {
   test.each([
     [() => Promise.resolve({ cents: 1 }), 'await it first'],
     [() => new Headers({ cents: '1' }), 'this Headers are not properties'],
+    [() => new Secret(), 'this Secret are not properties'],
     [() => new Map([[{}, 1]]), /\[object Object]|this Map are not properties/],
   ])('a value whose contents would be lost is rejected (%#)', async (value, reason) => {
     const { send } = await start();
@@ -238,10 +249,28 @@ describe.each([
     await expect(read(serde(onlyPaid))).rejects.toThrow('is a shop.Refunded, but this serde reads shop.Paid');
   });
 
-  test('are written as another type only with a warning', async () => {
-    const { send, warnings } = await start();
-    await send(serde(onlyPaid), events()[1]);
+  test('are written as another type only with a warning, and never against their mark', async () => {
+    const [first, { send, warnings }] = [await start(), await start()];
+    await first.send(serde({}), events()[1]);
+    await send(serde(onlyPaid), ...(await first.read(serde({}))));
     expect(warnings).toEqual([expect.stringMatching(/shop.Refunded is written to \w+ as shop.Paid/)]);
+    await expect(send(serde(onlyPaid), events()[1])).rejects.toThrow('but this serde writes shop.Paid');
+  });
+
+  test('can share one payload', async () => {
+    const { send, read } = await start();
+    const payload = { cents: 1 };
+    await send(serde({}), ...names.map((name) => withRecordName(name, payload)));
+    expect((await read(serde({}), 4)).map(recordName)).toEqual(names);
+  });
+
+  test('are not read as a namesake of another subject', async () => {
+    const { send, read } = await start();
+    await send(serde({ subject: ownRecord }), events()[0]);
+    const other = JSON.parse(JSON.stringify({ schema: EVENTS, ...onlyPaid }).replaceAll('shop', 'bank'));
+    await expect(read(serde({ ...onlyPaid, ...other }))).rejects.toThrow(
+      'is a shop.Paid, but this serde reads bank.Paid',
+    );
   });
 });
 
@@ -260,10 +289,60 @@ describe('an Avro union', () => {
     await expect(send(avro({ registry, schema }), { body: { cents: 90 } })).rejects.toThrow(
       /body is .* fits shop.Paid and shop.Refunded; choose one/,
     );
+    await expect(
+      send(avro({ registry, schema }), { body: withRecordName('Sent', { cents: 1 }) }),
+    ).rejects.toThrow('it has no branch Sent');
     const enums = ['A', 'B'].map((name) => ({ type: 'enum', name, symbols: ['ON', name] }));
     await expect((await start()).send(avro({ registry, schema: enums }), 'ON')).rejects.toThrow(
       'fits A and B',
     );
+  });
+
+  test('gives a decoded record another branch only if fields were added to it', async () => {
+    const [first, second] = [await start(), await start()];
+    const value = avro({
+      registry,
+      schema: [record('Draft', { id: 'int' }), record('Out', { id: 'int', url: 'string' })],
+    });
+    await first.send(value, { id: 1 });
+    await second.send(value, Object.assign((await first.read(value))[0], { url: 'u' }));
+    expect(await second.read(value)).toEqual([{ id: 1, url: 'u' }]);
+  });
+
+  test('tries each branch of a nested value a bounded number of times', async () => {
+    const fields = (type: string, next: unknown[]) => ({
+      next: ['null', ...next],
+      v: { type: 'array', items: type },
+    });
+    const value = avro({
+      registry,
+      strict: false,
+      schema: record('A', fields('int', ['A', record('B', fields('string', ['A', 'B']))])),
+    });
+    let [chain, reads]: Any[] = [null, 0];
+    for (let depth = 0; depth < 14; depth++)
+      chain = Object.defineProperty({ next: chain }, 'v', { enumerable: true, get: () => [++reads] });
+    const { topic } = await start();
+    await value.prepare?.(topic);
+    value.serialize(chain, topic);
+    expect(reads).toBeLessThan(5_000);
+  });
+
+  test('leaves the dates of a stream as they are', async () => {
+    const { send, read } = await start();
+    const times = [
+      { type: 'int', logicalType: 'date' },
+      { type: 'long', logicalType: 'timestamp-millis' },
+    ];
+    const value = avro({ registry, schema: record('At', { at: times }) });
+    await send(value, { at: new Date(5) });
+    expect(decodeState(encodeState(await read(value)))).toEqual([{ at: new Date(5) }]);
+  });
+
+  test('rejects ambiguous JSON text too', () => {
+    const encoder = avroCodec({ text: JSON.stringify([PAID, REFUNDED]), referenced: [] }).encoder();
+    expect(() => encoder.encode(parseJson('{"cents":90}'), {})).toThrow('fits shop.Paid and shop.Refunded');
+    expect(encoder.encode(parseJson('{"shop.Refunded":{"cents":1}}'), {})).toEqual(Uint8Array.of(2, 2));
   });
 
   test('finds the branch by a field of another type', async () => {
@@ -313,6 +392,23 @@ describe("a Protobuf consumer's schema", () => {
     await expect(read(order(wanted))).rejects.toThrow(reason);
   });
 
+  test('keeps a field that it lacks from replacing a new value, and out of another message', async () => {
+    const [first, second, third] = [await start(), await start(), await start()];
+    const whole = order('string name = 1; string email = 2;');
+    await first.send(whole, { name: 'Ada', email: 'old' });
+    const [value] = await first.read(order('string name = 1;'));
+    await second.send(whole, { ...value, email: '' });
+    const profile = protobuf({
+      registry,
+      schema: proto('message Profile { string name = 1; string nick = 2; }'),
+    });
+    await third.send(profile, value);
+    expect([await second.read(whole), await third.read(profile)]).toMatchObject([
+      [{ email: '' }],
+      [{ nick: '' }],
+    ]);
+  });
+
   test('is not needed to forward every message of a file', async () => {
     const [first, second] = [await start(), await start()];
     await first.send(protobuf({ registry, schema: EVENTS, message: 'shop.Refunded' }), { cents: 1 });
@@ -338,7 +434,9 @@ describe('JSON Schema', () => {
     );
     await send(jsonSchema({ registry, schema: written }), { lines: [{ a: 'a', b: 'b' }] });
     const lines = { type: 'array', items: { anyOf: [{ type: 'null' }, { $ref: '#/definitions/line' }] } };
-    const definitions = { line: closed({ a: text, c: { ...text, default: 'c' } }) };
+    const definitions = {
+      line: closed({ a: text, c: { ...text, default: 'c' }, d: { ...text, default: null } }),
+    };
     const schema = closed({ note: { ...text, default: 'unused' }, lines }, { title: 'Two', definitions });
     expect(await read(jsonSchema({ registry, schema }))).toEqual([{ lines: [{ a: 'a', c: 'c' }] }]);
   });
@@ -353,6 +451,19 @@ describe('JSON Schema', () => {
       read(jsonSchema({ registry, schema: closed({ a, n: { type: 'integer' } }) }));
     expect(await readAs({ ...text, maxLength: 1 })).toEqual([{ a: 'long', n: 2n ** 60n }]);
     await expect(readAs({ type: 'number' })).rejects.toThrow('#/a: Instance type "string" is invalid');
+  });
+
+  test.each([
+    [{ if: { required: ['a'] }, [THEN]: { properties: { a: text, b: text } }, unevaluatedProperties: false }],
+    [{ anyOf: [{ properties: { a: text } }, { properties: { b: text } }], unevaluatedProperties: false }],
+  ])('a valid value is read whole (%#)', async (more) => {
+    const { send, read } = await start();
+    const schema = { $schema: 'https://json-schema.org/draft/2019-09/schema', ...more };
+    await send(jsonSchema({ registry, schema }), { a: 'a', b: 'b' });
+    const properties = { a: { pattern: '^a\\-?$' } };
+    expect(await read(jsonSchema({ registry, schema: { ...schema, properties } }))).toEqual([
+      { a: 'a', b: 'b' },
+    ]);
   });
 
   const kind = (name: string, more: object) => closed({ ...more, kind: { const: name } });

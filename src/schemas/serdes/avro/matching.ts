@@ -1,6 +1,6 @@
 /** Matches plain JavaScript values to Avro types and union branches. */
 
-import { avroBranch, recordName } from '../../../platform/record-names.ts';
+import { markOf, recordName } from '../../../platform/record-names.ts';
 import { Mismatch } from '../../../values/conform-scalar.ts';
 import { Decimal } from '../../../values/numbers.ts';
 import { Interval, TimeValue } from '../../../values/times.ts';
@@ -17,7 +17,7 @@ type Choice = readonly [index: number, value: unknown, rivals?: readonly number[
 
 /**
  * Returns a function that lists the union branches to try for a value, best match first. A decoded or marked object
- * has only its own branch. Otherwise the branches that drop the fewest fields are listed. As in Avro's JSON encoding, an
+ * has only its own branch, unless fields were added to it or removed. Otherwise the branches that drop the fewest fields are listed. As in Avro's JSON encoding, an
  * object with one key may name its branch: `{ string: 'Ada' }`.
  */
 export function branchesFor(
@@ -35,10 +35,13 @@ export function branchesFor(
   };
 
   const forScalar = (value: unknown): readonly Choice[] => {
-    const own = typeof value === 'object' && value !== null ? names.indexOf(avroBranch(value) ?? '') : -1;
+    const own = typeof value === 'object' ? names.indexOf(markOf(value)?.name ?? '') : -1;
     const isScalar = !isObject(value);
     if (own >= 0 && ((isScalar && fits(typeAt(own), value)) || holds(own, value))) return [[own, value]];
     let index = isScalar ? branches.findIndex((branch) => fits(branch, value)) : -1;
+    // A branch without a logical type returns the value as it is, not as a `Date` or `Decimal`.
+    if (logicals[index] && typeof value !== 'string')
+      index = indexes.find((each) => !logicals[each] && fits(typeAt(each), value)) ?? index;
     if (index < 0) index = indexes.findIndex((each) => holds(each, value));
     // If no union branch matches the value, try the first branch with a logical type. If its writer rejects
     // the value, the error is more specific than a general union mismatch.
@@ -48,7 +51,9 @@ export function branchesFor(
     if (index < 0) return [];
     if (namedScalars.length < 2 || !namedScalars.includes(index)) return [[index, value]];
     const isRival = (each: number): boolean =>
-      each !== index && (fits(typeAt(each), value) || holds(each, value));
+      each !== index &&
+      !logicals[each] === !logicals[index] &&
+      (fits(typeAt(each), value) || holds(each, value));
     return [[index, value, namedScalars.filter(isRival)]];
   };
 
@@ -56,8 +61,9 @@ export function branchesFor(
     if (!isObject(value) || (logicalTypes && isRich(value))) return forScalar(value);
     const remembered = recordName(value);
     const own = remembered === undefined ? -1 : names.indexOf(remembered);
-    if (own >= 0) return [[own, value]];
+    if (own < 0 && markOf(value)?.isChosen) return [];
     const keys = Object.keys(value);
+    if (own >= 0 && (markOf(value)?.fieldCount ?? keys.length) === keys.length) return [[own, value]];
     const tagged = keys.length === 1 && remembered === undefined ? names.indexOf(keys[0] as string) : -1;
     const wrapped: readonly Choice[] = tagged < 0 ? [] : [[tagged, value[keys[0] as string]]];
     if (tagged >= 0 && 'name' in typeAt(tagged)) return wrapped;
@@ -67,6 +73,7 @@ export function branchesFor(
     const fewest = Math.min(...ranked.map(({ dropped }) => dropped));
     if (tagged >= 0 && fewest > 0) return wrapped;
     const best = ranked.filter(({ dropped }) => dropped === fewest).sort((a, b) => a.absent - b.absent);
+    if (best.some(({ index }) => index === own)) return [[own, value]];
     // A type with exactly the object's fields, or a map, is no guess against a type that would add defaults.
     const choices = best.map(({ index, absent }, at): Choice => {
       const rivals = best
@@ -78,11 +85,14 @@ export function branchesFor(
   };
 }
 
+const isPhysical = (type: AvroType): boolean => 'extra' in type && !type.extra.has('logicalType');
+
 /** False if a scalar field, such as an enum that tells the types apart, rules out a record. It saves an exception. */
 const mayAccept = (type: AvroType, value: Record<string, unknown>): boolean =>
   type.type !== 'record' ||
   type.fields.every(({ name, type: field }) => {
-    const isSimple = field.type !== 'union' && !field.extra.has('logicalType');
+    const isSimple =
+      field.type === 'union' ? !isObject(value[name]) && field.branches.every(isPhysical) : isPhysical(field);
     return !isSimple || value[name] === undefined || fits(field, value[name]);
   });
 

@@ -4,7 +4,7 @@
  */
 
 import { isPlainObject } from '../../../platform/plain-object.ts';
-import { rememberBranch, rememberRecordName } from '../../../platform/record-names.ts';
+import { type Mark, setMark } from '../../../platform/record-names.ts';
 import { shortName } from '../../registry/formats/avro/names.ts';
 import { avroIncompatibilities } from '../../registry/formats/avro/resolution.ts';
 import type { AvroType, EnumType, RecordType } from '../../registry/formats/avro/types.ts';
@@ -50,12 +50,19 @@ export function topReaderOf(
   const read = readerOf(written, wanted, options);
   const [only, ...others] = branchesOf(wanted).filter(isKeyed);
   if (only?.type !== 'record' || others.length > 0) return read;
-  if (only === wanted) return (input) => rememberRecordName(read(input), only.name);
+  const mark = markFor(only, false);
+  if (only === wanted) return (input) => setMark(read(input), mark);
   return (input) => {
     const value = read(input);
-    return isPlainObject(value) ? rememberRecordName(value, only.name) : value;
+    return isPlainObject(value) ? setMark(value, mark) : value;
   };
 }
+
+const markFor = (type: AvroType, isBranch: boolean): Mark => ({
+  name: branchName(type),
+  isBranch,
+  fieldCount: type.type === 'record' ? type.fields.length : undefined,
+});
 
 const branchesOf = (type: AvroType): readonly AvroType[] => (type.type === 'union' ? type.branches : [type]);
 const isKeyed = ({ type }: AvroType): boolean => type === 'record' || type === 'map';
@@ -83,6 +90,13 @@ function checkName(written: AvroType, wanted: AvroType): void {
   );
 }
 
+/** Avro promotes between `string` and `bytes`, but the bytes of a decimal are not text. */
+function checkNotText(written: AvroType, wanted: AvroType): void {
+  const kinds = [written, wanted].map((type) => logicalTypeOf(type)?.type.kind ?? type.type);
+  if (kinds.includes('decimal') && kinds.includes('string'))
+    throw new TypeError(`a ${kinds[0]} cannot be read as a ${kinds[1]}`);
+}
+
 function resolve(written: AvroType, wanted: AvroType, context: Context): Reader {
   const { known } = context;
   const ofWritten = known.get(written) ?? new Map<AvroType, Reader>();
@@ -93,6 +107,7 @@ function resolve(written: AvroType, wanted: AvroType, context: Context): Reader 
   let reader: Reader = () => undefined;
   ofWritten.set(wanted, (input) => reader(input));
   try {
+    if (context.logicalTypes) checkNotText(written, wanted);
     reader = create(written, wanted, context);
   } catch (error) {
     // The forwarding function stays cached, and the next value of a union branch reaches it.
@@ -142,7 +157,8 @@ function create(written: AvroType, wanted: AvroType, context: Context): Reader {
     const read = resolve(written, branch, context);
     const similar = wanted.branches.filter(isKeyed(branch) ? isKeyed : isScalarObject);
     if (similar.length < 2 || !similar.includes(branch)) return read;
-    return (input) => rememberBranch(read(input), branchName(branch));
+    const mark = markFor(branch, isKeyed(branch));
+    return (input) => setMark(read(input), mark);
   }
   if (wanted.type !== written.type) return promoted(written, wanted);
   switch (written.type) {

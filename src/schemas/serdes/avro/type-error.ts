@@ -1,3 +1,4 @@
+import { isPlainObject } from '../../../platform/plain-object.ts';
 import type { AvroType, NamedType, UnionType } from '../../registry/formats/avro/types.ts';
 import { ambiguity } from '../record-types.ts';
 import { branchName } from './model.ts';
@@ -41,7 +42,10 @@ export function within(step: string, error: unknown): unknown {
 
 function shown(value: unknown): string {
   try {
-    return `${JSON.stringify(value, bigints)?.slice(0, 80)}`;
+    const text = `${JSON.stringify(value, bigints)?.slice(0, 80)}`;
+    // The JSON of an instance, such as a `Date`, can look valid.
+    const isInstance = typeof Object(value).toJSON === 'function' && !isPlainObject(value);
+    return isInstance ? `the ${Object(value).constructor.name} ${text}` : text;
   } catch {
     return 'an object without a JSON form';
   }

@@ -22,18 +22,20 @@ interface Field {
 type TimeType = `time-${'millis' | 'micros'}` | `${'' | 'local-'}timestamp-${'millis' | 'micros' | 'nanos'}`;
 
 /** The value of a logical type, or `never` for one that is read as its underlying type. */
-type LogicalValue<Schema> = Schema extends { readonly logicalType: infer Name }
-  ? Name extends 'date' | 'timestamp-millis'
-    ? Date
-    : Name extends TimeType
-      ? TimeValue
-      : Name extends 'decimal' | 'big-decimal'
-        ? Decimal
-        : Name extends 'duration'
-          ? Interval
-          : Name extends 'uuid'
-            ? string
-            : never
+type LogicalValue<Schema> = Schema extends { readonly type: infer Type; readonly logicalType: infer Name }
+  ? [Type, Name] extends ['string' | 'float' | 'double' | 'boolean', unknown]
+    ? never
+    : Name extends 'date' | 'timestamp-millis'
+      ? Date
+      : Name extends TimeType
+        ? TimeValue
+        : Name extends 'decimal' | 'big-decimal'
+          ? Decimal
+          : Name extends 'duration'
+            ? Interval
+            : Name extends 'uuid'
+              ? string
+              : never
   : never;
 
 /**

@@ -3,6 +3,7 @@
  * Node.js uses generated code for records (see `records.ts`).
  */
 
+import { markOf, recordName } from '../../../platform/record-names.ts';
 import { nearest } from '../../../platform/text/nearest.ts';
 import { Mismatch } from '../../../values/conform-scalar.ts';
 import { floatOf, shortestFloat32 } from '../../../values/numbers.ts';
@@ -18,6 +19,7 @@ import { AmbiguousValue, AvroTypeError, within } from './type-error.ts';
 
 interface Context {
   readonly known: Map<AvroType, Writer>;
+  readonly trials: Trials;
   readonly strict: boolean;
   readonly logicalTypes: boolean;
 }
@@ -25,9 +27,9 @@ interface Context {
 /** Builds a writer. The writer throws a TypeError for a value that does not match the type. */
 export function writerOf(
   type: AvroType,
-  { strict = false, logicalTypes = false }: Partial<Omit<Context, 'known'>> = {},
+  { strict = false, logicalTypes = false }: Partial<Pick<Context, 'strict' | 'logicalTypes'>> = {},
 ): Writer {
-  return build(type, { known: new Map(), strict, logicalTypes });
+  return build(type, { known: new Map(), trials: new Trials(), strict, logicalTypes });
 }
 
 function build(type: AvroType, context: Context): Writer {
@@ -144,15 +146,9 @@ function fieldWriter({ name, type, default: defaultValue }: Field, context: Cont
 function unionWriter(type: UnionType, context: Context): Writer {
   const writers = type.branches.map((branch) => build(branch, context));
   const choose = branchesFor(type, context.logicalTypes);
-  const accepts = (index: number, value: unknown): boolean => {
-    try {
-      (writers[index] as Writer)(value, new Output(), 0);
-      return true;
-    } catch (error) {
-      return error instanceof AmbiguousValue;
-    }
-  };
-  return (value, output, at) => {
+  const { trials } = context;
+  const accepts = (index: number, value: unknown): boolean => trials.accepts(writers[index] as Writer, value);
+  const write: Writer = (value, output, at) => {
     let failure: unknown;
     for (const [index, chosen, rivals] of choose(value)) {
       let end: number;
@@ -167,8 +163,44 @@ function unionWriter(type: UnionType, context: Context): Writer {
       if (!others?.length) return end;
       throw new AmbiguousValue(type, value, [index, ...others]);
     }
-    throw failure ?? new AvroTypeError(type, value);
+    throw failure ?? new AvroTypeError(type, value, whyNoBranch(value));
   };
+  return type.branches.filter((branch) => 'name' in branch).length > 1 ? trials.around(write) : write;
+}
+
+function whyNoBranch(value: unknown): string | undefined {
+  if (markOf(value)?.isChosen) return `it has no branch ${recordName(value)}`;
+  return isObject(value) && 'then' in value ? whyOpaque(value) : undefined;
+}
+
+/** Remembers which branches accept a value until the outermost union is written. Nested unions would try them exponentially often. */
+class Trials {
+  readonly #results = new Map<unknown, Map<Writer, boolean>>();
+  #depth = 0;
+
+  around(write: Writer): Writer {
+    return (value, output, at) => {
+      this.#depth++;
+      try {
+        return write(value, output, at);
+      } finally {
+        if (--this.#depth === 0 && this.#results.size > 0) this.#results.clear();
+      }
+    };
+  }
+
+  accepts(write: Writer, value: unknown): boolean {
+    const results = this.#results.get(value) ?? new Map<Writer, boolean>();
+    if (this.#depth > 0) this.#results.set(value, results);
+    if (!results.has(write))
+      try {
+        write(value, new Output(), 0);
+        results.set(write, true);
+      } catch (error) {
+        results.set(write, error instanceof AmbiguousValue);
+      }
+    return results.get(write) as boolean;
+  }
 }
 
 /** Wraps a writer so that it rejects values whose fields it would drop or whose numbers it would round. */

@@ -27,6 +27,21 @@ export class Subschemas {
     for (const { name, schema } of referenced) dereference({ ...read(schema), $id: name }, this.#lookup);
   }
 
+  /**
+   * Removes regular expressions, for a consumer. It runs none of another party's, and none of its own that only another
+   * language accepts.
+   */
+  withoutPatterns(which: 'all' | 'invalid'): this {
+    const isRemoved = (pattern: string): boolean => which === 'all' || !compiles(pattern);
+    for (const schema of Object.values(this.#lookup)) {
+      if (typeof schema !== 'object') continue;
+      if (typeof schema.pattern === 'string' && isRemoved(schema.pattern)) delete schema.pattern;
+      if (Object.keys(schema.patternProperties ?? {}).some(isRemoved))
+        Object.assign(schema, { patternProperties: {}, additionalProperties: true });
+    }
+    return this;
+  }
+
   referencedBy(schema: Schema): Schema | boolean | undefined {
     return schema.$ref === undefined ? undefined : this.#lookup[schema.__absolute_ref__ ?? schema.$ref];
   }
@@ -56,6 +71,14 @@ export function validatorOf(
 ): (json: string) => Violation | undefined {
   const subschemas = new Subschemas(schema, isTrusted);
   return (json) => subschemas.violations(JSON.parse(json))[0];
+}
+
+function compiles(pattern: string): boolean {
+  try {
+    return Boolean(new RegExp(pattern, 'u'));
+  } catch {
+    return false;
+  }
 }
 
 /** A reviver for `JSON.parse` that rejects regular expressions of excessive size. */

@@ -39,6 +39,8 @@ export class ObjectReader {
       try {
         if (slot && fields.has(slot.name)) throw new ValueError('', 'the field is given under two names');
         if (slot) fields.set(slot.name, this.#field(slot, value, depth));
+        else if (key === UNKNOWN && Array.isArray(value))
+          fields.set(key, encoded(forwarded(layout, object, value)));
         else fields.set(key, this.#other(layout, key, value, depth));
       } catch (error) {
         throw within(key, error);
@@ -52,7 +54,7 @@ export class ObjectReader {
    * they may be cyclic.
    */
   #other({ desc, byProperty }: Layout, key: string, given: unknown, depth: number): Value {
-    if (key === UNKNOWN) return Array.isArray(given) ? encoded(given) : untyped(given, depth);
+    if (key === UNKNOWN) return untyped(given, depth);
     if (!desc.oneofs.some(({ name, localName }) => key === name || key === localName)) return null;
     const slot = isObject(given) && typeof given.case === 'string' ? byProperty.get(given.case) : undefined;
     if (!slot) return untyped(given, depth);
@@ -149,6 +151,30 @@ function jsonOf(name: string, given: unknown, depth: number, isWithinValue = fal
   return kind.case === 'nullValue'
     ? null
     : jsonOf(JSON_KINDS[String(kind.case)] ?? '', kind.value, depth + 1, true);
+}
+
+/**
+ * Selects the fields to write again among those that a consumer's schema did not know. Their numbers mean nothing in
+ * another message type, and a field that the application has set takes precedence.
+ */
+function forwarded(
+  { desc, byNumber, byProperty }: Layout,
+  object: Plain,
+  fields: readonly UnknownField[],
+): UnknownField[] {
+  const { $typeName = desc.typeName } = object;
+  if (!`.${$typeName}`.endsWith(`.${desc.name}`)) return [];
+  const given = Object.keys(object).filter((key) => object[key] !== undefined);
+  return fields.filter(({ no }) => {
+    const slot = byNumber.get(no);
+    const oneof = slot?.desc.oneof;
+    const isSet = (key: string): boolean =>
+      byProperty.get(key) === slot ||
+      (oneof !== undefined &&
+        (byProperty.get(key)?.desc.oneof === oneof ||
+          (key === oneof.localName && Object(object[key]).case !== undefined)));
+    return !slot || !given.some(isSet);
+  });
 }
 
 const encoded = (fields: readonly UnknownField[]): Uint8Array =>
