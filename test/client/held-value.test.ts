@@ -79,3 +79,31 @@ test('an instance is followed only into the properties that the serializer reads
   entity.id = 2;
   expect([kept().id, reads]).toEqual([1, 0]);
 });
+
+test('an instance that was replaced by a similar one is kept itself', () => {
+  const price = new Money();
+  const value = { price, pattern: /a/, tags: ['b', 'a'] };
+  const kept = held(value);
+  Object.assign(value, { price: new Money(), pattern: /b/ });
+  value.tags.push('c');
+  expect(kept().price).toBe(price);
+  expect([kept().pattern, kept().tags.sort()]).toEqual([/a/, ['a', 'b']]);
+});
+
+test('a cycle leads to the object as it was', () => {
+  const order = { items: [] as { order: { id: number } }[], id: 1 };
+  order.items.push({ order });
+  const kept = held(order);
+  order.id = 2;
+  expect(kept().items[0]?.order.id).toBe(1);
+});
+
+test.each([
+  ['as a map', { readsProperty: () => false }],
+  ['by a partitioner', { readsProperty: (name: string) => name === 'id', readsAllFields: true }],
+])('the public fields of an instance are kept if it is read %s', (_, reader) => {
+  const value = Object.assign(new (class Order {})(), { id: 1, meta: { shard: 1 } });
+  const kept = held(value, reader);
+  value.meta.shard = 2;
+  expect(kept().meta.shard).toBe(1);
+});

@@ -11,7 +11,10 @@ import { hasFallbackToJson } from '../../platform/text/json-safe.ts';
 import { digitsOf, rememberDigits, tagOf } from '../exact-json.ts';
 import type { Serializer } from '../serde.ts';
 
-type Reader = Pick<Serializer<never>, 'readsProperty'>;
+export interface Reader extends Pick<Serializer<never>, 'readsProperty'> {
+  /** Set if other code than the serializer, such as a partitioner, may read any public field. */
+  readonly readsAllFields?: boolean;
+}
 
 /** An instance can refer to a large part of the program, such as its database client. What is further away is not noted. */
 const OBJECTS_IN_INSTANCES_MAX = 100_000;
@@ -76,8 +79,11 @@ class Notes {
 
 class Restorer {
   readonly #reader: Reader | undefined;
-  /** The last comparison of each object. One that is in progress counts as equal, which ends a cycle. */
-  readonly #compared = new Map<Noted, { readonly now: object; isSame: boolean }>();
+  readonly #changed = new Set<Noted>();
+  /** The originals that are unchanged, or are being compared, which ends a cycle. */
+  readonly #unchanged = new Set<Noted>();
+  /** The same, in the order of their comparison. */
+  readonly #order: Noted[] = [];
   readonly #copies = new Map<Noted, object>();
 
   constructor(reader: Reader | undefined) {
@@ -91,25 +97,40 @@ class Restorer {
     );
   }
 
-  /** Compares contents instead of identities, because a getter may return a new object each time. */
-  #isSame(noted: unknown, now: unknown): boolean {
+  #isSame(noted: unknown, now: unknown, depth = 0): boolean {
     if (!(noted instanceof Noted) || !isObject(now)) return Object.is(noted, now);
-    const known = this.#compared.get(noted);
-    if (known && (known.now === now || known.isSame)) return known.now === now && known.isSame;
-    const result = { now, isSame: true };
-    this.#compared.set(noted, result);
+    // A getter may return new data each time. Another instance may differ in what cannot be seen.
+    if (now !== noted.original)
+      return (
+        depth < DEPTH_MAX &&
+        Object.getPrototypeOf(now) === Object.getPrototypeOf(noted.original) &&
+        (isData(now) || now instanceof Date) &&
+        this.#hasSameParts(noted, now, depth + 1)
+      );
+    if (this.#changed.has(noted) || this.#unchanged.has(noted)) return this.#unchanged.has(noted);
+    const start = this.#order.length;
+    this.#order.push(noted);
+    this.#unchanged.add(noted);
+    if (this.#hasSameParts(noted, now, depth)) return true;
+    // Those that were compared meanwhile may refer to this object, and have assumed that it is unchanged.
+    for (const each of this.#order.splice(start)) this.#unchanged.delete(each);
+    this.#changed.add(noted);
+    return false;
+  }
+
+  #hasSameParts(noted: Noted, now: object, depth: number): boolean {
     const parts = partsOf(now, this.#reader, noted.isJson);
-    result.isSame =
+    return (
       parts.length === noted.parts.length &&
       noted.parts.every(({ kind, key, value }, i) => {
         const part = parts[i] as Part;
         if (kind !== part.kind || key !== part.key) return false;
-        if (kind !== 'contents' || !isTypedArray(value)) return this.#isSame(value, part.value);
+        if (kind !== 'contents' || !isTypedArray(value)) return this.#isSame(value, part.value, depth);
         return (
           value.length === (now as Uint8Array).length && value.every((item, at) => item === now[at as never])
         );
-      });
-    return result.isSame;
+      })
+    );
   }
 
   #copyOf(noted: Noted): object {
@@ -122,7 +143,7 @@ class Restorer {
       if (kind === 'mark') setMark(copy, value as Mark);
       else if (kind !== 'contents') {
         const property = { value: kind === 'json' ? () => value : value, enumerable: kind === 'field' };
-        Object.defineProperty(copy, key, { ...property, configurable: true });
+        Object.defineProperty(copy, key, { ...property, configurable: true, writable: true });
       } else if (copy instanceof Map) for (const [name, item] of value as typeof copy) copy.set(name, item);
       else if (copy instanceof Set) for (const item of value as typeof copy) copy.add(item);
     }
@@ -163,19 +184,22 @@ function partsOf(value: object, reader: Reader | undefined, isJson: boolean): Pa
   const isInstance = !isPlainObject(value) && !isArray;
   const isRead = (key: Part['key']): boolean | undefined =>
     typeof key === 'string' ? reader?.readsProperty?.(key) : undefined;
-  const isFollowed = (key: Part['key']): boolean => !isInstance || (isRead(key) ?? !hasJson);
   const names = new Set<Part['key']>(Object.keys(value));
+  // An instance with none of the schema's fields may be written as a map.
+  const isWhole = !isInstance || reader?.readsAllFields || (!hasJson && ![...names].some(isRead));
+  const isFollowed = (key: Part['key']): boolean => (isWhole && names.has(key)) || (isRead(key) ?? !hasJson);
   for (const key of names)
     if (key !== 'toJSON' || !hasJson) add('field', value[key as never], isFollowed(key), key);
+  const hidden = new Set<Part['key']>();
   for (
     let owner = value;
     !isArray && owner && owner !== Object.prototype;
     owner = Object.getPrototypeOf(owner)
   )
     for (const key of Reflect.ownKeys(owner)) {
-      if (names.has(key) || key === 'toJSON') continue;
+      if (names.has(key) || hidden.has(key) || key === 'toJSON') continue;
       if (!(Object.getOwnPropertyDescriptor(owner, key)?.get ? isRead(key) : owner === value)) continue;
-      names.add(key);
+      hidden.add(key);
       attempt(() => {
         const part: unknown = value[key as never];
         // A getter such as `inverse` creates another instance of its class each time, without end.

@@ -12,7 +12,7 @@ import {
   tagOf,
   textOrBytes,
 } from '../serde.ts';
-import { held } from './held-value.ts';
+import { held, type Reader } from './held-value.ts';
 import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
 
@@ -86,6 +86,7 @@ export interface HeldRecord<K, V> {
 export class RecordSerializer<K, V> {
   readonly #key: Serializer<K>;
   readonly #value: Serializer<V>;
+  readonly #hasPartitioner: boolean;
   readonly #valueWriter: Pick<Serializer<V>, 'serialize'>;
 
   constructor({ key, value, partitioner }: ProducerOptions<K, V>, client: JsonContext) {
@@ -98,6 +99,7 @@ export class RecordSerializer<K, V> {
     // partitioner, which could call `send` and overwrite the buffer before the current value is copied into a
     // batch.
     const reuse = partitioner === undefined ? bufferReusingVariants.get(this.#value.serialize) : undefined;
+    this.#hasPartitioner = partitioner !== undefined;
     this.#valueWriter = reuse === undefined ? this.#value : { serialize: reuse() };
   }
 
@@ -130,8 +132,8 @@ export class RecordSerializer<K, V> {
   /** Returns a function that returns the record as it is now, without serializing it. */
   holdSource(record: ProducerRecord<K, V>): () => ProducerRecord<K, V> {
     const { topic, partition, timestamp, expectedEndOffset, headers } = record;
-    const key = held(record.key, this.#key);
-    const value = held(record.value, this.#value);
+    const key = held(record.key, this.#readerOf(this.#key));
+    const value = held(record.value, this.#readerOf(this.#value));
     // A `Headers` object cannot be copied, and an iterator can be read only once.
     const isIterable = headers !== undefined && Symbol.iterator in Object(headers);
     const isCopyable = !isIterable || Array.isArray(headers) || headers instanceof Map;
@@ -161,6 +163,13 @@ export class RecordSerializer<K, V> {
     // The key and value overlap in memory, so the serializers share an output buffer and the value has
     // overwritten the key. Copy the value out of that buffer, then serialize the key again.
     return { ...record, value: valueBytes && new Uint8Array(valueBytes), key: this.#keyBytes(key, topic) };
+  }
+
+  #readerOf(serializer: Serializer<never>): Reader {
+    return {
+      readsProperty: (name) => serializer.readsProperty?.(name),
+      readsAllFields: this.#hasPartitioner,
+    };
   }
 
   #headersFor(topic: string, given: readonly RecordHeader[]): readonly RecordHeader[] {

@@ -72,8 +72,9 @@ export function tagFinder({
   if (place !== 'keyOnly') return (bytes, headers) => tagIn(bytes, headers, isKey ?? place !== undefined);
   return (bytes, headers) => {
     const tag = tagIn(bytes, headers, true);
-    // A key without an id can start with a zero byte too, but an id is small.
-    const hasId = tag !== bytes || (idIn !== 'header' && bytes[1] === 0 && readUint32(bytes, 1) > 0);
+    // A key without an id can start with zero bytes too, but ids start at 1, or at 100,001 in Confluent Cloud.
+    const id = tag === bytes ? readUint32(bytes, 1) : 0;
+    const hasId = tag !== bytes || (idIn !== 'header' && id > 0 && id < 2 ** 17);
     return tag && hasId ? tag : tagIn(bytes, headers, false);
   };
 }
