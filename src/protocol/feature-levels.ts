@@ -162,6 +162,8 @@ export const FEATURE_LEVEL = {
   strayNotes: 25,
   /** A consumer can ask for a longer time to reconnect. */
   disconnectGrace: 25, // An older coordinator would remove it while it still returns records.
+  /** The controller runs scaling, removals, drains and rebalances, and the metadata records their progress. */
+  operations: 26,
 };
 
 /** The start of a message, such as "backups require". */

@@ -3,7 +3,7 @@
  * Increment it once per release that adds any of them, and mark each addition with the new version. See
  * docs/internals/protocol.md.
  */
-export const PROTOCOL_VERSION = 25;
+export const PROTOCOL_VERSION = 26;
 
 /**
  * The oldest protocol version that can share a cluster with this release. APIs and fields without a version
