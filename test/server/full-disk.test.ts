@@ -90,3 +90,35 @@ test('with all disks full of active segments, setting retention.bytes frees ever
   await world.settle(send('after'), 5_000);
   expect(cluster.nodes.map(({ machine }) => machine.incarnation)).toEqual(incarnations);
 });
+
+test('moves to two new nodes free three full disks, and keep every record', async () => {
+  const world = new SimWorld({ seed: 3 });
+  const cluster = new SimCluster(world, 5);
+  const [old, added] = [cluster.nodes.slice(0, 3), cluster.nodes.slice(3)];
+  for (const member of old) cluster.start(member);
+  await world.run(world.nowMs + 5_000);
+  const client = new ClientMachine(world, 'client', cluster.bootstrap.slice(0, 3)).client();
+  const admin = client.admin();
+  await world.settle(admin.createTopic({ name: 't', partitions: 6, configs: { 'min.insync.replicas': 2 } }));
+  const partitions = () => cluster.controller?.node?.store.image.topicByName('t')?.partitions ?? [];
+  const producer = client.producer({ compression: 'none' });
+  const sendToAll = (value: Uint8Array) =>
+    Promise.all(partitions().map(({ partition }) => producer.send({ topic: 't', partition, value })));
+  await world.settle(sendToAll(new Uint8Array(900_000)));
+  for (const member of old) fill(member);
+  expect(await world.runUntil(() => partitions().every(({ isr }) => isr.length === 2), 5_000)).toBe(true);
+
+  for (const member of added) cluster.start(member);
+  expect(await world.runUntil(() => cluster.isReady, 10_000)).toBe(true);
+  // Each move replaces only the leader, so two full replicas stay.
+  const moves = partitions().map(({ partition, replicas, leader }) => ({
+    topic: 't',
+    partition,
+    replicas: replicas.map((id) => (id === leader ? 4 + (partition % 2) : id)),
+  }));
+  await world.settle(admin.alterPartitionReassignments(moves));
+  const isDone = () => partitions().every(({ isr, reassignment }) => !reassignment && isr.length === 3);
+  expect(await world.runUntil(isDone, 30_000)).toBe(true);
+  const sent = await world.settle(sendToAll(new Uint8Array(10)), 5_000);
+  expect(sent.map(({ offset }) => offset)).toEqual([1, 1, 1, 1, 1, 1]);
+});

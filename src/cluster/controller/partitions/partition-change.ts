@@ -59,10 +59,9 @@ export function changePartition(
   goal: PartitionGoal,
   assignment: Assignment = before,
 ): PartitionRecord | undefined {
-  const after = completeReassignment(
-    advance(withTrusted(withReplicas(before, assignment), goal), goal),
-    goal,
-  );
+  const assigned = withTrusted(withReplicas(before, assignment), goal);
+  const advanced = completeReassignment(advance(assigned, goal), goal);
+  const after = completeDespiteFullDisks(assigned, advanced, goal) ?? advanced;
   const isSame =
     after.leader === before.leader &&
     after.reassignment === before.reassignment &&
@@ -122,6 +121,48 @@ function completeReassignment(partition: PartitionImage, goal: PartitionGoal): P
   const moved = withReplicas(partition, { replicas: target, reassignment: null });
   const completed = advance(moved, { ...goal, isr: target, candidates: target });
   return completed.leader === NO_LEADER ? partition : completed;
+}
+
+/**
+ * Completes a reassignment whose only missing target replicas are old ones on full disks. Those do not fetch until
+ * they have room, and often only the completion of reassignments makes room.
+ *
+ * It starts from `before`, because `advanced` may have dropped a full replica from the ISR or ELR in favor of one that
+ * is about to be deleted. Returns undefined if the reassignment must wait, because completing it would:
+ *
+ * - leave the committed records on fewer running replicas than `min.insync.replicas`, or than the old ones in sync;
+ * - stop writes that `advanced` accepts.
+ */
+function completeDespiteFullDisks(
+  before: PartitionImage,
+  advanced: PartitionImage,
+  goal: PartitionGoal,
+): PartitionImage | undefined {
+  const { image, isr } = goal;
+  if (!advanced.reassignment || !isr.includes(before.leader)) return undefined;
+  const { original, target } = advanced.reassignment;
+  const full = target.filter((id) => original.includes(id) && image.isActive(id) && hasFullDisk(image, id));
+  if (full.length === 0 || !target.every((id) => isr.includes(id) || full.includes(id))) return undefined;
+  const moved = withReplicas(before, { replicas: target, reassignment: null });
+  const completed = advance(moved, { ...goal, candidates: target, unclean: false });
+  if (!isr.includes(completed.leader)) return undefined;
+
+  const minIsrOf = (partition: PartitionImage) => Math.min(goal.minIsr, replicationFactorOf(partition));
+  // The ELR counts only if a removal ends the leader epoch. Otherwise the leader could commit more records before it
+  // learns that the added replicas have raised the effective `min.insync.replicas`.
+  const isNewEpoch = original.some((id) => !target.includes(id));
+  const copies = target.filter((id) => isr.includes(id) || (isNewEpoch && completed.elr.includes(id)));
+  const oldCopies = original.filter((id) => isr.includes(id));
+  if (copies.length < Math.max(minIsrOf(completed), Math.min(oldCopies.length, target.length)))
+    return undefined;
+
+  const isWritable = (partition: PartitionImage) =>
+    partition.isr.filter((id) => !hasFullDisk(image, id)).length >= minIsrOf(partition);
+  return isWritable(advanced) && !isWritable(completed) ? undefined : completed;
+}
+
+function hasFullDisk(image: MetadataImage, brokerId: number): boolean {
+  return image.broker(brokerId)?.degradation?.cause === 'full-disk';
 }
 
 /** Returns the record that transfers partition leadership to broker `leader`, which must be in the ISR. */
@@ -213,7 +254,7 @@ function avoidDegraded(
   };
   const canLead = (id: number) => id !== leaving && image.isActive(id) && image.serves(id, partition);
   // Among full disks a new leader could commit nothing, and so could not even serve its latest records (KIP-207).
-  const isFull = (id: number) => image.broker(id)?.degradation?.cause === 'full-disk';
+  const isFull = (id: number) => hasFullDisk(image, id);
   const isFutile = isFull(election.leader) && isr.filter((id) => !isFull(id)).length < minIsr;
   const leader = (isFutile ? [] : candidates)
     .filter((id) => isr.includes(id) && partition.isr.includes(id) && canLead(id))

@@ -47,13 +47,18 @@ function leaveFenced(draft: Draft, brokerIds: readonly number[]): void {
   );
 }
 
-/** Moves leadership away from degraded brokers, and removes them from the ISRs that can spare them. */
+/**
+ * Moves leadership away from degraded brokers, and removes them from the ISRs that can spare them. Also completes the
+ * reassignments that wait only for a full disk.
+ */
 export function leaveDegraded(draft: Draft): void {
-  changeAll(draft, (topic, partition) =>
-    partition.isr.some((id) => draft.image.isDegraded(id))
+  changeAll(draft, (topic, partition) => {
+    const { reassignment, leader, isr, replicas } = partition;
+    const affected = reassignment && leader !== NO_LEADER ? replicas : isr;
+    return affected.some((id) => draft.image.isDegraded(id))
       ? changePartition(partition, goalOf(draft.image, topic, partition))
-      : undefined,
-  );
+      : undefined;
+  });
 }
 
 /**

@@ -63,8 +63,11 @@ function transitionViolation(
   const restarted = (id: number) => image.brokers.get(id)?.epoch !== imageBefore.brokers.get(id)?.epoch;
   const kept = [...after.isr, ...after.elr];
   const trusted = [...before.isr, ...before.elr];
+  // A move off a full disk deletes a replica if enough others have its records.
+  const isReplaced = (id: number) => !after.replicas.includes(id) && kept.length >= minIsrOf(topic, after);
+  const mayGo = (id: number) => restarted(id) || image.isCorrupt(id, after) || isReplaced(id);
   if (!unclean && after.isr.length < minIsrOf(topic, after))
-    if (!trusted.every((id) => kept.includes(id) || restarted(id) || image.isCorrupt(id, after)))
+    if (!trusted.every((id) => kept.includes(id) || mayGo(id)))
       return 'an eligible replica was dropped from the ISR and ELR';
   if (after.leader === before.leader || after.leader === NO_LEADER) return undefined;
   if (image.brokers.get(after.leader)?.inControlledShutdown) return 'a stopping broker was elected';

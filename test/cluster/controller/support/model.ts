@@ -48,7 +48,17 @@ export const WEIGHTS = {
   failover: 2,
   move: 6,
   cancelMove: 1,
+  fillDisks: 3,
 } as const;
+
+export const HEALTHY = {
+  unreachable: [],
+  fencedButAlive: [],
+  lagging: [],
+  syncMs: 3,
+  isBusy: false,
+  isDiskFull: false,
+};
 
 const BROKERS = 4;
 const TOPICS = ['a', 'b', '__proto__'];
@@ -157,6 +167,9 @@ export class Model {
       case 'cancelMove':
         this.#reassign(a, null);
         break;
+      case 'fillDisks':
+        await this.#fillDisks(b);
+        break;
       case 'commit':
         h.commit(b % 4 === 0 ? Number.POSITIVE_INFINITY : b % 4);
         break;
@@ -198,6 +211,18 @@ export class Model {
     const removed = before.replicas.filter((id) => !p.replicas.includes(id));
     for (const id of removed) this.#log(p, id).clear();
     if (removed.length > 0) this.seen.moves++;
+  }
+
+  /** Reports the disks of the brokers in the bit mask as full, and the others as having room, until that is confirmed. */
+  async #fillDisks(mask: number): Promise<void> {
+    for (let round = 0; round < 3; round++) {
+      for (const broker of this.#running.values()) {
+        const health = { ...HEALTHY, isDiskFull: ((mask >> (broker.id - 1)) & 1) === 1 };
+        this.#send(() => this.h.heartbeat(broker, { health }));
+      }
+      await settle();
+      this.h.time.advance(600);
+    }
   }
 
   /** Sends a request, ignoring failures, and saves it so that it can be delivered again. */
