@@ -4,11 +4,14 @@ import { printable } from '../platform/text/printable.ts';
 import { impactTexts } from '../protocol/recovery/failure-impact.ts';
 import { green, yellow } from './style.ts';
 
-/** Formats what the failure of one node would affect. */
-export function failureImpactText({ impacts, advice }: FailureReport, nodesDisagree = false): string {
+/** Formats what the failure of one node, machine or rack would affect. */
+export function failureImpactText(
+  { impacts, domainImpacts, advice }: FailureReport,
+  nodesDisagree = false,
+): string {
   if (advice.length === 0 && nodesDisagree) return yellow(WHILE_DISAGREEING);
   if (advice.length === 0) return green('If any one node fails, nothing is lost and nothing stops.');
-  return impactTexts(impacts ?? [])
+  return impactTexts({ impacts: impacts ?? [], domainImpacts: domainImpacts ?? [] })
     .flatMap(({ title, lines }) => [yellow(`${title}:`), ...lines.map((line) => `  ${printable(line)}`)])
     .concat(advice.map((line) => printable(line)))
     .join('\n');

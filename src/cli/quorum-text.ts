@@ -1,5 +1,5 @@
-import { votersDuplicated, votersLost } from '../client/admin/health/cluster-health.ts';
 import type { QuorumDescription } from '../client/node.ts';
+import { votersDuplicated, votersLost } from '../protocol/recovery/voter-states.ts';
 import { table } from './output.ts';
 import { bold, red } from './style.ts';
 

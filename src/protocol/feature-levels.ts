@@ -164,6 +164,8 @@ export const FEATURE_LEVEL = {
   disconnectGrace: 25, // An older coordinator would remove it while it still returns records.
   /** The controller runs scaling, removals, drains and rebalances, and the metadata records their progress. */
   operations: 26,
+  /** A node reports the impact of the failure of a node, machine or rack on all topics. */
+  redundancyReports: 26,
 };
 
 /** The start of a message, such as "backups require". */

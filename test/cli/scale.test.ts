@@ -1,12 +1,11 @@
-/** The steps of `cluster scale` and `cluster remove`, and the report on failures. */
+/** The steps of `cluster scale` and `cluster remove`. */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { Connection } from '../../src/cli/connection.ts';
 import { awaitMoves, COPY_RATE, MEBIBYTE } from '../../src/cli/execute-reassignments.ts';
 import { tryUnregister } from '../../src/cli/scale/removal.ts';
 import { Throttle } from '../../src/cli/scale/throttle.ts';
-import { describeFailureImpacts } from '../../src/client/admin/health/redundancy.ts';
 import { readPlacement, toReassignment } from '../../src/client/admin/rebalance/placement.ts';
-import { ERROR_CODE, KafkaError } from '../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../src/protocol/errors/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { addNodes } from '../testing/added-nodes.ts';
 
@@ -58,38 +57,4 @@ test('a cluster that has gained a node', async () => {
   await expect(
     awaitMoves({ admin } as Connection, moves, options, new AbortController().signal),
   ).rejects.toThrow('node 2, which is down');
-});
-
-test('the report is green only if the cluster tolerates a failure', async () => {
-  await using cluster = await startCluster({ nodes: 3, topics: ['a'] });
-  const client = cluster.client();
-  const admin = client.admin();
-  const advice = async () => (await describeFailureImpacts(admin, client.internalCluster())).advice.join();
-  await expect.poll(advice).toBe('');
-
-  const [topic] = await admin.describeTopics(['a']);
-  vi.spyOn(admin, 'describeTopics').mockResolvedValueOnce([
-    { ...topic, partitions: [{ ...topic.partitions[0], leader: undefined, isr: [] }] },
-  ]);
-  expect(await advice()).toContain('already offline: 1');
-
-  const quorum = await admin.describeQuorum();
-  vi.spyOn(admin, 'bestEffort').mockResolvedValueOnce({
-    ...quorum,
-    currentVoters: quorum.currentVoters.with(2, { ...quorum.currentVoters[2], lastResponseMsAgo: 5_000 }),
-    observers: quorum.currentVoters.slice(2),
-  });
-  expect(await advice()).toContain('lost its disk');
-
-  await admin.alterConfigs('a', { 'min.insync.replicas': 3 });
-  await expect.poll(advice).toContain('lower min.insync.replicas');
-
-  const denied = cluster.client().internalCluster();
-  vi.spyOn(denied, 'sendHedged').mockResolvedValue({
-    results: [{ resourceName: 'a', configs: [], errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED }],
-  });
-  expect(await describeFailureImpacts(admin, denied)).toEqual({
-    impacts: null,
-    advice: [expect.stringContaining('configs of topic a')],
-  });
 });

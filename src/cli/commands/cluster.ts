@@ -28,7 +28,7 @@ export function clusterCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
       logLevelsCommand(brokerConfigsCommand(reassignmentCommands(scaleCommands(cluster))))
         .command(
           'describe',
-          'Show brokers, the metadata quorum, unhealthy partitions and the impact of a node failure',
+          'Show brokers, the metadata quorum, unhealthy partitions and the impact of a failed node, machine or rack',
           (command: Argv<CommonOptions>) =>
             withWatch(command)
               .example(example('$0 cluster describe --watch', 'Monitor a rolling restart'))
@@ -58,7 +58,13 @@ async function loadView({ admin, client }: Connection, { bootstrap }: CommonOpti
     isFinished ? printable(text) : red(printable(text)),
   );
   return {
-    json: { ...asJson(health), failureImpacts: report.impacts, ...(switches.length > 0 && { switches }) },
+    json: {
+      ...asJson(health),
+      failureImpacts: report.impacts,
+      domainFailureImpacts: report.domainImpacts,
+      advice: report.advice,
+      ...(switches.length > 0 && { switches }),
+    },
     text: [
       ...notices,
       asText(health, scheme),

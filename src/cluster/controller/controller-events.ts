@@ -5,8 +5,8 @@ import type { Counter, Logger, Meter, Sample } from '../../platform/ports.ts';
 import { FREEZE_STATE, freezeStateName } from '../../protocol/messages/freeze.ts';
 import { isTopicNote, lagSecondsOf, MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { failureImpacts } from '../../protocol/recovery/failure-impact.ts';
-import { isLost, type MetadataImage, minIsrOf, NO_LEADER } from '../metadata/image.ts';
-import { queueOf } from '../metadata/queue-topics.ts';
+import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
+import { redundancyOf } from '../metadata/redundancy.ts';
 import type { Draft } from './draft.ts';
 import { CONTROLLER_METRICS as M } from './metrics.ts';
 import {
@@ -124,7 +124,7 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   sample(M.featureLevel, image.featureLevel);
 }
 
-/** Reports what the failure of each broker would affect, and the replicas that `dead` brokers still have. */
+/** Reports what the failure of each broker, machine or rack would affect, and the replicas that `dead` brokers still have. */
 export function sampleRedundancy(
   image: MetadataImage,
   voters: readonly number[],
@@ -132,23 +132,15 @@ export function sampleRedundancy(
   sample: Sample,
 ): void {
   const topics = [...image.topics.values()];
-  const impacts = failureImpacts({
-    nodes: image.sortedBrokers().flatMap(({ id, fenced }) => (fenced ? [] : id)),
-    voters,
-    // Clients cannot see staged and hidden topics.
-    topics: topics
-      .filter((topic) => image.topicIds.get(topic.name) === topic.id)
-      .map((topic) => ({
-        name: topic.name,
-        queue: queueOf(image, topic),
-        partitions: topic.partitions.map((each) => ({ isr: each.isr, minIsr: minIsrOf(topic, each) })),
-      })),
-    isGroup: (id) => image.groups.has(id),
-  });
-  for (const impact of impacts)
-    for (const effect of ['lost', 'stopped'] as const)
+  const { impacts, domainImpacts } = failureImpacts(redundancyOf(image, voters));
+  for (const effect of ['lost', 'stopped'] as const) {
+    for (const impact of impacts)
       for (const [kind, count] of countBy(impact[effect].map((each) => each.kind)))
         sample(M.failureImpact, count, String(impact.node), effect, kind);
+    for (const impact of domainImpacts)
+      for (const [kind, count] of countBy(impact[effect].map((each) => each.kind)))
+        sample(M.domainFailureImpact, count, impact.domain, impact.name, effect, kind);
+  }
   for (const id of dead) {
     const held = topics.flatMap(({ partitions }) =>
       partitions.filter(({ replicas }) => replicas.includes(id)),

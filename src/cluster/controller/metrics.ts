@@ -38,6 +38,14 @@ export const CONTROLLER_METRICS = {
     help: 'The number of things that would be `lost` or `stopped` if this broker failed, by kind: `quorum`, `schemas`, `queue`, `application`, `source`, `http` or `topic`. Reported by the active controller',
     worry: 'it is present in a cluster of several nodes: `odradek cluster describe` gives the names',
   },
+  domainFailureImpact: {
+    name: 'odradek_controller_domain_failure_impact',
+    type: 'gauge',
+    labels: ['domain', 'name', 'effect', 'kind'],
+    help: 'Like `odradek_controller_failure_impact`, for each `machine` or `rack` whose failure would do more than that of one of its brokers. Reported by the active controller',
+    worry:
+      'it is present although the cluster spans three machines or racks: `odradek cluster describe` gives the next step',
+  },
   deadReplicas: {
     name: 'odradek_controller_replicas_to_replace',
     type: 'gauge',

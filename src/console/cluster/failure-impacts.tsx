@@ -20,7 +20,9 @@ const impacts = new Feed(
 /** Shows what would be lost or stop if one node failed. */
 export function FailureImpacts({ nodesDisagree }: { readonly nodesDisagree: boolean }) {
   useFeeds(impacts);
-  const found = impacts.value.value?.impacts;
+  const report = impacts.value.value;
+  const found =
+    report?.impacts && impactTexts({ impacts: report.impacts, domainImpacts: report.domainImpacts ?? [] });
   const advice = impacts.value.value?.advice.join(' ');
   const brokers = nodes.value.value?.brokers ?? [];
   if (!found) return null;
@@ -35,7 +37,7 @@ export function FailureImpacts({ nodesDisagree }: { readonly nodesDisagree: bool
     return <p class="verdict neutral">The only node holds the only copy of everything. {advice}</p>;
   return (
     <ul class="problems impacts" aria-label="If one node fails">
-      {impactTexts(found).map(({ title, lines }, at, all) => (
+      {found.map(({ title, lines }, at, all) => (
         <li key={title} class="warning">
           <b>{title}</b>
           {lines.map((line) => (

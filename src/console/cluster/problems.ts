@@ -1,6 +1,5 @@
 /** Detects cluster problems, and describes each one with a suggested fix. */
 
-import { votersLost } from '../../client/admin/health/cluster-health.ts';
 import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
 import type {
   ClusterDescription,
@@ -9,6 +8,7 @@ import type {
   TopicDescription,
 } from '../../client/index.ts';
 import { addressText } from '../../platform/text/address.ts';
+import { votersLost } from '../../protocol/recovery/voter-states.ts';
 import { bytes, count, counted, duration } from '../text/format.ts';
 
 export interface Problem {

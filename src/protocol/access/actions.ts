@@ -95,6 +95,7 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   DescribeProducers: 'view',
   DescribeQueueParts: 'view',
   DescribeQuorum: 'view',
+  DescribeRedundancy: 'view',
   DescribeRestores: 'view',
   DescribeRewind: 'view',
   DescribeSessions: { action: 'view', isSensitive: true },

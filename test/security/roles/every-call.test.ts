@@ -107,7 +107,7 @@ const APIS: Expected = [
   ['auditor', 'DescribeClientQuotas ListConfigResources'],
   [
     `${ADMINS} auditor backup standby-source standby-target`,
-    `DescribeAcls DescribeBackups DescribeFreezes DescribeLogDirs DescribeMirrors DescribeQuorum DescribeRestores
+    `DescribeAcls DescribeBackups DescribeFreezes DescribeLogDirs DescribeMirrors DescribeQuorum DescribeRedundancy DescribeRestores
      DescribeUserScramCredentials ListPartitionReassignments DescribeUser CheckAcls`,
   ],
   [`${ADMINS} backup`, 'BeginBackup RenewBackup EndBackup ReadBackupMetadata ReadBackupRecords'],

@@ -46,5 +46,7 @@ test('a differing setting is in the log, the metrics and the health report', asy
   expect(disagreementsOf(await cluster.client().admin().describeHealth())).toMatchObject([
     { what: 'The setting allowTopicDeletion differs: true on nodes 1, 2; false on node 3' },
   ]);
-  expect(failureImpactText({ impacts: [], advice: [] }, true)).not.toContain('nothing is lost');
+  expect(failureImpactText({ impacts: [], domainImpacts: [], advice: [] }, true)).not.toContain(
+    'nothing is lost',
+  );
 });

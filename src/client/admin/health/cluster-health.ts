@@ -9,7 +9,7 @@ import type { TopicPartition } from '../../consumer/options.ts';
 import { partitionName } from '../../topic-partition.ts';
 import type { ClusterHealth } from '../operation-types.ts';
 import type { AdminRequests } from '../requests.ts';
-import type { ClusterDescription, QuorumDescription } from '../types.ts';
+import type { ClusterDescription } from '../types.ts';
 import { clockOf, differingSettingsIn } from './disagreements.ts';
 import {
   type BrokerLogs,
@@ -116,22 +116,3 @@ async function minInSyncReplicas(admin: AdminRequests, topic: string): Promise<n
   const configs = await admin.bestEffort((quick) => quick.describeConfigs({ topic }));
   return Number(configs?.find(({ name }) => name === 'min.insync.replicas')?.value ?? 1);
 }
-
-/** The leader contacts every voter several times in this time. */
-const VOTER_SILENCE_MS = 1_500;
-
-type Replicas = Pick<QuorumDescription, 'currentVoters' | 'observers'>;
-
-/** Returns the voters whose node id also appears as an observer, with a different directory id. */
-function votersWithObserver({ currentVoters, observers }: Replicas, isResponding: boolean): number[] {
-  const ids = new Set(observers.map(({ replicaId }) => replicaId));
-  return currentVoters.flatMap(({ replicaId, lastResponseMsAgo: ms }) =>
-    ids.has(replicaId) && (ms >= 0 && ms < VOTER_SILENCE_MS) === isResponding ? replicaId : [],
-  );
-}
-
-/** Returns the voters that lost their disk: they are silent, and their node has appeared with another directory. */
-export const votersLost = (quorum: Replicas): number[] => votersWithObserver(quorum, false);
-
-/** Returns the voters that respond although another process has appeared with their node id. */
-export const votersDuplicated = (quorum: Replicas): number[] => votersWithObserver(quorum, true);

@@ -1,8 +1,18 @@
-/** Reads the state from which `failure-impact.ts` derives what the failure of one node would affect. */
+/** Reports what the failure of one node, machine or rack would affect, and what to do about it. */
 
 import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
-import { type FailureImpact, failureImpacts } from '../../../protocol/recovery/failure-impact.ts';
+import { DescribeRedundancy } from '../../../protocol/messages/describe-redundancy.ts';
+import { failureAdvice } from '../../../protocol/recovery/failure-advice.ts';
+import {
+  type Affected,
+  type DomainImpact,
+  type FailureImpact,
+  failureImpacts,
+  type Redundancy,
+} from '../../../protocol/recovery/failure-impact.ts';
+import { votersLost } from '../../../protocol/recovery/voter-states.ts';
 import { INTERNAL_SUFFIX } from '../../../protocol/topics/internal-topics.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { partitionName } from '../../topic-partition.ts';
@@ -10,21 +20,28 @@ import type { Admin } from '../admin.ts';
 import { AdminCalls } from '../calls.ts';
 import { TOPIC_RESOURCE } from '../configs.ts';
 import { check } from '../retry.ts';
-import { votersLost } from './cluster-health.ts';
+import type { ClusterDescription, QuorumDescription } from '../types.ts';
+import { fetchBrokerLogs } from './cluster-health.ts';
 import { staleVotersConfigs } from './voters-config.ts';
 
 const TOPICS_PER_REQUEST = 500;
 
 export interface FailureReport {
   readonly impacts: readonly FailureImpact[] | null;
+  /** The machines and racks whose failure would do more than that of each of their nodes alone. */
+  readonly domainImpacts: readonly DomainImpact[] | null;
   /** What is wrong apart from the impacts, and the next steps. It is empty only if the cluster tolerates a failure. */
   readonly advice: readonly string[];
 }
 
-/** Covers the topics that the caller may describe. If a request fails, `impacts` is null and `advice` has the cause. */
+/**
+ * Covers all topics, or below feature level 26 those that the caller may describe. If a request fails, the impacts are
+ * null and `advice` has the cause.
+ */
 export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Promise<FailureReport> {
   const unknown = (cause: string): FailureReport => ({
     impacts: null,
+    domainImpacts: null,
     advice: [`The impact of a node failure is unknown: ${cause}`],
   });
   // Only this request has a short timeout: an outage must not delay the report, but a large cluster may.
@@ -33,76 +50,90 @@ export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Pr
   return readReport(admin, cluster, quorum).catch((error: Error) => unknown(error.message));
 }
 
-async function readReport(
+const votersOf = ({ currentVoters }: QuorumDescription): number[] =>
+  currentVoters.map(({ replicaId }) => replicaId);
+
+async function readReport(admin: Admin, cluster: Cluster, quorum: QuorumDescription): Promise<FailureReport> {
+  const description = await admin.describeCluster();
+  const [report, staleConfigs] = await Promise.all([
+    quorum.catalogueLevel >= FEATURE_LEVEL.redundancyReports
+      ? fetchReport(cluster)
+      : computeReport(admin, cluster, description, quorum),
+    staleVotersConfigs(admin, description, votersOf(quorum)),
+  ]);
+  return { ...report, advice: [...staleConfigs, ...report.advice] };
+}
+
+async function fetchReport(cluster: Cluster): Promise<FailureReport> {
+  const { impacts, domainImpacts, advice } = await new AdminCalls(cluster, {}).retry(async () => {
+    const response = await cluster.sendHedged(DescribeRedundancy, {});
+    check(response);
+    return response;
+  });
+  const effectsOf = ({ lost, stopped }: Omit<(typeof impacts)[number], 'node'>) => {
+    const fromWire = (all: typeof lost) =>
+      all.map(({ kind, name, count }) => ({ kind, name, ...(count > 0 && { count }) }) as Affected);
+    return { lost: fromWire(lost), stopped: fromWire(stopped) };
+  };
+  return {
+    impacts: impacts.map((each) => ({ node: each.node, ...effectsOf(each) })),
+    domainImpacts: domainImpacts.map((each) => ({ ...each, ...effectsOf(each) }) as DomainImpact),
+    advice,
+  };
+}
+
+/** Computes the report for a cluster whose nodes cannot do so yet. */
+async function computeReport(
   admin: Admin,
   cluster: Cluster,
-  quorum: Parameters<typeof votersLost>[0],
+  description: ClusterDescription,
+  quorum: QuorumDescription,
 ): Promise<FailureReport> {
-  const [description, described, ongoing, counts] = await Promise.all([
-    admin.describeCluster(),
+  const [described, ongoing, counts, disks] = await Promise.all([
     admin.describeTopics(),
     admin.listPartitionReassignments(),
     admin.countReplicas(),
+    fetchBrokerLogs(admin, description, []),
   ]);
-  const { brokers } = description;
-  const voters = quorum.currentVoters.map(({ replicaId }) => replicaId);
   const moving = new Map(ongoing.map((each) => [partitionName(each), each]));
   const topics = described.filter(({ isInternal }) => !isInternal);
   const names = topics.map(({ name }) => name);
-  const [minIsrs, groups, staleConfigs] = await Promise.all([
+  const [minIsrs, groups] = await Promise.all([
     fetchMinIsrs(cluster, names),
     names.some((name) => INTERNAL_SUFFIX.test(name)) ? admin.listGroups() : [],
-    staleVotersConfigs(admin, description, voters),
   ]);
   const groupIds = new Set(groups.map(({ groupId }) => groupId));
-  const lostVoters = votersLost(quorum);
-  const impacts = failureImpacts({
-    lostVoters,
-    nodes: brokers.flatMap(({ id, isFenced }) => (isFenced ? [] : id)),
-    voters,
+  const state: Redundancy = {
+    nodes: description.brokers.map(({ id, rack, machine, isFenced, degradation }) => ({
+      id,
+      rack,
+      machine,
+      isUp: !isFenced,
+      isDrained: disks.get(id)?.some(({ isCordoned }) => isCordoned) === true,
+      isDegraded: degradation !== undefined,
+      isDiskFull: disks.get(id)?.some(({ isFull }) => isFull) === true,
+    })),
+    voters: votersOf(quorum),
+    lostVoters: votersLost(quorum),
     topics: topics
       .filter(({ name }) => minIsrs.has(name))
       .map(({ name, queue, partitions }) => ({
         name,
         queue,
-        partitions: partitions.map(({ partition, replicas, isr }) => {
-          const adding = moving.get(partitionName({ topic: name, partition }))?.addingReplicas ?? [];
-          const factor = Math.max(1, replicas.filter((id) => !adding.includes(id)).length);
-          return { isr, minIsr: Math.min(minIsrs.get(name) ?? 1, factor) };
+        partitions: partitions.map(({ partition, replicas: all, isr, leader }) => {
+          const move = moving.get(partitionName({ topic: name, partition }));
+          const replicas = all.filter((id) => !move?.addingReplicas.includes(id));
+          const minIsr = Math.min(minIsrs.get(name) ?? 1, Math.max(1, replicas.length));
+          return { replicas, isr, minIsr, isOffline: leader === undefined, isMoving: move !== undefined };
         }),
       })),
     isGroup: (id) => groupIds.has(id),
-  });
-  const offline = topics.flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === undefined));
-  const advice = offline.length > 0 ? [`Partitions that are already offline: ${offline.length}.`] : [];
-  advice.push(...staleConfigs);
-  if ([...counts.values()].some(({ hidden }) => hidden > 0))
-    advice.push(
-      'The impact of a node failure is unknown for the topics that this principal may not describe.',
-    );
-  if (impacts.length === 0) return { impacts, advice };
-  // More replicas help a topic with fewer than three, but "cluster scale" adds none beyond that.
-  const strict = topics.find(({ name, partitions }) =>
-    partitions.some(({ replicas }) => replicas.length >= 3 && (minIsrs.get(name) ?? 1) >= replicas.length),
-  );
-  return {
-    impacts,
-    advice: [...advice, `To tolerate a failure, ${remedy(brokers, lostVoters, strict?.name)}.`],
   };
-}
-
-function remedy(
-  nodes: readonly { readonly isFenced: boolean }[],
-  lostVoters: readonly number[],
-  strictTopic: string | undefined,
-): string {
-  if (nodes.some(({ isFenced }) => isFenced))
-    return 'restart or replace the nodes that are down, and then run "odradek cluster scale"';
-  if (lostVoters.length > 0)
-    return `remove voter ${lostVoters.join(', ')}, which lost its disk, and add it again with "odradek quorum"`;
-  if (strictTopic)
-    return `lower min.insync.replicas below the replication factor in topics such as ${strictTopic}`;
-  return `${nodes.length < 3 ? 'grow to three nodes and ' : ''}run "odradek cluster scale"`;
+  const found = failureImpacts(state);
+  const caveats = [...counts.values()].some(({ hidden }) => hidden > 0)
+    ? ['The impact of a node failure is unknown for the topics that this principal may not describe.']
+    : [];
+  return { ...found, advice: [...caveats, ...failureAdvice(state, found)] };
 }
 
 /** Returns the `min.insync.replicas` of those topics that still exist. @throws KafkaError if one cannot be read */

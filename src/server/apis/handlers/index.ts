@@ -42,6 +42,7 @@ export { describeLogDirs } from './describe-log-dirs.ts';
 export { describeProducers } from './describe-producers.ts';
 export { describeQueueParts } from './describe-queue-parts.ts';
 export { describeQuorum } from './describe-quorum.ts';
+export { describeRedundancy } from './describe-redundancy.ts';
 export { describeTopicPartitions } from './describe-topic-partitions.ts';
 export { describeTransactions } from './describe-transactions.ts';
 export { describeUserScramCredentials } from './describe-user-scram-credentials.ts';
