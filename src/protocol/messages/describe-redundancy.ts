@@ -10,7 +10,7 @@ const affected = () => array(struct({ kind: string(), name: string(), count: int
  * has committed. It covers every topic, and names only the topics and groups that the caller may describe.
  */
 export const DescribeRedundancy = api({
-  key: 10240,
+  key: 10232,
   name: 'DescribeRedundancy',
   since: FEATURE_LEVEL.redundancyReports,
   minVersion: 0,
