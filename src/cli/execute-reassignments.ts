@@ -8,6 +8,7 @@ import { partitionName } from '../client/topic-partition.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
+import { nodeDownText } from '../protocol/scaling/obstacles.ts';
 import type { Connection } from './connection.ts';
 import { interruption } from './interrupt.ts';
 import { noteOnce, say, sayJson, table } from './output.ts';
@@ -18,8 +19,6 @@ export interface ReassignmentOptions {
   readonly 'dry-run': boolean;
   /** The replication rate limit per node, in MiB/s. */
   readonly throttle: number | undefined;
-  /** How long a move may wait for a node that is down. The default is no limit. */
-  readonly downMsMax?: number;
 }
 
 /** The broker config that prevents new replicas from being placed on a broker (KIP-1066). */
@@ -28,7 +27,7 @@ export const CORDONED = 'cordoned.log.dirs';
 export const COPY_RATE = 'follower.replication.throttled.rate';
 export const MEBIBYTE = 2 ** 20;
 /** The assumed replication rate of an unthrottled node, used for time estimates. */
-export const MEBIBYTES_PER_SEC = 100;
+const MEBIBYTES_PER_SEC = 100;
 const POLL_MS = 500;
 /** The interval between lines of progress if there is no terminal. */
 const PROGRESS_LINE_MS = 10_000;
@@ -52,7 +51,7 @@ const secondsOf = (moves: readonly PlannedReassignment[], rate = MEBIBYTES_PER_S
   Math.ceil(Math.max(0, ...copiesOf(moves).toEach.values()) / rate / MEBIBYTE);
 
 export const summaryOf = (moves: readonly PlannedReassignment[], rate = MEBIBYTES_PER_SEC): string =>
-  `${partitions(moves.length)}, ${sizeText(copiesOf(moves).bytes)} to copy, about ${secondsOf(moves, rate)} s at ${rate} MiB/s per node`;
+  `${partitionsText(moves.length)}, ${sizeText(copiesOf(moves).bytes)} to copy, about ${secondsOf(moves, rate)} s at ${rate} MiB/s per node`;
 
 export function movesJson(moves: readonly PlannedReassignment[], throttle: number | undefined): object {
   const shown = moves.map((move) => ({
@@ -81,79 +80,105 @@ export async function executePlan(
   const added = planned.filter((move) => !running.has(targetOf(move)));
   const replaced = new Set(added.map(partitionName));
   const moves = [...added, ...moving.filter((move) => !replaced.has(partitionName(move)))];
-  const { bytes } = copiesOf(moves);
-  if (options['dry-run']) {
-    if (json) sayJson(movesJson(moves, throttle));
-    else if (moves.length === 0) say('Nothing to move.');
-    else {
-      const rows = moves.map((each) => [
-        partitionName(each),
-        each.currentReplicas.join(','),
-        each.replicas.join(','),
-        sizeText(each.bytesToCopy),
-      ]);
-      say(`${table(['partition', 'from', 'to', 'to copy'], rows)}\n${summaryOf(moves, throttle)}`);
-    }
-    return;
-  }
+  if (options['dry-run']) return printPlan(moves, json, throttle);
   // Moves in progress keep their throttle, unless this command sets one.
   await setCopyRate(
     connection,
     [...copiesOf(throttle === undefined ? added : moves).toEach.keys()],
     throttle,
   );
-  if (moves.length > 0 && !(await runMoves(connection, moves, options, interruption(), added)))
-    throw new Error('interrupted; moves that have started continue. Repeat the command to wait for them');
-  if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
-  else say(moves.length === 0 ? 'Nothing to move.' : `Moved ${partitions(moves.length)}.`);
+  if (moves.length > 0) {
+    if (!json) say(movingText(moves, throttle));
+    const results = await connection.admin.alterPartitionReassignments(added);
+    // Applications may delete topics at any time.
+    throwIfRejected(results.filter(({ error }) => error?.code !== 'UNKNOWN_TOPIC_OR_PARTITION'));
+    if (!(await awaitMoves(connection, moves, json, interruption())))
+      throw new Error('interrupted; moves that have started continue. Repeat the command to wait for them');
+    await checkCompleted(connection, moves);
+  }
+  sayMoved(json, moves.length, copiesOf(moves).bytes);
 }
 
-/** Starts the `unstarted` part of `moves`, and waits for all of them. Returns false if `signal` ends the wait. */
-export async function runMoves(
-  connection: Connection,
+export function printPlan(
   moves: readonly PlannedReassignment[],
-  options: ReassignmentOptions,
-  signal: AbortSignal,
-  unstarted = moves,
-): Promise<boolean> {
-  const { json, throttle } = options;
-  if (!json) say(`Moving ${summaryOf(moves, throttle)}. Ctrl-C stops waiting, but does not cancel the move.`);
-  const results = await connection.admin.alterPartitionReassignments(unstarted);
-  // Applications may delete topics at any time.
-  throwIfRejected(results.filter(({ error }) => error?.code !== 'UNKNOWN_TOPIC_OR_PARTITION'));
-  if (!(await awaitMoves(connection, moves, options, signal))) return false;
-  await checkCompleted(connection, moves);
-  return true;
+  json: boolean,
+  throttle: number | undefined,
+): void {
+  const rows = moves.map((each) => [
+    partitionName(each),
+    each.currentReplicas.join(','),
+    each.replicas.join(','),
+    sizeText(each.bytesToCopy),
+  ]);
+  if (json) sayJson(movesJson(moves, throttle));
+  else if (moves.length === 0) say('Nothing to move.');
+  else say(`${table(['partition', 'from', 'to', 'to copy'], rows)}\n${summaryOf(moves, throttle)}`);
 }
 
-/** Cancels the ongoing reassignments of the selected partitions. */
+export const movingText = (moves: readonly PlannedReassignment[], throttle: number | undefined): string =>
+  `Moving ${summaryOf(moves, throttle)}. Ctrl-C stops waiting, but does not cancel the move.`;
+
+export function sayMoved(json: boolean, moved: number, copiedBytes: number): void {
+  if (json) sayJson({ moved, copiedBytes });
+  else say(moved === 0 ? 'Nothing to move.' : `Moved ${partitionsText(moved)}.`);
+}
+
+/** Shows progress on the standard error: in one line on a terminal, and otherwise in a new line now and then. */
+export class ProgressLine {
+  readonly #json: boolean;
+  #shownMs = nodeClock.monotonicMs();
+
+  constructor(json: boolean) {
+    this.#json = json;
+  }
+
+  get isDue(): boolean {
+    return (
+      process.stderr.isTTY || (!this.#json && nodeClock.monotonicMs() - this.#shownMs >= PROGRESS_LINE_MS)
+    );
+  }
+
+  show(text: string): void {
+    this.#shownMs = nodeClock.monotonicMs();
+    process.stderr.write(process.stderr.isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
+  }
+
+  clear(): void {
+    if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
+  }
+}
+
+/**
+ * Cancels the ongoing reassignments of the selected partitions.
+ * @param before the number that the command has cancelled already
+ */
 export async function cancelMoves(
   { admin }: Connection,
   json: boolean,
   isChosen: (reassignment: Awaited<ReturnType<typeof admin.listPartitionReassignments>>[number]) => boolean,
+  before = 0,
 ): Promise<void> {
   const chosen = (await admin.listPartitionReassignments()).filter(isChosen);
   const wanted = chosen.map(({ topic, partition }) => ({ topic, partition, replicas: null }));
   const results = await admin.alterPartitionReassignments(wanted);
   // Ignore reassignments that completed in the meantime.
   throwIfRejected(results.filter(({ error }) => error?.code !== 'NO_REASSIGNMENT_IN_PROGRESS'));
-  if (json) sayJson({ cancelled: chosen.length });
+  const cancelled = before + chosen.length;
+  if (json) sayJson({ cancelled });
   else
     say(
-      chosen.length === 0
-        ? 'Nothing is moving.'
-        : `Cancelled the reassignment of ${partitions(chosen.length)}.`,
+      cancelled === 0 ? 'Nothing is moving.' : `Cancelled the reassignment of ${partitionsText(cancelled)}.`,
     );
 }
 
-const partitions = (count: number) => `${count} partition${count === 1 ? '' : 's'}`;
+export const partitionsText = (count: number) => `${count} partition${count === 1 ? '' : 's'}`;
 
-function throwIfRejected(results: readonly ReassignmentResult[]): void {
+export function throwIfRejected(results: readonly ReassignmentResult[]): void {
   const rejected = results.filter(({ error }) => error !== undefined);
   const [first] = rejected;
   if (first)
     throw new Error(
-      `${partitions(rejected.length)} cannot move; ${partitionName(first)}: ${first.error?.message}`,
+      `${partitionsText(rejected.length)} cannot move; ${partitionName(first)}: ${first.error?.message}`,
     );
 }
 
@@ -168,16 +193,15 @@ async function setCopyRate(
 }
 
 /** Shows progress until all reassignments complete. Returns false if the user interrupts the wait. */
-export async function awaitMoves(
+async function awaitMoves(
   connection: Connection,
   moves: readonly PlannedReassignment[],
-  { json, downMsMax = Number.POSITIVE_INFINITY }: ReassignmentOptions,
+  json: boolean,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { admin } = connection;
   const { bytes } = copiesOf(moves);
-  let shownMs = nodeClock.monotonicMs();
-  let unblockedMs = shownMs;
+  const line = new ProgressLine(json);
   const warn = noteOnce();
   const names = new Set(moves.map(partitionName));
   for (;;) {
@@ -185,15 +209,8 @@ export async function awaitMoves(
     if (left.length === 0) break;
     if (signal.aborted) return false;
     const down = await blockingNodes(connection, left);
-    if (down.length === 0) unblockedMs = nodeClock.monotonicMs();
-    else {
-      const problem = `the move is waiting for node ${down.join(', ')}, which is down: start it, or run "odradek cluster remove ${down.join(' ')}"`;
-      if (nodeClock.monotonicMs() - unblockedMs >= downMsMax)
-        throw new Error(`${problem}. Then repeat this command`);
-      warn(problem);
-    }
-    if (process.stderr.isTTY || (!json && nodeClock.monotonicMs() - shownMs >= PROGRESS_LINE_MS)) {
-      shownMs = nodeClock.monotonicMs();
+    if (down.length > 0) warn(nodeDownText(down));
+    if (line.isDue) {
       const unfinished = new Set(left.map(partitionName));
       const copied =
         bytes -
@@ -201,12 +218,13 @@ export async function awaitMoves(
           connection,
           moves.filter((move) => unfinished.has(partitionName(move))),
         ));
-      const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
-      process.stderr.write(process.stderr.isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
+      line.show(
+        `${names.size - left.length} of ${partitionsText(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`,
+      );
     }
     await sleep(nodeTimers, POLL_MS, signal);
   }
-  if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
+  line.clear();
   return true;
 }
 
@@ -253,6 +271,6 @@ async function checkCompleted({ admin }: Connection, moves: readonly PlannedReas
   );
   if (elsewhere.length > 0)
     throw new Error(
-      `${partitions(elsewhere.length)} did not reach the target replicas (${elsewhere.slice(0, 5).map(partitionName).join(', ')}): the move was cancelled or changed`,
+      `${partitionsText(elsewhere.length)} did not reach the target replicas (${elsewhere.slice(0, 5).map(partitionName).join(', ')}): the move was cancelled or changed`,
     );
 }

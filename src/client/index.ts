@@ -68,6 +68,7 @@ import { bounded, CALL_RULES, type CallOptions } from './waiting.ts';
 export { type ErrorName, KafkaError } from '../protocol/errors/errors.ts';
 export type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
 export { BatchLimitError } from '../protocol/records/record-decoder.ts';
+export type * from '../protocol/scaling/types.ts';
 export { Admin } from './admin/admin.ts';
 export type * from './admin/operation-types.ts';
 export type { DrainedJobs, DrainOptions, FoundJob } from './admin/queues/job-control-types.ts';

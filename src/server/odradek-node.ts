@@ -614,6 +614,7 @@ export class OdradekNode {
       raft: this.raft,
       image: () => this.store.image,
       access,
+      send,
       writeMarkers: (leaderId, request, timeoutMs) => send(leaderId, WriteTxnMarkers, request, timeoutMs),
       listBackupOffsets: (leaderId, request, timeoutMs) =>
         send(leaderId, ListBackupOffsets, request, timeoutMs),

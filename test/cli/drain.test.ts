@@ -2,35 +2,18 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterEach, expect, test, vi } from 'vitest';
-import yargs from 'yargs';
-import { odradekCommandLine } from '../../src/cli/command-line.ts';
 import { COPY_RATE } from '../../src/cli/execute-reassignments.ts';
 import * as interrupt from '../../src/cli/interrupt.ts';
 import { Admin } from '../../src/client/admin/admin.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { oauthBearer, tokenOf } from '../server/http/support.ts';
 import { security } from '../server/support/owner.ts';
+import { odradek } from './support/in-process.ts';
 
 afterEach(() => {
   vi.restoreAllMocks();
   vi.unstubAllEnvs();
 });
-
-/** Runs a command in this process, and returns its output and its error. */
-async function odradek({ bootstrap }: TestCluster, line: string): Promise<string> {
-  let output = '';
-  const write = vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
-    output += text;
-    return true;
-  });
-  try {
-    await odradekCommandLine(yargs([...line.split(' '), '--bootstrap', bootstrap])).parseAsync();
-  } catch (error) {
-    output += `failed: ${(error as Error).message}`;
-  }
-  write.mockRestore();
-  return output;
-}
 
 async function createOnNode2(admin: Admin, topic: string): Promise<void> {
   await admin.createTopic({ name: topic, partitions: 1, replicationFactor: 1 });
@@ -56,8 +39,12 @@ test('an interrupted or repeated drain, rebalance or move waits for the moves in
   expect((await admin.countReplicas()).get(2)).toEqual({ total: 0, hidden: 0 });
 }, 30_000);
 
-test('a drain fails while the node has replicas of a topic that the principal may not describe', async () => {
-  await using cluster = await startCluster({ nodes: 3, config: { security: { ...security, oauthBearer } } });
+/** Gives node 2 the topics `seen` and `secret`, and makes commands run as a principal that may describe only the first. */
+async function withSecretTopic(config: object): Promise<TestCluster> {
+  const cluster = await startCluster({
+    nodes: 3,
+    config: { ...config, security: { ...security, oauthBearer } },
+  });
   vi.spyOn(interrupt, 'interruption').mockReturnValue(new AbortController().signal);
   const admin = cluster.client({ sasl: { token: () => tokenOf('admin') } }).admin();
   for (const name of ['seen', 'secret']) await createOnNode2(admin, name);
@@ -72,8 +59,18 @@ test('a drain fails while the node has replicas of a topic that the principal ma
     { principal: 'User:ops', resource: 'topic', name: 'seen', operation: 'all', permission: 'allow' },
   ]);
   vi.stubEnv('ODRADEK_TOKEN', await tokenOf('ops'));
+  return cluster;
+}
+
+test('the controller also drains the topics that the principal may not describe', async () => {
+  await using cluster = await withSecretTopic({});
+  expect(await odradek(cluster, 'cluster drain 2')).toMatch(/Moved 2 .*Node 2 holds no partitions/s);
+}, 30_000);
+
+test('below feature level 26, a drain fails while the node has replicas of such a topic', async () => {
+  await using cluster = await withSecretTopic({ catalogueVersion: 25 });
   expect(await odradek(cluster, 'cluster drain 2')).toMatch(
-    /Moved 1 .*failed: do not stop node 2.*may not describe/s,
+    /Moving 1 .*failed: do not stop node 2.*may not describe/s,
   );
   expect(await odradek(cluster, 'cluster drain 2')).toMatch(/^failed: .*may not describe/);
   const described = await odradek(cluster, 'cluster describe');

@@ -57,10 +57,12 @@ test('one node grows to three and four, and shrinks to two', async () => {
     stderr: expect.stringContaining('Repeat the command'),
   });
   expect(await odradek('cluster scale --throttle 50')).toMatch(
-    /^Resuming(?!.*If node . fails).*node 1 would create a second cluster.*keeps its earlier/s,
+    /^Resuming(?!.*If node . fails).*node 1 would create a second cluster/s,
   );
   for (const broker of [1, 2, 3])
-    await admin.alterConfigs({ broker }, { 'follower.replication.throttled.rate': null });
+    expect(await admin.describeConfigs({ broker })).toContainEqual(
+      expect.objectContaining({ name: 'follower.replication.throttled.rate', source: 'default' }),
+    );
   await admin.createTopic({ name: 'new' });
   expect(await placement(/./)).toEqual(['1,2,3']);
   for (const topic of ['new', 'emails'])

@@ -35,7 +35,10 @@ export function clusterCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
               .example(example('$0 cluster describe --json', 'Print the full report as JSON')),
           describe,
         )
-        .demandCommand(1, 'Specify a subcommand: describe, scale, remove, configs, rebalance, drain or add'),
+        .demandCommand(
+          1,
+          'Specify a subcommand: describe, scale, remove, status, cancel, configs, rebalance, drain or add',
+        ),
   );
 }
 

@@ -1,14 +1,9 @@
 /** The commands that move partitions between nodes. */
 
 import type { Argv } from 'yargs';
-import type { PlacedPartition } from '../../client/admin/rebalance/layout.ts';
-import { hiddenReplicasText, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
-import { assign, changeFactor, rebalance } from '../../client/admin/rebalance/plan.ts';
-import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
-import { CONFIRMED } from '../../client/cluster/own-changes.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { Metadata } from '../../protocol/messages/metadata.ts';
+import { checkPlaced, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
+import type { PlacedPartition } from '../../protocol/scaling/layout.ts';
+import { afterMoves, assign, changeFactor } from '../../protocol/scaling/plan.ts';
 import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
@@ -28,15 +23,9 @@ interface MoveOptions extends Options {
   readonly 'replication-factor': number | undefined;
 }
 
-interface DrainOptions extends Options {
-  readonly node: number;
-}
-
 export const REPLICAS_MAX = 100;
-const CLOSING_POLL_MS = 200;
-const CLOSING_POLLS_MAX = 10;
 
-export const withPlanOptions = <T>(command: Argv<T>, defaultRate = 'unlimited') =>
+const withPlanOptions = <T>(command: Argv<T>, defaultRate: string) =>
   command
     .option('dry-run', {
       type: 'boolean',
@@ -50,8 +39,22 @@ export const withPlanOptions = <T>(command: Argv<T>, defaultRate = 'unlimited') 
       describe: `Replication rate limit per node, in MiB/s (default: ${defaultRate})`,
     });
 
-const withReassignmentOptions = <T>(command: Argv<T>) =>
-  withPlanOptions(command).option('cancel', {
+/** Adds the options of the commands that start an operation. */
+export const withOperationOptions = <T>(
+  command: Argv<T>,
+  defaultRate = "the node's current limit, or unlimited",
+) =>
+  withPlanOptions(command, defaultRate).option('max-disk-percent', {
+    ...NUMERIC,
+    nargs: 1,
+    coerce: integer('--max-disk-percent', 1, 100),
+    describe: 'Copy to a node only while its disk stays below this usage (default: 85)',
+  });
+
+export const actions = () => import('../scale/actions.ts');
+
+const withCancel = <T>(command: Argv<T>) =>
+  command.option('cancel', {
     type: 'boolean',
     default: false,
     describe: 'Cancel the reassignments that are still in progress',
@@ -63,7 +66,7 @@ export function moveCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
     'move <names..>',
     'Reassign partitions or change their replication factor, without downtime',
     (command: Argv<CommonOptions>) =>
-      withReassignmentOptions(command)
+      withCancel(withPlanOptions(command, 'unlimited'))
         .positional('names', {
           type: 'string',
           array: true,
@@ -118,16 +121,16 @@ export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonO
       'rebalance',
       'Spread bytes, leaders and queues evenly over all nodes and racks, without adding replicas',
       (command: Argv<CommonOptions>) =>
-        withReassignmentOptions(command)
+        withCancel(withOperationOptions(command))
           .example(example('$0 cluster rebalance --dry-run', 'Preview the plan'))
           .example(example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node')),
-      rebalanceCluster,
+      async (options) => (await actions()).rebalanceCluster(options),
     )
     .command(
       'drain <node>',
       'Move all replicas off a node and stop placing new replicas on it',
       (command: Argv<CommonOptions>) =>
-        withReassignmentOptions(command)
+        withCancel(withOperationOptions(command))
           .string('node')
           .positional('node', {
             ...NUMERIC,
@@ -136,7 +139,7 @@ export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonO
             describe: 'Node id',
           })
           .example(example('$0 cluster drain 3', 'Prepare node 3 for decommissioning')),
-      drainNode,
+      async (options) => (await actions()).drainNode(options),
     )
     .command(
       'add <node>',
@@ -218,6 +221,9 @@ function move(options: MoveOptions): Promise<void> {
     const moves = to
       ? assign(partitions.filter(isChosen), to)
       : changeFactor(partitions, hosts, isChosen, factor ?? 0);
+    checkPlaced(
+      afterMoves(partitions, moves).filter((each) => isChosen(each) && each.replicas.length < (factor ?? 0)),
+    );
     return await executePlan(connection, moves.map(toReassignment), options, moving.filter(isChosen));
   });
 }
@@ -239,72 +245,10 @@ async function ownedTopics(
   });
 }
 
-function rebalanceCluster(options: Options): Promise<void> {
-  return withConnection(options.bootstrap, async (connection) => {
-    if (options.cancel) return await cancelMoves(connection, options.json, () => true);
-    const { hosts, partitions, moving } = await readPlacement(connection.admin);
-    const moves = rebalance(partitions, hosts).map(toReassignment);
-    const warning = singleCopyWarning(moves);
-    if (warning) note(warning);
-    return await executePlan(connection, moves, options, moving);
-  });
-}
-
-function drainNode(options: DrainOptions): Promise<void> {
-  const { node, json } = options;
-  return withConnection(options.bootstrap, async (connection) => {
-    const { admin } = connection;
-    if (options.cancel) {
-      await admin.alterConfigs({ broker: node }, { [CORDONED]: null });
-      return await cancelMoves(connection, json, ({ removingReplicas }) => removingReplicas.includes(node));
-    }
-    if (!connection.cluster.brokers.some(({ id }) => id === node))
-      throw new UsageError(`there is no node ${node}`);
-    const planned = await admin.planDrain(node);
-    if (options['dry-run']) return await executePlan(connection, planned, options);
-    // Cordon the node so that it receives no new replicas. Then compute the drain plan again, because a
-    // replica may have been placed on the node between the first plan and the cordon.
-    await admin.alterConfigs({ broker: node }, { [CORDONED]: '*' });
-    const { moving } = await readPlacement(admin, () => false);
-    const leaving = moving.filter(
-      ({ currentReplicas, replicas }) => currentReplicas.includes(node) && !replicas.includes(node),
-    );
-    await executePlan(connection, await admin.planDrain(node), options, leaving);
-    await checkEmpty(connection, node);
-    if (!json) await printNextStep(connection, node);
-  });
-}
-
-/** @throws Error unless the cluster confirms that a node has no replica, not even of a topic that the caller cannot see */
-async function checkEmpty(connection: Connection, node: number): Promise<void> {
-  const count = (await connection.admin.countReplicas()).get(node);
-  const left = count?.total ?? (await countOnOlderCluster(connection, node));
-  if (left === 0) return;
-  const reason = count?.hidden
-    ? hiddenReplicasText(count.hidden)
-    : `still has replicas (${left}). Repeat this command; the replicas of a restore or of a standby's deleted topics stay until that has finished`;
-  throw new Error(`do not stop node ${node}: it ${reason}`);
-}
-
-/** Nodes before protocol version 25 do not count replicas, so only the node itself knows those of hidden topics. */
-async function countOnOlderCluster({ admin, client }: Connection, node: number): Promise<number> {
-  const cluster = client.internalCluster();
-  const { brokers } = await admin.describeCluster();
-  if (brokers.some(({ id, isFenced }) => id === node && isFenced))
-    throw new Error(
-      `cannot confirm that node ${node} is empty, because it is down. "odradek cluster remove ${node}" checks that`,
-    );
-  // The node closes the logs that have moved once it has applied the metadata.
-  await cluster.send(node, Metadata, CONFIRMED);
-  for (let polls = 1; ; polls++) {
-    const { length } = (await admin.describeLogDirs(node, null)).flatMap(({ replicas }) => replicas);
-    if (length === 0 || polls === CLOSING_POLLS_MAX) return length;
-    await sleep(nodeTimers, CLOSING_POLL_MS);
-  }
-}
-
 function undoDrain({ bootstrap, json, node }: CommonOptions & { readonly node: number }): Promise<void> {
-  return withConnection(bootstrap, async ({ admin }) => {
+  return withConnection(bootstrap, async (connection) => {
+    const { admin } = connection;
+    await (await actions()).cancelLeaving(connection, node);
     const { brokers } = await admin.describeCluster();
     const isRegistered = brokers.some(({ id }) => id === node);
     if (isRegistered) await admin.alterConfigs({ broker: node }, { [CORDONED]: null });
@@ -327,15 +271,4 @@ function unregister({ bootstrap, json, node }: CommonOptions & { readonly node: 
     if (json) sayJson({ unregistered: node });
     else say(`Node ${node} is no longer part of the cluster.`);
   });
-}
-
-async function printNextStep({ admin }: Connection, node: number): Promise<void> {
-  const { currentVoters } = await admin.describeQuorum();
-  const isVoter = currentVoters.some(({ replicaId }) => replicaId === node);
-  say(
-    isVoter
-      ? `Node ${node} holds no partitions, but is still a voter. Run "odradek quorum remove-voter --id ${node}", then stop it.`
-      : `Node ${node} holds no partitions: it can be stopped.`,
-  );
-  say(`To retire the stopped node permanently, run "odradek cluster unregister ${node}".`);
 }

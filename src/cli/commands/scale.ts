@@ -1,20 +1,20 @@
 import type { Argv } from 'yargs';
 import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
-import { nodeId, REPLICAS_MAX, withPlanOptions } from './reassignments.ts';
+import { actions, nodeId, REPLICAS_MAX, withOperationOptions } from './reassignments.ts';
 
 const DEFAULT_RATE = "the node's current limit, or 100";
 
 const count = (name: string, describe: string) =>
   ({ ...NUMERIC, nargs: 1, coerce: integer(name, 1, REPLICAS_MAX), describe }) as const;
 
-/** Defines the commands `odradek cluster scale|remove`. */
+/** Defines the commands `odradek cluster scale|remove|status|cancel`. */
 export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
   return cluster
     .command(
       'scale',
       'After adding nodes: set the voters, replicas and defaults for the new size, and rebalance',
       (command: Argv<CommonOptions>) =>
-        withPlanOptions(command, DEFAULT_RATE)
+        withOperationOptions(command, DEFAULT_RATE)
           .option(
             'replication-factor',
             count(
@@ -35,13 +35,13 @@ export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions>
           )
           .example(example('$0 cluster scale --dry-run', 'Preview the plan'))
           .example(example('$0 cluster scale --throttle 50', 'Start or resume, at up to 50 MiB/s per node')),
-      async (options) => (await import('../scale/actions.ts')).scaleCluster(options),
+      async (options) => (await actions()).scaleCluster(options),
     )
     .command(
       'remove <nodes..>',
       'Remove running or dead nodes: drain them, replace them as voters, and unregister them',
       (command: Argv<CommonOptions>) =>
-        withPlanOptions(command, DEFAULT_RATE)
+        withOperationOptions(command, DEFAULT_RATE)
           .positional('nodes', {
             type: 'string',
             array: true,
@@ -59,6 +59,28 @@ export function scaleCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions>
             describe: 'Wait until you have stopped the nodes; with --no-wait, repeat the command afterwards',
           })
           .example(example('$0 cluster remove 4 5', 'Shrink from five nodes to three')),
-      async (options) => (await import('../scale/actions.ts')).removeNodes(options),
+      async (options) => (await actions()).removeNodes(options),
+    )
+    .command(
+      'status',
+      'Show the running or last operation: scale, remove, drain, rebalance or an automatic replacement',
+      (command: Argv<CommonOptions>) =>
+        command
+          .option('wait', {
+            type: 'boolean',
+            default: false,
+            describe: 'Show progress until the operation has ended',
+          })
+          .example(example('$0 cluster status', 'Show the moves with their bytes, rate and remaining time')),
+      async (options) => (await actions()).showStatus(options),
+    )
+    .command(
+      'cancel',
+      'Cancel the running operation, and withdraw its unfinished moves',
+      (command: Argv<CommonOptions>) =>
+        command.example(
+          example('$0 cluster cancel', 'Keep the partitions that have not moved yet where they are'),
+        ),
+      async (options) => (await actions()).cancelOperation(options),
     );
 }

@@ -1,310 +1,269 @@
-/** Executes `cluster scale` and `cluster remove`. They keep no state: every run plans from what the cluster reports. */
+/** Executes the commands that start, show and cancel an operation. The cluster runs it, so they only wait for it. */
 
 import { disagreementsOf } from '../../client/admin/health/disagreements.ts';
-import { describeFailureImpacts, fetchMinIsrs } from '../../client/admin/health/redundancy.ts';
-import { type Placement, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
-import {
-  type ClusterPlan,
-  type ClusterState,
-  DEFAULT_FACTOR,
-  MIN_ISR,
-  planRemoval,
-  planScale,
-} from '../../client/admin/rebalance/target.ts';
-import { partitionName } from '../../client/topic-partition.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
+import { readClusterState } from '../../client/admin/rebalance/cluster-operations.ts';
+import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { type Goal, goalOf, isFinal, nameOf } from '../../protocol/scaling/operation.ts';
+import { checkNodes, previewOf } from '../../protocol/scaling/requests.ts';
+import type { ClusterOperation, ClusterOperationGoal } from '../../protocol/scaling/types.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import {
-  awaitMoves,
   CORDONED,
-  executePlan,
+  cancelMoves,
+  MEBIBYTE,
+  movingText,
+  partitionsText,
+  printPlan,
   type ReassignmentOptions,
-  runMoves,
+  sayMoved,
   summaryOf,
 } from '../execute-reassignments.ts';
 import { failureImpactText } from '../failure-impact-text.ts';
-import { interruption } from '../interrupt.ts';
 import type { CommonOptions } from '../options.ts';
-import { note, say, sayJson } from '../output.ts';
+import { note, noteOnce, say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
-import { planJson, planLines, planWarnings } from './plan-text.ts';
-import { setDeferredDefaults, tryUnregister } from './removal.ts';
+import { checkEmpty, printNextStep } from './drained.ts';
+import { follow } from './follow.ts';
+import { planJson, planLines, reassignmentOf } from './plan-text.ts';
+import { clusterRun, LocalRun, type Run } from './runs.ts';
+import { statusText } from './status-text.ts';
 import { Throttle } from './throttle.ts';
 
 interface Options extends CommonOptions, ReassignmentOptions {
-  readonly 'replication-factor': number | undefined;
-  /** The nodes to remove. */
-  readonly nodes?: readonly number[];
+  readonly 'max-disk-percent': number | undefined;
+  readonly wait?: boolean;
 }
 
 interface ScaleOptions extends Options {
+  readonly 'replication-factor': number | undefined;
   readonly 'min-insync-replicas': number | undefined;
   readonly voters: number | undefined;
 }
 
 interface RemoveOptions extends Options {
+  readonly 'replication-factor': number | undefined;
   readonly nodes: readonly number[];
-  readonly wait: boolean;
 }
 
-type State = ClusterState & Placement;
-type Planner = (state: ClusterState, isFirst: boolean) => ClusterPlan;
-
-/** Later passes cover the topics that applications have created meanwhile. */
-const PASSES_MAX = 5;
-const POLL_MS = 500;
-/** Long enough for a node to restart during a move. */
-const DOWN_MS_MAX = 300_000;
-const ALTERS_IN_FLIGHT = 50;
-const TOPICS_PER_PROGRESS_LINE = 10 * ALTERS_IN_FLIGHT;
+type Cancellable = Options & { readonly cancel: boolean };
 
 export function scaleCluster(options: ScaleOptions): Promise<void> {
-  const { 'replication-factor': factor, 'min-insync-replicas': minIsr, voters } = options;
-  // Sizes keep changing, so only the first pass balances.
-  const planner: Planner = (state, isFirst) => planScale(state, { factor, minIsr, voters }, isFirst);
+  const {
+    'replication-factor': replicationFactor,
+    'min-insync-replicas': minInsyncReplicas,
+    voters,
+  } = options;
   return withConnection(options.bootstrap, async (connection) => {
-    const state = await readState(connection);
-    const plan = planner(state, true);
-    const change = new ClusterChange(
-      connection,
-      options,
-      await Throttle.read(connection.admin, state.hosts, options.throttle),
-    );
-    const warnings = planWarnings(state, plan, state.logs);
-    for (const warning of warnings) note(warning);
-    if (options['dry-run']) return await change.preview(state, plan);
-    await change.reach(state, planner, plan);
-    for (const warning of await unreached(connection)) {
-      warnings.push(warning);
-      note(warning);
-    }
-    await change.report(
-      `The cluster is at its target${warnings.length > 0 ? ', except for the warnings above' : ''}.`,
-      { warnings },
-    );
+    const ended = await operate(connection, options, {
+      kind: 'scale',
+      replicationFactor,
+      minInsyncReplicas,
+      voters,
+    });
+    if (!ended) return;
+    const { warnings } = ended;
+    const text = `The cluster is at its target${warnings.length > 0 ? ', except for the warnings above' : ''}.`;
+    await report(connection, options, text, { warnings, moved: ended.movedPartitions });
   });
 }
 
 export function removeNodes(options: RemoveOptions): Promise<void> {
-  const { nodes, 'replication-factor': factor } = options;
+  const { nodes, 'replication-factor': replicationFactor } = options;
   return withConnection(options.bootstrap, async (connection) => {
-    const state = await readState(connection, nodes);
-    const registered = nodes.filter((node) => state.hosts.some(({ id }) => id === node));
-    const unknown = nodes.filter((node) => !registered.includes(node) && !state.voters.includes(node));
-    if (unknown.length > 0) throw new UsageError(`there is no node ${unknown.join(', ')}`);
-    const plan = planRemoval(state, nodes, factor);
-    const staying = state.hosts.filter(({ id }) => !nodes.includes(id));
-    const change = new ClusterChange(
-      connection,
-      options,
-      await Throttle.read(connection.admin, staying, options.throttle),
-    );
-    const logs = new Map([...state.logs].filter(([id]) => nodes.includes(id)));
-    for (const warning of planWarnings(state, plan, logs)) note(warning);
-    if (options['dry-run']) return await change.preview(state, plan);
-    for (const broker of registered) await connection.admin.alterConfigs({ broker }, { [CORDONED]: '*' });
-    // A leaving node may be what holds the feature level below the one that the defaults require.
-    const defers = (await connection.admin.describeQuorum()).catalogueLevel < FEATURE_LEVEL.scaling;
-    const allowed = (whole: ClusterPlan): ClusterPlan => (defers ? { ...whole, defaults: {} } : whole);
-    await change.reach(state, (now) => allowed(planRemoval(now, nodes, factor)), allowed(plan));
-    const isRemoved = await change.unregister(registered, options.wait);
-    if (isRemoved && defers) await setDeferredDefaults(connection.admin, plan.defaults);
+    const ended = await operate(connection, options, { kind: 'remove', nodes, replicationFactor });
+    if (!ended) return;
+    const isRemoved = ended.state === 'done';
     const text = isRemoved
       ? `Removed node ${nodes.join(', ')} from the cluster.`
       : 'Then repeat this command.';
-    await change.report(text, { removed: isRemoved ? nodes : [] });
+    await report(connection, options, text, {
+      removed: isRemoved ? nodes : [],
+      moved: ended.movedPartitions,
+    });
   });
 }
 
-/** Returns what keeps the cluster from its target although the plan is empty. */
-async function unreached({ admin }: Connection): Promise<string[]> {
-  const [moving, counts] = await Promise.all([admin.listPartitionReassignments(), admin.countReplicas()]);
-  const warnings = [];
-  if (moving.length > 0)
-    warnings.push(`partitions are still moving (${moving.length}), or waiting for a node that is down`);
-  if ([...counts.values()].some(({ hidden }) => hidden > 0))
-    warnings.push('the topics that this principal may not describe were not changed');
-  return warnings;
+export function rebalanceCluster(options: Cancellable): Promise<void> {
+  const { json } = options;
+  return withConnection(options.bootstrap, async (connection) => {
+    if (options.cancel) {
+      const cancelled = await cancelRunning(
+        connection,
+        ({ kind }) => kind === 'rebalance' || kind === 'scale',
+      );
+      return await cancelMoves(connection, json, () => true, cancelled?.moves.length);
+    }
+    const ended = await operate(connection, options, { kind: 'rebalance' });
+    if (ended) sayMoved(json, ended.movedPartitions, ended.copiedBytes);
+  });
 }
 
-async function readState({ admin, client }: Connection, leaving: readonly number[] = []): Promise<State> {
-  const [{ hosts, partitions, logs, moving }, { currentVoters }] = await Promise.all([
-    readPlacement(admin, (id) => !leaving.includes(id)),
-    admin.describeQuorum(),
-  ]);
-  const defaults = await Promise.all(
-    hosts
-      .filter(({ isDown }) => !isDown)
-      .map(async ({ id }) => {
-        const configs = await admin.describeConfigs({ broker: id });
-        const minIsr = configs.find(({ name, source }) => name === MIN_ISR && source !== 'default');
-        const factor = configs.find(({ name }) => name === DEFAULT_FACTOR);
-        return { factor: Number(factor?.value ?? 1), minIsr: minIsr && Number(minIsr.value) };
-      }),
-  );
-  const minIsrs = await fetchMinIsrs(client.internalCluster(), [
-    ...new Set(partitions.map(({ topic }) => topic)),
-  ]);
-  const voters = currentVoters.map(({ replicaId }) => replicaId).sort((a, b) => a - b);
-  return { hosts, partitions, logs, moving, voters, minIsrs, defaults };
+export function drainNode(options: Cancellable & { readonly node: number }): Promise<void> {
+  const { node, json } = options;
+  return withConnection(options.bootstrap, async (connection) => {
+    if (options.cancel) {
+      const cancelled = await cancelLeaving(connection, node);
+      await connection.admin.alterConfigs({ broker: node }, { [CORDONED]: null });
+      const isChosen: Parameters<typeof cancelMoves>[2] = ({ removingReplicas }) =>
+        removingReplicas.includes(node);
+      return await cancelMoves(connection, json, isChosen, cancelled?.moves.length);
+    }
+    const ended = await operate(connection, options, { kind: 'drain', nodes: [node] });
+    if (!ended) return;
+    sayMoved(json, ended.movedPartitions, ended.copiedBytes);
+    await checkEmpty(connection, node);
+    if (!json) await printNextStep(connection, node);
+  });
 }
 
-class ClusterChange {
-  readonly #connection: Connection;
-  readonly #options: Options;
-  readonly #throttle: Throttle;
-  readonly #signal = interruption();
-  #moved = 0;
+export function showStatus({
+  bootstrap,
+  json,
+  wait,
+}: CommonOptions & { readonly wait: boolean }): Promise<void> {
+  return withConnection(bootstrap, async (connection) => {
+    let operation = await connection.admin.describeOperation();
+    if (operation && wait)
+      operation = await follow(clusterRun(connection, operation), { json, warn: noteOnce() });
+    if (json) sayJson({ operation: operation ?? null });
+    else say(operation ? statusText(operation) : 'The cluster remembers no operation.');
+  });
+}
 
-  constructor(connection: Connection, options: Options, throttle: Throttle) {
-    this.#connection = connection;
-    this.#options = { ...options, throttle: throttle.rate, downMsMax: DOWN_MS_MAX };
-    this.#throttle = throttle;
-  }
-
-  async preview(state: ClusterState, plan: ClusterPlan): Promise<void> {
-    const moving = (await this.#connection.admin.listPartitionReassignments()).length;
-    if (this.#options.json) return sayJson({ ...planJson(state, plan, this.#options.throttle), moving });
-    if (moving > 0) say(`Partitions that are still moving, which this plan counts as moved: ${moving}`);
-    for (const line of planLines(state, plan)) say(line);
-    await executePlan(this.#connection, plan.moves.map(toReassignment), this.#options);
-  }
-
-  /** Plans and executes until nothing is left to do. */
-  async reach(initial: State, planner: Planner, first: ClusterPlan): Promise<void> {
-    const hasWaited = await this.#resume(initial);
-    for (let pass = 0; pass < PASSES_MAX; pass++) {
-      const isCurrent = pass === 0 && !hasWaited;
-      const state = isCurrent ? initial : await readState(this.#connection, this.#options.nodes);
-      const plan = isCurrent ? first : planner(state, pass === 0);
-      const lines = planLines(state, plan);
-      if (lines.length === 0) return await this.#throttle.restore();
-      this.#say(lines.join('\n'));
-      await this.#execute(state, plan);
-      // The node that responds next may not have applied the last change yet.
-      await sleep(nodeTimers, POLL_MS);
-    }
-    throw new Error(
-      'another client keeps creating or changing topics that miss the target; repeat the command with --dry-run to see them',
-    );
-  }
-
-  /** Unregisters nodes once all of them have stopped. Returns false if it may not wait for that. */
-  async unregister(nodes: readonly number[], waits: boolean): Promise<boolean> {
-    const { admin } = this.#connection;
-    const running = async (): Promise<number[]> =>
-      (await admin.describeCluster()).brokers.flatMap(({ id, isFenced }) =>
-        nodes.includes(id) && !isFenced ? id : [],
-      );
-    const ids: number[] = [];
-    for (const id of await running()) if (!(await tryUnregister(admin, id))) ids.push(id);
-    if (ids.length > 0) {
-      (this.#options.json ? note : say)(
-        `Stop node ${ids.join(', ')} now: no replica and no vote is left there.`,
-      );
-      if (!waits) return false;
-    }
-    while ((await running()).length > 0) {
-      await sleep(nodeTimers, POLL_MS, this.#signal);
-      this.#checkInterrupt();
-    }
-    for (const id of nodes)
-      if (!(await tryUnregister(admin, id)))
-        throw new Error(`node ${id} is running again: stop it, and run "odradek cluster remove ${id}"`);
-    return true;
-  }
-
-  async report(text: string, json: object): Promise<void> {
-    const { admin, client } = this.#connection;
-    const report = await describeFailureImpacts(admin, client.internalCluster());
-    if (this.#options.json) sayJson({ ...json, moved: this.#moved, failureImpacts: report.impacts });
-    else {
-      const health = await admin.bestEffort((quick) => quick.describeHealth());
+export function cancelOperation({ bootstrap, json }: CommonOptions): Promise<void> {
+  return withConnection(bootstrap, async (connection) => {
+    const cancelled = await cancelRunning(connection, () => true);
+    if (json) sayJson({ operation: cancelled?.id ?? null, cancelled: cancelled?.moves.length ?? 0 });
+    else if (!cancelled) say('No operation is running.');
+    else
       say(
-        `${text}\n${failureImpactText(report, health !== undefined && disagreementsOf(health).length > 0)}`,
+        `Cancelled "${nameOf(cancelled)}", with the unfinished moves of ${partitionsText(cancelled.moves.length)}.`,
       );
-    }
+  });
+}
+
+/** Cancels the running operation if it removes or drains a node. */
+export const cancelLeaving = (connection: Connection, node: number): Promise<ClusterOperation | undefined> =>
+  cancelRunning(
+    connection,
+    ({ kind, nodes }) => (kind === 'drain' || kind === 'remove') && nodes.includes(node),
+  );
+
+/** Cancels the running operation if it is chosen, and waits for its end. Returns it as it was before. */
+async function cancelRunning(
+  connection: Connection,
+  isChosen: (operation: ClusterOperation) => boolean,
+): Promise<ClusterOperation | undefined> {
+  const running = await connection.admin.describeOperation();
+  if (!running || isFinal(running.state) || !isChosen(running)) return undefined;
+  if (!(await connection.admin.cancelOperation(running.id))) return undefined;
+  await follow(clusterRun(connection, running), { json: true, warn: () => {} });
+  return running;
+}
+
+/** Shows the plan, starts or joins the operation, and waits for it. Returns nothing after a dry run. */
+async function operate(
+  connection: Connection,
+  options: Options,
+  wanted: ClusterOperationGoal,
+): Promise<ClusterOperation | undefined> {
+  const { admin, client } = connection;
+  const { json, throttle: mebibytes } = options;
+  const throttleBytesPerSec = mebibytes && Math.max(1, Math.round(mebibytes * MEBIBYTE));
+  const goal = goalOf({ ...wanted, throttleBytesPerSec, diskPercentMax: options['max-disk-percent'] });
+  const isWhole = goal.kind === 'scale' || goal.kind === 'remove';
+  const [state, { catalogueLevel }, last] = await Promise.all([
+    readClusterState(admin, client.internalCluster(), goal),
+    admin.describeQuorum(),
+    admin.describeOperation(),
+  ]);
+  const isStored = catalogueLevel >= FEATURE_LEVEL.operations;
+  const joined = last && !isFinal(last.state) && nameOf(last) === nameOf(goal) ? last : undefined;
+  // The dry run of a drain or rebalance requires no permission on configs.
+  const throttle = await Throttle.read(admin, isWhole || !options['dry-run'] ? state.hosts : [], goal);
+  const bytesPerSec = goal.throttleBytesPerSec ?? joined?.throttleBytesPerSec ?? throttle.bytesPerSec;
+  const rate = Number((bytesPerSec / MEBIBYTE).toPrecision(4));
+  const warn = noteOnce();
+  const startRun = async (): Promise<Run> =>
+    isStored
+      ? clusterRun(connection, await admin.startOperation(goal as ClusterOperationGoal))
+      : new LocalRun(connection, goal, state, throttle, catalogueLevel);
+  const waitFor = async (run: Run): Promise<ClusterOperation> => {
+    const ended = await follow(run, { json, warn, waitsForStop: options.wait ?? true });
+    if (ended.state === 'cancelled') throw new Error(`the operation "${nameOf(goal)}" was cancelled`);
+    return ended;
+  };
+  // The running operation has options and a plan of its own.
+  if (joined && !options['dry-run']) {
+    const run = await startRun();
+    if (!json && joined.moves.length > 0)
+      say(`Resuming the move of ${summaryOf(joined.moves.map(reassignmentOf), rate)}.`);
+    return await waitFor(run);
   }
 
-  /** Waits for the moves of an earlier run, whose copies a new plan could discard. Returns false if none can proceed. */
-  async #resume({ hosts, partitions, moving }: State): Promise<boolean> {
-    const offline = new Set(partitions.filter(({ isOffline }) => isOffline).map(partitionName));
-    const moves = moving.filter(
-      (move) =>
-        !offline.has(partitionName(move)) &&
-        !hosts.some(({ id, isDown }) => isDown && move.replicas.includes(id)),
-    );
-    if (moves.length === 0) return false;
-    const { throttle } = this.#options;
-    this.#say(`Resuming the move of ${summaryOf(moves, throttle)}.`);
-    await this.#throttle.apply();
-    await awaitMoves(this.#connection, moves, this.#options, this.#signal);
-    this.#checkInterrupt();
-    this.#moved += moves.length;
-    return true;
+  // Only the controller knows which nodes have been removed.
+  await asUsage(() => checkNodes(goal, state, () => isStored && !options['dry-run']));
+  const { plan, preview } = previewOf(goal, state);
+  const run = options['dry-run'] ? undefined : await asUsage(startRun);
+  const moves = preview.moves.map(reassignmentOf);
+  const warnings = [
+    ...preview.warnings,
+    ...(await furtherWarnings(connection, goal, moves, !run || !isStored)),
+  ];
+  for (const warning of warnings) warn(warning);
+  if (preview.obstacle) note(`not everything can move yet: ${preview.obstacle.message}`);
+  const lines = isWhole ? planLines(state, plan) : [];
+  if (!run) {
+    const moving = state.partitions.filter(({ original }) => original).length;
+    if (json && isWhole) sayJson({ ...planJson(state, plan, rate), moving });
+    else if (isWhole) {
+      if (moving > 0) say(`Partitions that are still moving, which this plan counts as moved: ${moving}`);
+      for (const line of lines) say(line);
+      printPlan(moves.slice(0, plan.moves.length), json, rate);
+    } else printPlan(moves, json, rate);
+    return undefined;
   }
+  if (!json) for (const line of [...lines, ...(moves.length > 0 ? [movingText(moves, rate)] : [])]) say(line);
+  const ended = await waitFor(run);
+  return { ...ended, warnings: [...new Set([...warnings, ...ended.warnings])] };
+}
 
-  async #execute(state: ClusterState, plan: ClusterPlan): Promise<void> {
-    const { admin } = this.#connection;
-    this.#checkInterrupt();
-    if (DEFAULT_FACTOR in plan.defaults) {
-      const featureLevel = (await admin.describeQuorum()).catalogueLevel;
-      requireLevel(
-        { featureLevel },
-        FEATURE_LEVEL.scaling,
-        'changing the default replication factor requires',
-      );
-    }
-    if (Object.keys(plan.defaults).length > 0) await admin.alterConfigs({ broker: 'all' }, plan.defaults);
-    await this.#changeVoters(state, plan.voters);
-    // A minimum falls before its replicas go, and rises after they have come, so that it never blocks writes.
-    await this.#setMinIsrs(plan.minIsrs.filter(({ from, to }) => to < from));
-    const moves = plan.moves.map(toReassignment);
-    if (moves.length > 0) {
-      await this.#throttle.apply();
-      await runMoves(this.#connection, moves, this.#options, this.#signal);
-    }
-    this.#checkInterrupt();
-    this.#moved += moves.length;
-    await this.#setMinIsrs(plan.minIsrs.filter(({ from, to }) => to > from));
+async function asUsage<T>(work: () => T | Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    if (error instanceof KafkaError && error.code === 'BROKER_ID_NOT_REGISTERED')
+      throw new UsageError(error.message);
+    throw error;
   }
+}
 
-  /** New voters come first, because a run that was interrupted after a removal would not know of the vacancy. */
-  async #changeVoters({ voters, hosts }: ClusterState, wanted: readonly number[]): Promise<void> {
-    const { admin } = this.#connection;
-    for (const id of wanted) if (!voters.includes(id)) await admin.addVoter({ id });
-    // Dead voters go before live ones, which the majority may still need.
-    const isUp = (voter: number): number => Number(hosts.some(({ id, isDown }) => id === voter && !isDown));
-    for (const id of voters.toSorted((a, b) => isUp(a) - isUp(b)))
-      if (!wanted.includes(id)) await admin.removeVoter({ id });
-  }
+/** @param isOwnPlan true if this process's plan is all that the operator gets, and not the controller's */
+async function furtherWarnings(
+  { admin }: Connection,
+  { kind }: Goal,
+  moves: Parameters<typeof singleCopyWarning>[0],
+  isOwnPlan: boolean,
+): Promise<string[]> {
+  const single = kind === 'rebalance' ? singleCopyWarning(moves) : undefined;
+  const isPartial = isOwnPlan && [...(await admin.countReplicas()).values()].some(({ hidden }) => hidden > 0);
+  return [
+    ...(single ? [single] : []),
+    ...(isPartial ? ['this plan lacks the topics that this principal may not describe'] : []),
+  ];
+}
 
-  async #setMinIsrs(changes: ClusterPlan['minIsrs']): Promise<void> {
-    for (let at = 0; at < changes.length; at += ALTERS_IN_FLIGHT) {
-      this.#checkInterrupt();
-      if (at > 0 && at % TOPICS_PER_PROGRESS_LINE === 0)
-        note(`set ${MIN_ISR} in ${at} of ${changes.length} topics`);
-      await Promise.all(
-        changes.slice(at, at + ALTERS_IN_FLIGHT).map(({ topic, to }) =>
-          this.#connection.admin.alterConfigs(topic, { [MIN_ISR]: to }).catch((error: unknown) => {
-            if (!(error instanceof KafkaError) || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
-          }),
-        ),
-      );
-    }
-  }
-
-  #checkInterrupt(): void {
-    if (this.#signal.aborted)
-      throw new Error(
-        'interrupted; moves that have started continue. Repeat the command to complete the change',
-      );
-  }
-
-  #say(text: string): void {
-    if (!this.#options.json) say(text);
-  }
+async function report(
+  { admin, client }: Connection,
+  { json }: Options,
+  text: string,
+  fields: object,
+): Promise<void> {
+  const found = await describeFailureImpacts(admin, client.internalCluster());
+  if (json) return sayJson({ ...fields, failureImpacts: found.impacts });
+  const health = await admin.bestEffort((quick) => quick.describeHealth());
+  say(`${text}\n${failureImpactText(found, health !== undefined && disagreementsOf(health).length > 0)}`);
 }

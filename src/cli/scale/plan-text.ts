@@ -1,21 +1,28 @@
 /** Formats the plan of `cluster scale` and `cluster remove`. */
 
-import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
-import type { PlacedPartition } from '../../client/admin/rebalance/layout.ts';
 import { toReassignment } from '../../client/admin/rebalance/placement.ts';
-import { afterMoves } from '../../client/admin/rebalance/plan.ts';
-import {
-  type ClusterPlan,
-  type ClusterState,
-  MIN_ISR,
-  topicsWithoutSpare,
-} from '../../client/admin/rebalance/target.ts';
 import { addTo } from '../../client/grouping.ts';
+import type { PlannedReassignment } from '../../client/node.ts';
+import type { ClusterState } from '../../protocol/scaling/cluster-state.ts';
+import type { PlacedPartition } from '../../protocol/scaling/layout.ts';
+import { afterMoves } from '../../protocol/scaling/plan.ts';
+import { listOf } from '../../protocol/scaling/planner.ts';
+import { type ClusterPlan, MIN_ISR } from '../../protocol/scaling/target.ts';
+import type { ClusterOperationMove } from '../../protocol/scaling/types.ts';
 import { movesJson } from '../execute-reassignments.ts';
 import { table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';
 
-const NAMES_MAX = 8;
+export function reassignmentOf({
+  topic,
+  partition,
+  from,
+  to,
+  totalBytes,
+}: ClusterOperationMove): PlannedReassignment {
+  const sizeBytes = totalBytes / Math.max(1, to.filter((id) => !from.includes(id)).length);
+  return { topic, partition, currentReplicas: from, replicas: to, sizeBytes, bytesToCopy: totalBytes };
+}
 
 export function planJson(
   state: ClusterState,
@@ -50,31 +57,6 @@ function topicLines(what: string, changes: ClusterPlan['minIsrs']): string[] {
   const byChange = new Map<string, string[]>();
   for (const { topic, from, to } of changes) if (from !== to) addTo(byChange, `${from} -> ${to}`, topic);
   return Array.from(byChange, ([change, topics]) => `${what} ${change}: ${listOf(topics)}`);
-}
-
-function listOf(topics: readonly string[]): string {
-  const names = [...new Set(topics)];
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
-  return `${names.slice(0, NAMES_MAX).join(', ')}${more}`;
-}
-
-/** Explains topics that only the nodes can see. Their names begin with a tilde. */
-export const hiddenTopicsText = (names: readonly string[]): string =>
-  `the replicas of ${listOf(names)} cannot be moved or increased: a restore stages "~restoring" topics, and a standby ` +
-  'keeps "~deleted" ones. Repeat this command when the restore has finished or the standby has deleted them';
-
-/** Returns the reasons why a plan achieves less than the operator may expect. */
-export function planWarnings(state: ClusterState, plan: ClusterPlan, logs: BrokerLogs): string[] {
-  const strict = topicsWithoutSpare(state, plan);
-  const hidden = [...logs.values()]
-    .flat()
-    .flatMap(({ replicas }) => replicas.flatMap(({ topic }) => (topic.startsWith('~') ? topic : [])));
-  const warnings = hidden.length > 0 ? [hiddenTopicsText(hidden)] : [];
-  if (strict.length > 0)
-    warnings.push(
-      `${MIN_ISR} will require all replicas of ${listOf(strict)}, so one failure will stop writes. Lower it in these topics, or in all with --min-insync-replicas`,
-    );
-  return warnings;
 }
 
 function loadTable({ hosts, partitions }: ClusterState, after: readonly PlacedPartition[]): string {

@@ -1,37 +1,36 @@
 import type { Admin } from '../../client/admin/admin.ts';
-import type { Host } from '../../client/admin/rebalance/layout.ts';
-import { COPY_RATE, MEBIBYTE, MEBIBYTES_PER_SEC } from '../execute-reassignments.ts';
+import type { Host } from '../../protocol/scaling/layout.ts';
+import { DEFAULT_BYTES_PER_SEC, type Goal, hasDefaultThrottle } from '../../protocol/scaling/operation.ts';
+import { COPY_RATE } from '../execute-reassignments.ts';
 import { note } from '../output.ts';
 
 interface Limit {
   readonly broker: number;
-  /** The node's own config before this run, in bytes per second. */
+  /** The node's own config, in bytes per second. */
   readonly own: string | null;
-  /** The limit during this run, in bytes per second. */
+  /** The limit during the operation, in bytes per second. */
   readonly rate: number;
   readonly isChanged: boolean;
 }
 
-/** Limits the replication rate during one run of `cluster scale` or `cluster remove`. */
+/** The rates at which the nodes copy during an operation. A cluster that does not run it needs them as configs. */
 export class Throttle {
   readonly #admin: Admin;
   readonly #limits: readonly Limit[];
   #isApplied = false;
 
-  /** Without `wanted` (MiB/s), a node keeps the limit that an operator or an interrupted run has set. */
-  static async read(admin: Admin, hosts: readonly Host[], wanted: number | undefined): Promise<Throttle> {
+  static async read(admin: Admin, hosts: readonly Host[], goal: Goal): Promise<Throttle> {
+    const wanted = goal.throttleBytesPerSec;
     const limits = hosts
-      .filter(({ acceptsReplicas }) => acceptsReplicas)
+      .filter(({ id, acceptsReplicas }) => acceptsReplicas && !goal.nodes.includes(id))
       .map(async ({ id: broker }) => {
         const configs = await admin.describeConfigs({ broker });
         const found = configs.find(({ name, source }) => name === COPY_RATE && source !== 'default');
-        const isChanged = wanted !== undefined || !found;
-        const rate = isChanged ? Math.round((wanted ?? MEBIBYTES_PER_SEC) * MEBIBYTE) : Number(found.value);
         return {
           broker,
           own: found?.source === 'dynamic-default' ? null : (found?.value ?? null),
-          rate,
-          isChanged,
+          rate: wanted ?? Number(found?.value ?? DEFAULT_BYTES_PER_SEC),
+          isChanged: wanted !== null || (!found && hasDefaultThrottle(goal)),
         };
       });
     return new Throttle(admin, await Promise.all(limits));
@@ -42,9 +41,11 @@ export class Throttle {
     this.#limits = limits;
   }
 
-  /** The lowest limit of any node, in MiB/s. */
-  get rate(): number {
-    return Number((Math.min(...this.#limits.map(({ rate }) => rate)) / MEBIBYTE).toPrecision(4));
+  /** The lowest limit of any node. */
+  get bytesPerSec(): number {
+    return this.#limits.length > 0
+      ? Math.min(...this.#limits.map(({ rate }) => rate))
+      : DEFAULT_BYTES_PER_SEC;
   }
 
   async apply(): Promise<void> {
@@ -54,14 +55,12 @@ export class Throttle {
       if (isChanged) await this.#admin.alterConfigs({ broker }, { [COPY_RATE]: rate });
   }
 
-  /** Restores the limits that this run found. It names them, because an interrupted run may have left them. */
+  /** Restores the configs that `apply` has replaced. It does not throw, because it also runs after a failure. */
   async restore(): Promise<void> {
-    for (const { broker, own, isChanged } of this.#limits) {
-      if (this.#isApplied && isChanged) await this.#admin.alterConfigs({ broker }, { [COPY_RATE]: own });
-      if (own !== null)
-        note(
-          `node ${broker} keeps its earlier ${COPY_RATE}=${own}; to delete it, run "odradek cluster configs --node ${broker} ${COPY_RATE}="`,
-        );
-    }
+    for (const { broker, own } of this.#limits.filter(({ isChanged }) => isChanged && this.#isApplied))
+      await this.#admin.alterConfigs({ broker }, { [COPY_RATE]: own }).catch((error: Error) => {
+        const command = `odradek cluster configs --node ${broker} ${COPY_RATE}=${own ?? ''}`;
+        note(`node ${broker} keeps the throttle of this command (${error.message}): run "${command}"`);
+      });
   }
 }

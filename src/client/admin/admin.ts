@@ -2,6 +2,11 @@
 
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
+import type {
+  ClusterOperation,
+  ClusterOperationGoal,
+  ClusterOperationPlan,
+} from '../../protocol/scaling/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Attempt } from '../cluster/rpc.ts';
 import {
@@ -734,7 +739,7 @@ export class Admin {
 
   /**
    * Plans reassignments that spread bytes, replicas, preferred leaders and queue owners evenly over racks and brokers.
-   * Fenced and cordoned brokers get no new replicas, and no replication factor changes.
+   * Fenced and cordoned brokers get no new replicas, no disk is filled beyond 85%, and no replication factor changes.
    * Nothing moves until you pass the plan to `alterPartitionReassignments`.
    */
   planRebalance(options?: CallOptions): Promise<PlannedReassignment[]> {
@@ -748,10 +753,43 @@ export class Admin {
    * describe, so check the broker's `replicaCount` in `describeHealth` before you stop it.
    * @throws KafkaError `TOPIC_AUTHORIZATION_FAILED` if only replicas of such topics are left
    * @throws KafkaError `INVALID_REPLICATION_FACTOR` if too few brokers would remain for a partition
+   * @throws KafkaError `INVALID_REPLICA_ASSIGNMENT` if the replicas do not fit on the other brokers' disks
    * @throws ClientError `INVALID_CONFIG` if the broker does not exist
    */
   planDrain(broker: number, options?: CallOptions): Promise<PlannedReassignment[]> {
     return this.#run(options, async (admin) => (await operations()).planDrain(admin, broker));
+  }
+
+  /**
+   * Shows what `startOperation` would do now, for the topics that the caller may describe.
+   * @throws KafkaError if the cluster cannot reach the goal
+   */
+  planOperation(goal: ClusterOperationGoal, options?: CallOptions): Promise<ClusterOperationPlan> {
+    return this.#run(options, async (admin) =>
+      (await operations()).planOperation(admin, this.#cluster, goal),
+    );
+  }
+
+  /**
+   * Makes the cluster scale, rebalance, or remove or drain nodes, and returns at once. If the same goal is running
+   * already, the call only changes its throttle and disk limit. Requires feature level 26.
+   * @throws KafkaError `OPERATION_IN_PROGRESS` if another operation must finish first
+   */
+  startOperation(goal: ClusterOperationGoal, options?: CallOptions): Promise<ClusterOperation> {
+    return this.#calls.run(options, async (calls) => (await operations()).startOperation(calls, goal));
+  }
+
+  /** Describes the running operation, or else the last one. Resolves to undefined if the cluster remembers none. */
+  describeOperation(options?: CallOptions): Promise<ClusterOperation | undefined> {
+    return this.#calls.run(options, async (calls) => (await operations()).describeOperation(calls));
+  }
+
+  /**
+   * Makes the cluster withdraw the unfinished moves of an operation, and returns at once. Resolves to false if the
+   * operation with this `id` is done or has a successor.
+   */
+  cancelOperation(id: number, options?: CallOptions): Promise<boolean> {
+    return this.#calls.run(options, async (calls) => (await operations()).cancelOperation(calls, id));
   }
 
   /** Lists the partition reassignments in progress. */

@@ -13,6 +13,12 @@ export { describeMirrors } from './mirrors.ts';
 export { planOffsetReset } from './offset-reset.ts';
 export { alterQuotas, describeQuotas } from './quotas.ts';
 export { alterReassignments, listReassignments } from './reassignments.ts';
+export {
+  cancelOperation,
+  describeOperation,
+  planOperation,
+  startOperation,
+} from './rebalance/cluster-operations.ts';
 export { planDrain, planRebalance } from './rebalance/placement.ts';
 export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';
 export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';

@@ -5,6 +5,7 @@ import type { Counter, Logger, Meter, Sample } from '../../platform/ports.ts';
 import { FREEZE_STATE, freezeStateName } from '../../protocol/messages/freeze.ts';
 import { isTopicNote, lagSecondsOf, MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { failureImpacts } from '../../protocol/recovery/failure-impact.ts';
+import type { ClusterOperation } from '../../protocol/scaling/types.ts';
 import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import { redundancyOf } from '../metadata/redundancy.ts';
 import type { Draft } from './draft.ts';
@@ -122,6 +123,14 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   sample(M.restoring, restoring);
   sample(M.pending, pendingRequests);
   sample(M.featureLevel, image.featureLevel);
+}
+
+export function sampleOperation(operation: ClusterOperation | null, sample: Sample): void {
+  if (!operation || operation.endedMs !== null) return;
+  const { kind, state, obstacle, totalBytes, copiedBytes } = operation;
+  sample(M.operation, 1, kind, state);
+  sample(M.operationBytesLeft, totalBytes - copiedBytes);
+  if (obstacle) sample(M.operationObstacle, 1, kind, obstacle.code);
 }
 
 /** Reports what the failure of each broker, machine or rack would affect, and the replicas that `dead` brokers still have. */

@@ -34,11 +34,13 @@ import {
   sampleCluster,
   sampleFreezes,
   sampleMirrors,
+  sampleOperation,
   sampleRedundancy,
 } from './controller-events.ts';
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
+import { OperationDriver, type OperationPorts } from './operations/driver.ts';
 import { PendingReplies, UnknownOutcomeError } from './pending-replies.ts';
 import { expireOffsetTombstones } from './topics/offset-tombstones.ts';
 import type { Entropy } from './topics/topics.ts';
@@ -67,6 +69,7 @@ export interface ControllerShellOptions {
   readonly voterIds?: () => readonly number[];
   /** Transfers the Raft leadership to another voter. */
   readonly resign?: (reason: string) => void;
+  readonly operationPorts: OperationPorts;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -94,6 +97,7 @@ interface Term {
   core: ControllerCore;
   readonly pending: PendingReplies;
   readonly dates: StoredDates;
+  readonly driver: OperationDriver;
   /** The committed image plus all entries that are appended but not yet committed. */
   speculative: MetadataImage;
   applied: MetadataImage;
@@ -133,6 +137,7 @@ export class Controller {
       if (term) sampleCluster(term.applied, term.pending.size, sample);
       if (term) sampleRedundancy(term.applied, options.voterIds?.() ?? [], term.core.dead.ids, sample);
       if (term) sample(CONTROLLER_METRICS.consoleSessions, term.applied.consoleSessions.size);
+      if (term) sampleOperation(term.core.operations.status(term.applied), sample);
       if (term) sampleFreezes(term.applied, options.clock.wallMs(), sample);
       if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
     });
@@ -151,7 +156,16 @@ export class Controller {
     this.#leadership.start(() => {
       const core = this.#createCore(image, before);
       const dates = new StoredDates(this.#options.clock);
-      return { epoch, core, pending: new PendingReplies(), dates, speculative: image, applied: image };
+      const driver = new OperationDriver(this.#options.operationPorts, this.#options.clock);
+      return {
+        epoch,
+        core,
+        pending: new PendingReplies(),
+        dates,
+        driver,
+        speculative: image,
+        applied: image,
+      };
     });
     this.#options.logger.info({ epoch, index: image.index }, 'Became the active controller');
   }
@@ -272,6 +286,7 @@ export class Controller {
     const nowMs = this.#options.clock.monotonicMs();
     pending.expire(nowMs);
     this.#act(({ speculative }) => core.tick(speculative, nowMs));
+    this.#driveOperation();
     if (nowMs >= this.#nextMinIsrReviewMs) this.#reviewMinIsr(nowMs);
     if (nowMs >= this.#nextSessionsReviewMs) this.#reviewSessions(nowMs);
     if (term.speculative.offsetTombstones.size > 0 && isTimeAgreed(this.#options.clock))
@@ -282,6 +297,20 @@ export class Controller {
     // An entry that is in flight makes the disks sync just as well.
     else if (term.speculative === term.applied && core.degraded.isComparisonDue(term.applied))
       this.#act(({ speculative }) => new Draft(speculative), true);
+  }
+
+  #driveOperation(): void {
+    this.#act((term) => {
+      const { driver, core, speculative } = term;
+      isolate(this.#isolationOf(term), () =>
+        driver.tick(core.operations, speculative, (draft) => {
+          // Below the feature level of its record, an operation can change without an entry.
+          if (draft.records.length > 0) this.#append(term, draft);
+          else this.#events.onAppended(draft);
+        }),
+      );
+      return new Draft(term.speculative);
+    });
   }
 
   #reviewSessions(nowMs: number): void {

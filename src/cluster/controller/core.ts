@@ -22,6 +22,11 @@ import { AlterRole } from '../../protocol/messages/alter-role.ts';
 import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { BrokerHeartbeat } from '../../protocol/messages/broker-heartbeat.ts';
 import { BrokerRegistration } from '../../protocol/messages/broker-registration.ts';
+import {
+  CancelClusterOperation,
+  DescribeClusterOperation,
+  StartClusterOperation,
+} from '../../protocol/messages/cluster-operations.ts';
 import { AlterConsoleSessions } from '../../protocol/messages/console-sessions.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
@@ -50,6 +55,7 @@ import {
   StoreStandbyCut,
 } from '../../protocol/messages/standby.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
+import { type Goal, goalOf } from '../../protocol/scaling/operation.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { alterRole, createAcls, deleteAcls } from './access/acls.ts';
@@ -66,6 +72,7 @@ import { admitBroker, unregisterBroker } from './brokers/unregister-broker.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
+import { Operations } from './operations/operations.ts';
 import { alterPartition } from './partitions/in-sync-replicas.ts';
 import { electLeaders, rebalanceLeaders } from './partitions/leaders.ts';
 import { alterReassignments, listReassignments } from './partitions/reassignments.ts';
@@ -111,6 +118,7 @@ const REBALANCE_PAUSE_MS = 500;
 export class ControllerCore {
   readonly featureLevels: FeatureLevels;
   readonly dead: DeadBrokers;
+  readonly operations: Operations;
   readonly degraded: DegradedBrokers;
   readonly #config: ControllerConfig;
   readonly #voterIds: () => readonly number[];
@@ -138,7 +146,21 @@ export class ControllerCore {
     if (before) this.#sessions.wasSilent(before.id, nowMs - before.contactMs);
     const topics = new Topics(config);
     const settings = new SettingReports();
+    const unregister = (image: MetadataImage, brokerId: number) =>
+      settings.record(unregisterBroker(image, brokerId, voterIds(), this.featureLevels));
+    const operations = new Operations({
+      config,
+      voterIds,
+      dead: this.dead,
+      unregister: (image, brokerId) => unregister(image, brokerId).draft,
+    });
+    this.operations = operations;
     this.#deciders = new Map([
+      decider(StartClusterOperation, (image, goal, { wallMs }) =>
+        operations.start(image, goalOf(goal as Goal), Math.floor(wallMs)),
+      ),
+      decider(DescribeClusterOperation, (image) => operations.describe(image)),
+      decider(CancelClusterOperation, (image, { id }) => operations.cancel(image, id)),
       decider(CreateTopics, (image, request, entropy) => topics.create(image, request, entropy)),
       decider(DeleteTopics, (image, request) => topics.delete(image, request)),
       decider(CreatePartitions, (image, request, { start }) => topics.addPartitions(image, request, start)),
@@ -187,9 +209,7 @@ export class ControllerCore {
         settings.record(withOwnership(this.#brokers.register(image, request), entropy), request),
       ),
       decider(AdmitBroker, (image, { brokerId }) => admitBroker(image, brokerId)),
-      decider(UnregisterBroker, (image, { brokerId }) =>
-        settings.record(unregisterBroker(image, brokerId, voterIds(), this.featureLevels)),
-      ),
+      decider(UnregisterBroker, (image, { brokerId }) => unregister(image, brokerId)),
       decider(BrokerHeartbeat, (image, request, entropy) =>
         settings.record(withOwnership(this.#brokers.heartbeat(image, request), entropy), request),
       ),
@@ -218,7 +238,7 @@ export class ControllerCore {
 
   /**
    * Runs periodic work: fences brokers with expired sessions, reviews the health of the others, elects leaders for
-   * leaderless partitions, replaces dead replicas, and moves leadership back to preferred replicas.
+   * leaderless partitions, finds dead brokers, and moves leadership back to preferred replicas.
    */
   tick(image: MetadataImage, nowMs: number): Draft {
     this.#sinceRebalanceMs += this.#sessions.tick(nowMs);
@@ -229,8 +249,7 @@ export class ControllerCore {
     if (reviewed.records.length > 0) return reviewed;
     const elected = this.#brokers.electMissing(image);
     if (elected.records.length > 0) return elected;
-    const replaced = this.dead.review(image);
-    if (replaced.records.length > 0) return replaced;
+    this.dead.review(image);
     const followed = this.#priorities.review(image);
     if (followed.records.length > 0) return followed;
     if (!this.#config.autoLeaderRebalance) return fenced;

@@ -51,7 +51,25 @@ export const CONTROLLER_METRICS = {
     type: 'gauge',
     labels: ['broker'],
     help: 'Replicas that remain on a broker that has been down for `dead.broker.replacement.ms`. Reported by the active controller',
-    worry: 'it does not fall to 0: no other node can take them, or their partitions have no leader',
+    worry: 'it does not fall to 0: `odradek cluster status` names the obstacle',
+  },
+  operation: {
+    name: 'odradek_controller_operation',
+    type: 'gauge',
+    labels: ['kind', 'state'],
+    help: '1 while the cluster runs an operation: `scale`, `remove`, `drain`, `rebalance`, `replace` or `repair`. Reported by the active controller',
+  },
+  operationBytesLeft: {
+    name: 'odradek_controller_operation_remaining_bytes',
+    type: 'gauge',
+    help: 'Bytes that the running operation has yet to copy. Reported by the active controller',
+  },
+  operationObstacle: {
+    name: 'odradek_controller_operation_obstacle',
+    type: 'gauge',
+    labels: ['kind', 'obstacle'],
+    help: '1 while the running operation stands still, by obstacle, such as `no-room` or `node-down`. Reported by the active controller',
+    worry: 'it is present for minutes: `odradek cluster status` gives the remedy',
   },
   topics: {
     name: 'odradek_controller_topics',

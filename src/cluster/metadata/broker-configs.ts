@@ -23,7 +23,7 @@ export const REPLACEMENT_DELAY = 'dead.broker.replacement.ms';
 export const CLEANER_BACKOFF = 'log.cleaner.backoff.ms';
 export const CLEANER_RATE = 'log.cleaner.io.max.bytes.per.second';
 /** The broker config that keeps new replicas off a broker when it is set to `*` (KIP-1066). */
-const CORDONED = 'cordoned.log.dirs';
+export const CORDONED = 'cordoned.log.dirs';
 
 interface BrokerConfigDefinition {
   readonly type: TopicConfigDefinition['type'];

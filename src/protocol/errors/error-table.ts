@@ -351,6 +351,12 @@ export const ERROR_TABLE = {
   ),
   // An Odradek extension for ACLs with key patterns. Kafka clients get INVALID_RECORD instead.
   WRONG_PARTITION: row(10_001, false, 'give-up', "the record's key belongs to another partition"),
+  OPERATION_IN_PROGRESS: row(
+    10_002,
+    false,
+    'give-up',
+    'the cluster is running another operation, such as a drain',
+  ),
 } satisfies Record<string, ErrorRow>;
 
 /** The name of an error, including `NONE`. This is the type of `KafkaError.code`. */

@@ -10,6 +10,7 @@ import {
   type TransactionCoordinatorOptions,
 } from '../../cluster/coordinator/transactions/coordinator.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import type { SendToNode } from '../../cluster/metadata/leader-client.ts';
 import type { RaftNode } from '../../cluster/raft/raft-node.ts';
 import type { Isolation } from '../../platform/isolation.ts';
 import { withGetters } from '../../platform/live-options.ts';
@@ -27,6 +28,7 @@ import type { AccessControl } from '../apis/auth/access-control.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { erasureOf } from '../partitions/erasure.ts';
 import type { AgreedSettings } from './agreed-settings.ts';
+import { operationPorts } from './operation-ports.ts';
 import { VoterChanges } from './quorum.ts';
 
 export interface ActiveControllerOptions {
@@ -37,6 +39,7 @@ export interface ActiveControllerOptions {
   readonly raft: RaftNode;
   readonly access: AccessControl;
   image(): MetadataImage;
+  readonly send: SendToNode;
   readonly writeMarkers: TransactionCoordinatorOptions['writeMarkers'];
   readonly listOffsets: ListOffsetsAt;
   readonly listBackupOffsets: CutSources['listBackupOffsets'];
@@ -130,6 +133,7 @@ export class ActiveController {
       clusterId: () => raft.quorumId ?? '',
       voterIds: () => raft.voters.map(({ id }) => id),
       resign: (reason) => raft.resign(reason),
+      operationPorts: operationPorts(raft, options.image, options.send),
       config: controllerConfig(options),
     });
     const isolation: Isolation = { ports, state: 'coordinator', discard: () => this.#reloadCoordinators() };

@@ -14,6 +14,7 @@ import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
 import { firstOffsetOf } from '../../cluster/metadata/sections/topics.ts';
 import type { ErasureSchedule } from '../../platform/erasure.ts';
 import type { Logger } from '../../platform/ports.ts';
+import { DEFAULT_BYTES_PER_SEC, hasDefaultThrottle, ifRunning } from '../../protocol/scaling/operation.ts';
 import type { LogDirectory } from '../../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { AssignmentDelta, PartitionAssignment, PartitionId } from '../../storage/replication/types.ts';
@@ -127,5 +128,7 @@ export function removeStrayLogs(
 
 /** Returns the replication throttle, in bytes per second, for partitions being reassigned to this broker. */
 export function copyRateOf(image: MetadataImage, brokerId: number): number {
-  return Number(brokerConfigIn(image, brokerId, COPY_RATE) ?? Number.POSITIVE_INFINITY);
+  const goal = ifRunning(image.operation)?.goal;
+  const fallback = goal && hasDefaultThrottle(goal) ? DEFAULT_BYTES_PER_SEC : Number.POSITIVE_INFINITY;
+  return goal?.throttleBytesPerSec ?? Number(brokerConfigIn(image, brokerId, COPY_RATE) ?? fallback);
 }

@@ -108,7 +108,7 @@ const APIS: Expected = [
   [
     `${ADMINS} auditor backup standby-source standby-target`,
     `DescribeAcls DescribeBackups DescribeFreezes DescribeLogDirs DescribeMirrors DescribeQuorum DescribeRedundancy DescribeRestores
-     DescribeUserScramCredentials ListPartitionReassignments DescribeUser CheckAcls`,
+     DescribeUserScramCredentials ListPartitionReassignments DescribeUser CheckAcls DescribeClusterOperation`,
   ],
   [`${ADMINS} backup`, 'BeginBackup RenewBackup EndBackup ReadBackupMetadata ReadBackupRecords'],
   [`${ADMINS} standby-source`, 'TakeStandbyCut ReadStandbyCut ReportStandbyCut'],
@@ -125,6 +125,8 @@ const APIS: Expected = [
      ConfirmFrozen DrainKeyedWrites PromoteMirror ReverseMirror RewindMirror SkipOffsets SealStandby RetireStandby RecoverTopic
      DescribeSessions EndSessions RotatePassword AlterReplicaLogDirs`,
   ],
+  // These also require `alterConfigs` on the cluster, which no role grants together with `alter`.
+  ['', 'StartClusterOperation CancelClusterOperation'],
 ];
 
 const STATUS = { topic: `${NAME}.status` };

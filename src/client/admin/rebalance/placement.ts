@@ -1,20 +1,19 @@
-/** Reads the current replica placement from the cluster, and runs the planners in `plan.ts` on it. */
+/** Reads the current replica placement from the cluster, and runs the planners in `protocol/scaling/` on it. */
 
 import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { type DiskReport, type Placement, placementOf } from '../../../protocol/scaling/cluster-state.ts';
+import type { PlacedPartition } from '../../../protocol/scaling/layout.ts';
+import { DISK_PERCENT_MAX } from '../../../protocol/scaling/operation.ts';
+import { afterMoves, drain, type Move, rebalance } from '../../../protocol/scaling/plan.ts';
+import { topicsOf } from '../../../protocol/scaling/planner.ts';
 import { ClientError } from '../../errors.ts';
 import { partitionName } from '../../topic-partition.ts';
 import { fetchBrokerLogs } from '../health/cluster-health.ts';
-import { type BrokerLogs, ReplicaLogs } from '../health/partition-health.ts';
 import type { PlannedReassignment } from '../operation-types.ts';
 import type { AdminRequests } from '../requests.ts';
-import type { OngoingReassignment } from '../types.ts';
-import type { Host, PlacedPartition } from './layout.ts';
-import { drain, type Move, rebalance } from './plan.ts';
+import type { LogDirDescription } from '../types.ts';
 
-export interface Placement {
-  readonly hosts: readonly Host[];
-  readonly partitions: readonly PlacedPartition[];
-  readonly logs: BrokerLogs;
+export interface ReadPlacement extends Placement {
   /** The moves in progress of `partitions`, from their original replicas to their targets. */
   readonly moving: readonly PlannedReassignment[];
 }
@@ -28,8 +27,10 @@ export async function planDrain(admin: AdminRequests, broker: number): Promise<P
   const { hosts, partitions, moving } = await readPlacement(admin, (id) => id !== broker);
   if (!hosts.some(({ id }) => id === broker))
     throw new ClientError('INVALID_CONFIG', `planDrain: there is no broker ${JSON.stringify(broker)}`);
+  const moves = drain(partitions, hosts, broker);
+  checkPlaced(afterMoves(partitions, moves).filter(({ replicas }) => replicas.includes(broker)));
   const planned = [
-    ...drain(partitions, hosts, broker).map(toReassignment),
+    ...moves.map(toReassignment),
     ...moving.filter(
       ({ currentReplicas, replicas }) => currentReplicas.includes(broker) && !replicas.includes(broker),
     ),
@@ -41,23 +42,17 @@ export async function planDrain(admin: AdminRequests, broker: number): Promise<P
   return planned;
 }
 
+/** @throws KafkaError if a plan that must be complete has left partitions as they are */
+export function checkPlaced(unplaced: readonly PlacedPartition[]): void {
+  if (unplaced.length > 0)
+    throw new KafkaError(
+      'INVALID_REPLICA_ASSIGNMENT',
+      `no suitable node is healthy and has room for ${topicsOf(unplaced)} below ${DISK_PERCENT_MAX}% of its disk: add a node, or free space`,
+    );
+}
+
 export const hiddenReplicasText = (count: number): string =>
   `still has replicas of topics that this principal may not describe (${count})`;
-
-/** Describes a reassignment in progress as a move from the original replicas. */
-function ongoingMove(
-  { topic, partition, replicas, addingReplicas, removingReplicas }: OngoingReassignment,
-  sizeBytes: number,
-): PlannedReassignment {
-  return {
-    topic,
-    partition,
-    currentReplicas: replicas.filter((id) => !addingReplicas.includes(id)),
-    replicas: replicas.filter((id) => !removingReplicas.includes(id)),
-    sizeBytes,
-    bytesToCopy: addingReplicas.length * sizeBytes,
-  };
-}
 
 export function toReassignment({ from, replicas }: Move): PlannedReassignment {
   const { topic, partition, replicas: currentReplicas, sizeBytes } = from;
@@ -66,62 +61,59 @@ export function toReassignment({ from, replicas }: Move): PlannedReassignment {
 }
 
 /**
- * Reads the brokers and the replicas of every partition. Reassignments in progress are treated as complete,
- * so that a plan does not move the same partition twice.
+ * Reads the brokers, their disks, and the replicas of every partition.
  * @param mustRespond selects the running brokers without whose sizes and drain state the plan would be wrong
  */
 export async function readPlacement(
   admin: AdminRequests,
   mustRespond: (id: number) => boolean = () => true,
-): Promise<Placement> {
+  diskPercentMax: number | null = null,
+): Promise<ReadPlacement> {
   const [cluster, listed, ongoing] = await Promise.all([
     admin.describeCluster(),
     admin.describeTopics(null),
     admin.listPartitionReassignments(),
   ]);
-  const topics = listed.filter(({ isInternal }) => !isInternal).sort((a, b) => (a.name < b.name ? -1 : 1));
-  const tracked = new Set(topics.flatMap(({ name, queue }) => (name === `${queue}.status` ? queue : [])));
-  const sizes = new Map(await fetchBrokerLogs(admin, cluster));
+  const dirs = new Map(await fetchBrokerLogs(admin, cluster));
   for (const { id, isFenced } of cluster.brokers)
-    if (!isFenced && !sizes.has(id) && mustRespond(id)) sizes.set(id, await admin.describeLogDirs(id, null));
-  const logs = new ReplicaLogs(sizes);
-  const isCordoned = (id: number) => sizes.get(id)?.some((dir) => dir.isCordoned) ?? false;
-  const inProgress = new Map(ongoing.map((each) => [partitionName(each), each]));
-  const placement = {
-    logs: sizes,
-    hosts: cluster.brokers.map(({ id, rack, machine, isFenced }) => ({
+    if (!isFenced && !dirs.has(id) && mustRespond(id)) dirs.set(id, await admin.describeLogDirs(id, null));
+  const nodes = cluster.brokers.map(({ id, rack, machine, isFenced, degradation }) => {
+    const [dir] = dirs.get(id) ?? [];
+    const isCordoned = dir?.isCordoned ?? false;
+    return {
       id,
       rack,
       machine,
-      acceptsReplicas: !isFenced && !isCordoned(id),
       isDown: isFenced,
-    })),
-    partitions: topics.flatMap(({ name: topic, queue, partitions }) =>
-      partitions.map(({ partition, replicas, leader }) => ({
-        topic,
-        partition,
-        queue,
-        ownsQueue: partition === 0 && topic === (tracked.has(queue) ? `${queue}.status` : queue),
-        priorityOf: topic === `${queue}.high` || topic === `${queue}.low` ? queue : undefined,
-        isOffline: leader === undefined,
-        sizeBytes:
-          logs.find(topic, partition, leader)?.sizeBytes ??
-          Math.max(...replicas.map((id) => logs.find(topic, partition, id)?.sizeBytes ?? 0)),
-        removing: inProgress.get(partitionName({ topic, partition }))?.removingReplicas,
-        replicas: withoutLeaving(replicas, inProgress.get(partitionName({ topic, partition }))),
-      })),
-    ),
-  };
-  const moving = placement.partitions.flatMap((placed) => {
-    const move = inProgress.get(partitionName(placed));
-    return move ? [ongoingMove(move, placed.sizeBytes)] : [];
+      isCordoned,
+      isDegraded: degradation !== undefined,
+      report: dir && reportOf(dir),
+    };
   });
+  const inProgress = new Map(ongoing.map((each) => [partitionName(each), each]));
+  const topics = listed
+    .filter(({ isInternal }) => !isInternal)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(({ name, queue, partitions }) => ({
+      name,
+      queue,
+      partitions: partitions.map(({ partition, replicas, isr, leader }) => {
+        const move = inProgress.get(partitionName({ topic: name, partition }));
+        const target = move?.replicas.filter((id) => !move.removingReplicas.includes(id)) ?? replicas;
+        const original = move?.replicas.filter((id) => !move.addingReplicas.includes(id));
+        return { partition, target, original, isr, leader };
+      }),
+    }));
+  const placement = placementOf(nodes, topics, diskPercentMax);
+  const moving = placement.partitions.flatMap(({ original, ...from }) =>
+    original ? toReassignment({ from: { ...from, replicas: original }, replicas: from.replicas }) : [],
+  );
   return { ...placement, moving };
 }
 
-function withoutLeaving(
-  replicas: readonly number[],
-  ongoing: OngoingReassignment | undefined,
-): readonly number[] {
-  return ongoing ? replicas.filter((id) => !ongoing.removingReplicas.includes(id)) : replicas;
+function reportOf({ totalBytes, usableBytes, replicas }: LogDirDescription): DiskReport {
+  const logs = new Map<string, Map<number, number>>();
+  for (const { topic, partition, sizeBytes } of replicas)
+    logs.set(topic, (logs.get(topic) ?? new Map()).set(partition, sizeBytes));
+  return { space: totalBytes && usableBytes !== undefined ? { totalBytes, usableBytes } : undefined, logs };
 }

@@ -29,7 +29,7 @@ export function unregisterBroker(
   if (topic) throw inUse(`has a replica of ${topic.name}; run "odradek cluster drain ${brokerId}" first`);
   if (voterIds.includes(brokerId))
     throw inUse(`is a voter; run "odradek quorum remove-voter --id ${brokerId}" first`);
-  // `cluster remove` recognizes this message, and relies on it being the last check.
+  // The `cluster remove` of release 1.0.0 recognizes this message, and relies on it being the last check.
   if (!broker.fenced) throw inUse('is running; shut it down first');
 
   const draft = new Draft(image);

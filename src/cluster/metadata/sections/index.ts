@@ -13,6 +13,7 @@ import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
 import { nodeSettings } from './node-settings.ts';
 import { offsetTombstones } from './offset-tombstones.ts';
+import { operation } from './operation.ts';
 import { producerIds } from './producer-ids.ts';
 import { queueLimiters } from './queue-limiters.ts';
 import { remoteLogs } from './remote-logs.ts';
@@ -60,6 +61,7 @@ export const SECTIONS = [
   standbys,
   standbyCuts,
   rewinds,
+  operation,
 ] as const;
 
 type AnySection = (typeof SECTIONS)[number];

@@ -14,6 +14,11 @@ import { AlterRemoteLog } from '../../../protocol/messages/alter-remote-log.ts';
 import { AlterUserScramCredentials } from '../../../protocol/messages/alter-user-scram-credentials.ts';
 import { BrokerHeartbeat } from '../../../protocol/messages/broker-heartbeat.ts';
 import { BrokerRegistration } from '../../../protocol/messages/broker-registration.ts';
+import {
+  CancelClusterOperation,
+  DescribeClusterOperation,
+  StartClusterOperation,
+} from '../../../protocol/messages/cluster-operations.ts';
 import { CreatePartitions } from '../../../protocol/messages/create-partitions.ts';
 import { ElectLeaders } from '../../../protocol/messages/elect-leaders.ts';
 import { ListPartitionReassignments } from '../../../protocol/messages/list-partition-reassignments.ts';
@@ -30,6 +35,9 @@ export const listPartitionReassignments = forwardedToController(ListPartitionRea
 
 export const unregisterBroker = forwardedToController(UnregisterBroker);
 export const admitBroker = forwardedToController(AdmitBroker);
+export const startClusterOperation = forwardedToController(StartClusterOperation);
+export const describeClusterOperation = forwardedToController(DescribeClusterOperation);
+export const cancelClusterOperation = forwardedToController(CancelClusterOperation);
 export const addRaftVoter = forwardedToController(AddRaftVoter);
 export const removeRaftVoter = forwardedToController(RemoveRaftVoter);
 

@@ -23,6 +23,7 @@ import { BrokerRegistration } from '../../../../src/protocol/messages/broker-reg
 import { CreateTopics, type CreateTopicsRequest } from '../../../../src/protocol/messages/create-topics.ts';
 import { IncrementalAlterConfigs } from '../../../../src/protocol/messages/incremental-alter-configs.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
+import type { DiskReport } from '../../../../src/protocol/scaling/cluster-state.ts';
 import { checkInvariants } from './invariants.ts';
 
 const CLUSTER_ID = uuidFrom(new Uint8Array(16).fill(200));
@@ -131,6 +132,8 @@ export class Harness {
   voterIds: readonly number[] = [];
   /** The reasons with which the controller has asked to resign. */
   readonly resignations: string[] = [];
+  /** What the brokers report of their disks. Without an entry, a disk is empty and endless. */
+  readonly disks = new Map<number, DiskReport>();
   #incarnations = 0;
 
   constructor(config: Partial<ControllerConfig> = {}, seed = 1) {
@@ -145,6 +148,12 @@ export class Harness {
       clusterId: () => CLUSTER_ID,
       voterIds: () => this.voterIds,
       resign: (reason) => this.resignations.push(reason),
+      operationPorts: {
+        describeDisk: async (id) => this.disks.get(id) ?? { space: undefined, logs: new Map() },
+        changeVoter: async ({ node, isVoter }) => {
+          this.voterIds = isVoter ? [...this.voterIds, node] : this.voterIds.filter((id) => id !== node);
+        },
+      },
       clock: this.time,
       timers: this.time,
       random: fakeRandom(seed),

@@ -22,6 +22,7 @@ export function checkInvariants(before: MetadataImage, after: MetadataImage, unc
   }
   for (const [id, broker] of before.brokers) {
     const later = after.brokers.get(id);
+    if (!later && broker.fenced && after.removedBrokers.has(id)) continue;
     if (!later || later.epoch < broker.epoch) throw new Error(`the epoch of broker ${id} decreased`);
   }
   if (after.nextProducerId < before.nextProducerId) throw new Error('the next producer id decreased');

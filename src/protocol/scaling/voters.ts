@@ -10,11 +10,15 @@ const quorumOf = (replicas: readonly number[]): PlacedPartition => ({
   sizeBytes: 0,
 });
 
+/** A vote needs no room. */
+const withoutDisks = (hosts: readonly Host[]): Host[] =>
+  hosts.map(({ id, rack, machine, acceptsReplicas }) => ({ id, rack, machine, acceptsReplicas }));
+
 /** Adds or removes voters until there are `count`. */
 export function resizeVoters(voters: readonly number[], hosts: readonly Host[], count: number): number[] {
-  return (changeFactor([quorumOf(voters)], hosts, () => true, count)[0]?.replicas ?? voters).toSorted(
-    (a, b) => a - b,
-  );
+  return (
+    changeFactor([quorumOf(voters)], withoutDisks(hosts), () => true, count)[0]?.replicas ?? voters
+  ).toSorted((a, b) => a - b);
 }
 
 /** Returns the best voters. Without a `count`, three are preferred to more if only three survive a rack or machine. */
@@ -34,7 +38,7 @@ export function targetVoters(
 
 /** Replaces voters that share a machine or rack. Each replacement lowers the total penalty, which bounds their number. */
 function spread(voters: readonly number[], hosts: readonly Host[]): number[] {
-  const layout = new Layout([], hosts);
+  const layout = new Layout([], withoutDisks(hosts));
   const quorum = { from: quorumOf(voters), replicas: [...voters] };
   for (const id of voters.toReversed()) {
     const other = layout.bestHost(quorum, id);

@@ -1,29 +1,20 @@
 /**
  * Pure functions that plan all changes with which a cluster grows or shrinks. A plan depends only on the present
- * state, so a command that was interrupted resumes by planning again.
+ * state, so an operation resumes by planning again.
  */
 
-import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { KafkaError } from '../errors/errors.ts';
+import type { ClusterState } from './cluster-state.ts';
 import { type Host, machineCount, type PlacedPartition } from './layout.ts';
-import { afterMoves, changeFactor, drain, type Move, movesBetween, rebalance } from './plan.ts';
+import { afterCopies, afterMoves, changeFactor, drain, type Move, movesBetween, rebalance } from './plan.ts';
 import { resizeVoters, targetVoters } from './voters.ts';
 
 export const DEFAULT_FACTOR = 'default.replication.factor';
 export const MIN_ISR = 'min.insync.replicas';
 const USUAL_FACTOR = 3;
 
-export interface ClusterState {
-  readonly hosts: readonly Host[];
-  readonly partitions: readonly PlacedPartition[];
-  readonly voters: readonly number[];
-  /** The `min.insync.replicas` of each topic. */
-  readonly minIsrs: ReadonlyMap<string, number>;
-  /** What each running node would give a new topic if it were the controller. An unset `minIsr` follows the factor. */
-  readonly defaults: readonly { readonly factor: number; readonly minIsr: number | undefined }[];
-}
-
 /** A value that is set applies exactly. The others follow from the number of machines, and are only raised. */
-export interface Target {
+interface Target {
   readonly factor?: number | undefined;
   readonly minIsr?: number | undefined;
   readonly voters?: number | undefined;
@@ -35,6 +26,8 @@ export interface ClusterPlan {
   readonly defaults: Readonly<Record<string, number>>;
   readonly moves: readonly Move[];
   readonly minIsrs: readonly { readonly topic: string; readonly from: number; readonly to: number }[];
+  /** The partitions that stay short of the goal after the moves, because no node has room for them. */
+  readonly unplaced: readonly PlacedPartition[];
 }
 
 /** Plans the way to a target on the nodes that accept replicas. @throws KafkaError if it cannot be reached */
@@ -56,8 +49,10 @@ export function planScale(state: ClusterState, target: Target, balances = true):
 
   const isChosen = ({ replicas }: PlacedPartition): boolean =>
     target.factor !== undefined || replicas.length < factor;
-  const copied = afterMoves(partitions, changeFactor(partitions, hosts, isChosen, factor));
-  const moves = movesBetween(partitions, balances ? afterMoves(copied, rebalance(copied, hosts)) : copied);
+  const copies = changeFactor(partitions, hosts, isChosen, factor);
+  const copied = afterMoves(partitions, copies);
+  const placed = balances ? afterMoves(copied, rebalance(copied, afterCopies(hosts, copies))) : copied;
+  const moves = movesBetween(partitions, placed);
   const minIsrOf: MinIsrRule = (value, isLowered) =>
     target.minIsr ?? Math.max(usualMinIsr(factor), isLowered ? withSpare(value, factor) : value);
   const defaultFactor = target.factor ?? Math.max(factor, ...state.defaults.map((each) => each.factor));
@@ -66,6 +61,7 @@ export function planScale(state: ClusterState, target: Target, balances = true):
     defaults: changedDefaults(state, defaultFactor, minIsrOf),
     moves: possible(moves, hosts),
     minIsrs: changedMinIsrs(state, moves, minIsrOf),
+    unplaced: placed.filter(({ replicas }) => replicas.length < factor),
   };
 }
 
@@ -120,6 +116,7 @@ export function planRemoval(
     defaults: defaultFactor > factorMax ? changedDefaults(state, factorMax, minIsrOf) : {},
     moves: possible(moves, hosts),
     minIsrs: changedMinIsrs(state, moves, minIsrOf),
+    unplaced: drained.filter(({ replicas }) => replicas.some((id) => leaving.includes(id))),
   };
 }
 

@@ -3,7 +3,7 @@
  * earlier one, so the search ends, and a second search finds nothing to move.
  */
 
-import { type Layout, type Planned, weightOf } from './layout.ts';
+import { holds, type Layout, type Planned, weightOf } from './layout.ts';
 
 /** A difference of this share of the mean size is not worth a copy. */
 const BYTES_TOLERANCE = 0.1;
@@ -14,6 +14,7 @@ export function balance(layout: Layout): void {
   const { planned } = layout;
   const large = planned.filter((each) => weightOf(each) > 0).sort((a, b) => weightOf(b) - weightOf(a));
   const owners = planned.filter(({ from }) => from.ownsQueue).sort((a, b) => weightOf(a) - weightOf(b));
+  relieve(layout);
   for (const each of planned) spreadOut(layout, each);
   evenOwners(layout, owners);
   // Moves that also spread a topic go first, so that a busy topic does not end up on the new nodes alone.
@@ -22,13 +23,34 @@ export function balance(layout: Layout): void {
   evenLeaders(layout, planned, (each) => !each.from.ownsQueue && weightOf(each) === 0);
 }
 
+/** Moves the largest replicas off the volumes that are above the ceiling, until those will be below it. */
+function relieve(layout: Layout): void {
+  const freed = new Map<string, number>();
+  for (const { id, disk } of layout.eligibleHosts()) {
+    if (!disk || disk.roomBytes >= 0) continue;
+    const held = layout.planned.filter(({ from, replicas }) => from.sizeBytes > 0 && replicas.includes(id));
+    // Partitions that have not moved yet go first, so that each keeps most of its replicas.
+    const moved = ({ from, replicas }: Planned) => replicas.filter((each) => !holds(from, each)).length;
+    for (const planned of held.sort((a, b) => moved(a) - moved(b) || b.from.sizeBytes - a.from.sizeBytes)) {
+      const freedBytes = freed.get(disk.volume) ?? 0;
+      if (freedBytes + disk.roomBytes >= 0) break;
+      const to = layout.bestHost(planned, id);
+      if (to === undefined || !mayReplace(layout, planned, id, to)) continue;
+      layout.replace(planned, id, to);
+      freed.set(disk.volume, freedBytes + planned.from.sizeBytes);
+    }
+  }
+}
+
 /** True if a replica can move without a loss of fault isolation, and without changing the owner of a queue. */
 function canMove(layout: Layout, planned: Planned, from: number, to: number): boolean {
   const isOwner = planned.from.ownsQueue && planned.replicas[0] === from;
-  return !isOwner && !planned.replicas.includes(to) && staysApart(layout, planned, from, to);
+  return !isOwner && !planned.replicas.includes(to) && mayReplace(layout, planned, from, to);
 }
 
-const staysApart = (layout: Layout, planned: Planned, from: number, to: number): boolean =>
+/** True if the target has room, and is no closer to the other replicas. */
+const mayReplace = (layout: Layout, planned: Planned, from: number, to: number): boolean =>
+  layout.fits(planned, to) &&
   layout.colocationPenalty(planned, to, from) <= layout.colocationPenalty(planned, from);
 
 /** An owner does all the work of its queue, so unlike other leaders it is worth a copy. */
@@ -36,7 +58,7 @@ function evenOwners(layout: Layout, owners: readonly Planned[]): void {
   evenLeaders(layout, owners);
   const eligible = new Set(layout.eligibleHosts().map(({ id }) => id));
   evenLeaders(layout, owners, undefined, (planned, to) => {
-    const from = planned.replicas.find((id) => eligible.has(id) && staysApart(layout, planned, id, to));
+    const from = planned.replicas.find((id) => eligible.has(id) && mayReplace(layout, planned, id, to));
     if (from !== undefined) layout.replace(planned, from, to);
     return from !== undefined;
   });
@@ -73,7 +95,7 @@ function evenBytes(layout: Layout, large: readonly Planned[], topicGap: number |
 }
 
 /** Moves replicas that share a rack or machine to a rack or machine that the partition does not use yet. */
-function spreadOut(layout: Layout, planned: Planned): void {
+export function spreadOut(layout: Layout, planned: Planned): void {
   for (const id of [...planned.replicas].reverse()) {
     if (layout.colocationPenalty(planned, id) === 0) continue;
     const host = layout.bestHost(planned, id);

@@ -7,6 +7,24 @@ export interface Host {
   /** False if the node is down or drained. */
   readonly acceptsReplicas: boolean;
   readonly isDown?: boolean;
+  readonly isCordoned?: boolean;
+  /** A degraded node keeps its replicas, but receives no copies. */
+  readonly isDegraded?: boolean;
+  /** True if the node runs, but has not described its disk. It receives no copies. */
+  readonly isSilent?: boolean;
+  /** Without it, everything fits. */
+  readonly disk?: Disk | undefined;
+  /** The topics of which the node has logs, although the planner does not know them. */
+  readonly unknownTopics?: readonly string[];
+}
+
+interface Disk {
+  /** Nodes with the same volume share its room. */
+  readonly volume: string;
+  /** The bytes that may still be copied to the volume. It is negative if the volume is above the ceiling. */
+  readonly roomBytes: number;
+  /** True if less than half of the space above the ceiling is left. */
+  readonly isNearlyFull?: boolean;
 }
 
 /** A partition with its replicas, preferred leader first, and the size of one replica. */
@@ -24,6 +42,11 @@ export interface PlacedPartition {
   readonly isOffline?: boolean;
   /** The further replicas that remain until a move in progress completes. */
   readonly removing?: readonly number[] | undefined;
+  /** The replicas before the move in progress, if there is one. */
+  readonly original?: readonly number[] | undefined;
+  /** The bytes that the new replicas of that move still lack. */
+  readonly lackingBytes?: number;
+  readonly isr?: readonly number[];
 }
 
 /** A partition whose replicas are being planned. */
@@ -34,16 +57,18 @@ export interface Planned {
 
 /** The failure domains of a node. */
 interface FailureDomain {
-  readonly rack: string | null;
+  readonly rack: string;
   /** A machine identifier that is unique across racks. */
   readonly machine: string;
 }
 
 /** The penalty for sharing a machine. It outweighs any number of replicas that share a rack. */
-const SAME_MACHINE = 1000;
+export const SAME_MACHINE = 1000;
 
+/** A machine without a rack counts as a rack of its own. Otherwise the few nodes with a rack would get all the data. */
 export function domainOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): FailureDomain {
-  return { rack, machine: JSON.stringify(machine === null ? id : [rack, machine]) };
+  const name = JSON.stringify(machine === null ? id : [rack, machine]);
+  return { rack: rack === null ? name : `rack ${rack}`, machine: name };
 }
 
 export const machineCount = (hosts: readonly Host[]): number =>
@@ -55,6 +80,10 @@ const LARGE_BYTES = 2 ** 20;
 /** Returns the bytes with which a replica counts. */
 export const weightOf = ({ from: { sizeBytes } }: Planned): number =>
   sizeBytes < LARGE_BYTES ? 0 : sizeBytes;
+
+/** True if a node has the partition's data already, so that giving it a replica copies nothing. */
+export const holds = ({ replicas, removing }: PlacedPartition, id: number): boolean =>
+  replicas.includes(id) || removing?.includes(id) === true;
 
 /** A mutable model of replica placement, which the planner changes one replica at a time. */
 export class Layout {
@@ -68,9 +97,13 @@ export class Layout {
   readonly #held = new Map<number, Map<string, Set<Planned>>>();
   readonly #bytes = new Map<number, number>();
   readonly #loads = new Map<number, number>();
+  readonly #hostsById: ReadonlyMap<number, Host>;
+  /** The bytes that the plan copies to each volume. */
+  readonly #incoming = new Map<string, number>();
 
   constructor(partitions: readonly PlacedPartition[], hosts: readonly Host[]) {
     this.#hosts = hosts;
+    this.#hostsById = new Map(hosts.map((host) => [host.id, host]));
     this.#domains = new Map(hosts.map((host) => [host.id, domainOf(host)]));
     this.planned = partitions.map((from) => ({ from, replicas: [...from.replicas] }));
     for (const each of this.planned) for (const id of each.replicas) this.#count(each, id, 1);
@@ -91,6 +124,18 @@ export class Layout {
   /** Returns the total size of a node's large replicas in the planned layout. */
   bytes(id: number): number {
     return this.#bytes.get(id) ?? 0;
+  }
+
+  /**
+   * True if a node has room for a replica. The space that the plan frees does not count, because all moves run at
+   * once, and a replica is deleted only when its move has completed.
+   */
+  fits({ from }: Planned, id: number): boolean {
+    const { disk, isDegraded, isSilent } = this.#hostsById.get(id) ?? {};
+    // A replica that the plan has taken off a volume above the ceiling must not return.
+    if (holds(from, id)) return !disk || disk.roomBytes >= 0;
+    if (isDegraded || isSilent) return false;
+    return !disk || from.sizeBytes <= disk.roomBytes - (this.#incoming.get(disk.volume) ?? 0);
   }
 
   /** Returns the partitions that have a planned replica on a node, by topic. */
@@ -133,12 +178,13 @@ export class Layout {
   /**
    * Chooses the node for a new replica, optionally replacing the replica on `instead`. It prefers an unused
    * rack or at least an unused machine, then the fewest bytes (for a large replica), the fewest replicas in total,
-   * and the fewest of this topic. Returns undefined if every eligible node already has a replica.
+   * and the fewest of this topic. Returns undefined if every eligible node already has a replica, or has no room.
    */
-  bestHost(planned: Planned, instead?: number): number | undefined {
+  bestHost(planned: Planned, instead?: number, { ignoresRoom = false } = {}): number | undefined {
     let best: { readonly id: number; readonly costs: readonly number[] } | undefined;
     for (const { id, acceptsReplicas } of this.#hosts) {
       if (!acceptsReplicas || planned.replicas.includes(id)) continue;
+      if (!ignoresRoom && !this.fits(planned, id)) continue;
       const colocationPenalty = this.colocationPenalty(planned, id, instead);
       const bytes = weightOf(planned) > 0 ? this.bytes(id) : 0;
       const costs = [colocationPenalty, bytes, this.load(id), this.topicLoad(planned.from.topic, id), id];
@@ -176,6 +222,9 @@ export class Layout {
     else ofTopic.delete(planned);
     this.#bytes.set(id, this.bytes(id) + change * weightOf(planned));
     this.#loads.set(id, this.load(id) + change);
+    const volume = this.#hostsById.get(id)?.disk?.volume;
+    if (volume !== undefined && !holds(planned.from, id))
+      this.#incoming.set(volume, (this.#incoming.get(volume) ?? 0) + change * planned.from.sizeBytes);
   }
 }
 

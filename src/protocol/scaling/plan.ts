@@ -1,11 +1,20 @@
 /**
  * Pure functions that plan partition reassignments. They preserve the replication factor unless it is being
- * changed, spread replicas over racks and machines, and copy as little data as possible.
+ * changed, spread replicas over racks and machines, and copy as little data as possible. A replica for which no node
+ * has room is left as it is.
  */
 
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { balance, evenLeaders } from './balance.ts';
-import { compare, type Host, Layout, type PlacedPartition, type Planned } from './layout.ts';
+import { KafkaError } from '../errors/errors.ts';
+import { balance, evenLeaders, spreadOut } from './balance.ts';
+import {
+  compare,
+  type Host,
+  holds,
+  Layout,
+  type PlacedPartition,
+  type Planned,
+  SAME_MACHINE,
+} from './layout.ts';
 
 /** A partition and its target replicas. */
 export interface Move {
@@ -27,13 +36,20 @@ export function drain(
   const isLeaving = (id: number): boolean => leaving.includes(id);
   const remaining = hosts.map((host) => (isLeaving(host.id) ? { ...host, acceptsReplicas: false } : host));
   return plan(partitions, remaining, (layout) => {
-    const isMoved = ({ from }: Planned): boolean => from.replicas.some(isLeaving);
+    const isAffected = ({ from }: Planned): boolean => from.replicas.some(isLeaving);
+    const isMoved = (each: Planned): boolean => isAffected(each) && isChange(each);
     // Place the largest partitions first, so that the smaller ones can even out the result.
-    for (const planned of layout.planned.filter(isMoved).sort((a, b) => b.from.sizeBytes - a.from.sizeBytes))
+    for (const planned of layout.planned
+      .filter(isAffected)
+      .sort((a, b) => b.from.sizeBytes - a.from.sizeBytes))
       for (const id of planned.replicas.filter(isLeaving)) {
+        const ideal = layout.bestHost(planned, id, { ignoresRoom: true });
+        if (ideal === undefined) throw tooFew(planned, planned.replicas.length);
         const host = layout.bestHost(planned, id);
-        if (host === undefined) throw tooFew(planned, planned.replicas.length);
-        layout.replace(planned, id, host);
+        // A lack of room is no reason to give up a rack or machine.
+        const penaltyOf = (other: number) => layout.colocationPenalty(planned, other, id);
+        if (host !== undefined && penaltyOf(host) <= Math.max(penaltyOf(ideal), penaltyOf(id)))
+          layout.replace(planned, id, host);
       }
     evenLeaders(
       layout,
@@ -60,8 +76,14 @@ export function changeFactor(
     for (const planned of layout.planned) {
       if (!isChosen(planned.from)) continue;
       while (planned.replicas.length < factor) {
+        const ideal = layout.bestHost(planned, undefined, { ignoresRoom: true });
+        if (ideal === undefined) throw tooFew(planned, factor);
         const host = layout.bestHost(planned);
-        if (host === undefined) throw tooFew(planned, factor);
+        if (
+          host === undefined ||
+          layout.colocationPenalty(planned, host) > layout.colocationPenalty(planned, ideal)
+        )
+          break;
         layout.add(planned, host);
       }
       while (planned.replicas.length > factor) {
@@ -76,6 +98,54 @@ export function changeFactor(
     }
   };
   return plan(partitions, hosts, change, follows);
+}
+
+/**
+ * Replaces the replicas of dead nodes. A second copy in a rack is better than none, but one on the same machine would
+ * only hide the risk. A partition without a leader has no source for a copy, and must wait for its replicas.
+ */
+export function replaceDead(
+  partitions: readonly PlacedPartition[],
+  hosts: readonly Host[],
+  dead: readonly number[],
+): Move[] {
+  const isDead = (id: number): boolean => dead.includes(id);
+  return plan(partitions, hosts, (layout) => {
+    for (const planned of layout.planned.filter(({ from }) => !from.isOffline))
+      for (const id of planned.replicas.filter(isDead)) {
+        const kept = { from: planned.from, replicas: planned.replicas.filter((other) => !isDead(other)) };
+        const host = layout.bestHost(kept);
+        if (host !== undefined && layout.colocationPenalty(kept, host) < SAME_MACHINE)
+          layout.replace(planned, id, host);
+      }
+  });
+}
+
+/** Moves replicas that share a rack or machine to some nodes that have returned. Nothing else moves. */
+export function spreadTo(
+  partitions: readonly PlacedPartition[],
+  hosts: readonly Host[],
+  returned: readonly number[],
+): Move[] {
+  const targets = hosts.map((host) =>
+    returned.includes(host.id) ? host : { ...host, acceptsReplicas: false },
+  );
+  return plan(partitions, targets, (layout) => {
+    for (const planned of layout.planned) spreadOut(layout, planned);
+  });
+}
+
+/** Returns the hosts with the room that is left once the moves have started. */
+export function afterCopies(hosts: readonly Host[], moves: readonly Move[]): Host[] {
+  const volumes = new Map(hosts.map(({ id, disk }) => [id, disk?.volume]));
+  const incoming = new Map<string | undefined, number>();
+  for (const { from, replicas } of moves)
+    for (const volume of replicas.filter((id) => !holds(from, id)).map((id) => volumes.get(id)))
+      incoming.set(volume, (incoming.get(volume) ?? 0) + from.sizeBytes);
+  return hosts.map(({ disk, ...host }) => ({
+    ...host,
+    disk: disk && { ...disk, roomBytes: disk.roomBytes - (incoming.get(disk.volume) ?? 0) },
+  }));
 }
 
 /** Assigns partitions to the given nodes, rotating the preferred leader from one partition to the next. */

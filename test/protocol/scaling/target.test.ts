@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Host, PlacedPartition } from '../../../src/client/admin/rebalance/layout.ts';
-import { afterMoves, changeFactor, rebalance } from '../../../src/client/admin/rebalance/plan.ts';
+import type { ClusterState } from '../../../src/protocol/scaling/cluster-state.ts';
+import type { Host, PlacedPartition } from '../../../src/protocol/scaling/layout.ts';
+import { afterMoves, changeFactor, rebalance } from '../../../src/protocol/scaling/plan.ts';
 import {
   type ClusterPlan,
-  type ClusterState,
   planRemoval,
   planScale,
   topicsWithoutSpare,
-} from '../../../src/client/admin/rebalance/target.ts';
+} from '../../../src/protocol/scaling/target.ts';
 
 const MIB = 2 ** 20;
 const upTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
@@ -61,7 +61,7 @@ const applied = (state: ClusterState, { voters, moves, minIsrs, defaults }: Clus
   })),
 });
 const scaled = (state: ClusterState) => applied(state, planScale(state, {}));
-const NO_CHANGE = { moves: [], minIsrs: [], defaults: {} };
+const NO_CHANGE = { moves: [], minIsrs: [], defaults: {}, unplaced: [] };
 
 test('five large topics beside many small ones are spread over five nodes', () => {
   const small = upTo(32).map((n) => placed(`q${n}`, { ownsQueue: n % 4 === 0 }));

@@ -1,0 +1,104 @@
+/** Finds and explains the reasons why an operation stands still. */
+
+import { type ClusterState, isHiddenTopic } from './cluster-state.ts';
+import type { PlacedPartition } from './layout.ts';
+import { DISK_PERCENT_MAX, type Goal, leavingOf } from './operation.ts';
+import { hiddenTopicsText, planOperation, topicsOf, withEndlessRoom } from './planner.ts';
+import type { ClusterOperationObstacle as Obstacle } from './types.ts';
+
+const MESSAGE_LENGTH_MAX = 2000;
+
+export const obstacle = (
+  code: Obstacle['code'],
+  message: string,
+  nodes: readonly number[] = [],
+): Obstacle => ({
+  code,
+  message: message.slice(0, MESSAGE_LENGTH_MAX),
+  nodes,
+});
+
+/** Returns the nodes that are down, and are a target of a move or its only sources. */
+export function blockersOf(move: PlacedPartition, { hosts }: ClusterState): number[] {
+  const needed = move.isOffline ? [...move.replicas, ...(move.removing ?? [])] : move.replicas;
+  return hosts.flatMap(({ id, isDown }) => (isDown && needed.includes(id) ? id : []));
+}
+
+export function nodeDown(moves: readonly PlacedPartition[], state: ClusterState): Obstacle | null {
+  const down = [...new Set(moves.flatMap((move) => blockersOf(move, state)))].sort((a, b) => a - b);
+  return down.length > 0 ? obstacle('node-down', nodeDownText(down), down) : null;
+}
+
+export const nodeDownText = (down: readonly number[]): string =>
+  `the move is waiting for node ${down.join(', ')}, which is down: start it, or run "odradek cluster remove ${down.join(' ')}"`;
+
+export function noProgress(moves: readonly PlacedPartition[], { hosts }: ClusterState): Obstacle {
+  const behind = hosts.filter(({ id }) =>
+    moves.some(({ replicas, isr }) => replicas.includes(id) && !isr?.includes(id)),
+  );
+  const faulty = behind.filter(({ isDegraded, disk }) => isDegraded || disk?.isNearlyFull);
+  const ids = (faulty.length > 0 ? faulty : behind).map(({ id }) => id);
+  const remedy =
+    faulty.length > 0
+      ? 'its disk is nearly full or it is degraded, as "odradek cluster describe" shows'
+      : 'the throttle may be below the rate at which producers write. Repeat the command with a higher --throttle';
+  return obstacle(
+    'no-progress',
+    `node ${ids.join(', ')} is not catching up with ${topicsOf(moves)}: ${remedy}`,
+    ids,
+  );
+}
+
+/** Explains why a plan leaves partitions short of its goal. */
+export function unplacedObstacle(
+  unplaced: readonly PlacedPartition[],
+  goal: Goal,
+  state: ClusterState,
+): Obstacle {
+  const { hosts } = state;
+  const topics = topicsOf(unplaced);
+  if (goal.kind === 'replace') {
+    const { moves } = planOperation({ ...state, hosts: withEndlessRoom(hosts), partitions: unplaced }, goal);
+    if (moves.length === 0) {
+      const message = `the replicas of ${topics} on node ${goal.nodes.join(', ')} cannot be replaced, because they have no leader or every other machine has a replica: start that node, or add one`;
+      return obstacle('no-spare', message, goal.nodes);
+    }
+  }
+  const targets = hosts.filter(
+    ({ id, acceptsReplicas }) =>
+      acceptsReplicas &&
+      !leavingOf(goal).includes(id) &&
+      unplaced.some(({ replicas }) => !replicas.includes(id)),
+  );
+  const faulty = targets.flatMap(({ id, isDegraded, isSilent }) => (isDegraded || isSilent ? id : []));
+  const isAutomatic = goal.kind === 'replace' || goal.kind === 'repair';
+  const message =
+    `no suitable node has room for ${topics} below ${goal.diskPercentMax ?? DISK_PERCENT_MAX}% of its disk` +
+    (faulty.length > 0 ? `, and node ${faulty.join(', ')} is degraded or does not respond` : '') +
+    (isAutomatic ? ': add a node, or free space' : ': add a node, free space, or raise --max-disk-percent');
+  return obstacle(
+    'no-room',
+    message,
+    targets.map(({ id }) => id),
+  );
+}
+
+/** Finds the replicas that keep nodes from being empty, although no plan can move them. */
+export function hiddenReplicas(
+  leaving: readonly number[],
+  { hosts, partitions }: ClusterState,
+): Obstacle | null {
+  for (const { id, unknownTopics = [] } of hosts.filter((host) => leaving.includes(host.id))) {
+    const held = partitions.flatMap(({ topic, replicas, removing }) =>
+      replicas.includes(id) || removing?.includes(id) ? topic : [],
+    );
+    const hidden = [...held, ...unknownTopics].filter(isHiddenTopic);
+    if (held.length + unknownTopics.length === 0) continue;
+    const reason =
+      hidden.length > 0
+        ? hiddenTopicsText(hidden)
+        : `it still has replicas of topics that this principal may not describe (${unknownTopics.length})`;
+    return obstacle('hidden-replicas', `do not stop node ${id}: ${reason}`, [id]);
+  }
+  return null;
+}
