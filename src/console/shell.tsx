@@ -5,7 +5,7 @@ import { COMPRESSION, loadCodec } from '../protocol/codecs/compression.ts';
 import { ClusterPage } from './cluster/cluster-page.tsx';
 import { ConnectionBanner } from './connection-banner.tsx';
 import { useFeeds } from './feed.ts';
-import { logs, nodes, topics } from './feeds.ts';
+import { logs, minIsrs, nodes, topics } from './feeds.ts';
 import { Login } from './login/login-button.tsx';
 import { route } from './navigation.ts';
 import { may } from './permissions.ts';
@@ -154,7 +154,7 @@ export const Shell = () => <Frame key={user.value} />;
 
 /** The navigation and layout around every page. */
 function Frame() {
-  useFeeds(nodes, topics, logs);
+  useFeeds(nodes, topics, logs, minIsrs);
   const [name = '', detail] = route.value.path;
   const section = SECTIONS.find((each) => each.name === name || each.detailName === name) ?? SECTIONS[0];
   useEffect(() => {

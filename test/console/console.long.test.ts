@@ -374,7 +374,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'Plan a move' }).click();
     await page.getByRole('button', { name: 'Preview' }).click();
-    await page.getByRole('heading', { name: 'Reassignment plan' }).waitFor();
+    await page.getByRole('heading', { name: 'Plan: Rebalance the partitions' }).waitFor();
 
     await open('access');
     await page.reload();

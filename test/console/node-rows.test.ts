@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { nodeRows } from '../../src/console/cluster/node-rows.ts';
-import { moveRows } from '../../src/console/moves/move-rows.ts';
 
 const dir = (usableBytes: number, ...sizes: number[]) => ({
   path: '/',
@@ -57,19 +56,31 @@ test('a row shows the role, leader count, replica count and fullest disk of a no
   expect(rows[1]?.logBytes).toBeUndefined();
 });
 
-test('reassignment progress follows the size of the new replicas', () => {
-  const move = {
-    topic: 'orders',
-    partition: 0,
-    replicas: [1, 2, 3],
-    addingReplicas: [2, 3],
-    removingReplicas: [1],
-  };
-  const logs = new Map([
-    [1, [dir(50, 100)]],
-    [2, [dir(50, 100)]],
-    [3, [dir(50, 20)]],
+test('a drained node has no replicas, although the virtual topic lists it', () => {
+  const brokers = [1, 2].map((id) => ({
+    id,
+    isFenced: false,
+    host: 'h',
+    port: id,
+    rack: null,
+    machine: null,
+  }));
+  const partition = { partition: 0, leader: 1, leaderEpoch: -1, replicas: [1, 2], isr: [1, 2] };
+  const partitions = [{ ...partition, offlineReplicas: [], eligibleLeaderReplicas: [] }];
+  const cordoned = [{ ...dir(90), isCordoned: true }];
+  const rows = nodeRows({
+    cluster: { clusterId: 'c', controllerId: 2, brokers },
+    topics: [{ name: '__consumer_offsets', topicId: 'o', isInternal: true, partitions }],
+    quorum: undefined,
+    disks: new Map([
+      [1, cordoned],
+      [2, cordoned],
+    ]),
+    // Node 2 has replicas of topics that the user may not describe.
+    counts: new Map([[2, { total: 4 }]]),
+  });
+  expect(rows).toMatchObject([
+    { drain: 'drained', leads: 0, replicas: 0 },
+    { drain: 'draining', leads: 0, replicas: 4 },
   ]);
-  expect(moveRows([move], logs)[0]?.share).toBe(0.6);
-  expect(moveRows([move], undefined)[0]?.share).toBe(1);
 });

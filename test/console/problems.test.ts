@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { movesShownBy } from '../../src/console/cluster/partition-states.ts';
 import { type Findings, problemsOf } from '../../src/console/cluster/problems.ts';
 
 const broker = (id: number, isFenced = false) => ({
@@ -121,5 +122,47 @@ test('a degraded node is described by its cause, even while it is fenced', () =>
   expect(problemsOf({ ...HEALTHY, cluster, topics: [topic('a', 1, [1, 3])] })).toMatchObject([
     { what: degradation },
     { next: 'The replicas on node 2 will be in sync again once it has recovered.' },
+  ]);
+});
+
+const MOVE = { topic: 'a', partition: 0, replicas: [1, 2, 3], addingReplicas: [3], removingReplicas: [1] };
+
+test('neither a move nor the virtual topic is under-replicated', () => {
+  const moving = new Map([['a-0', MOVE]]);
+  expect(found({ topics: [topic('a', 1, [1, 2])], moving })).toEqual([]);
+  expect(found({ topics: [{ ...topic('__consumer_offsets', 1, [1, 2]), isInternal: true }] })).toEqual([]);
+  expect(problemsOf({ ...HEALTHY, topics: [topic('a', 1, [1])], moving })).toMatchObject([
+    { what: '1 partition under-replicated: a-0', next: expect.stringMatching(/^Node 2 is catching up/) },
+  ]);
+});
+
+test('a move that has ended after the topics were described still explains them', () => {
+  const previous = new Map([['a-0', MOVE]]);
+  const described = topic('a', 1, [1, 2]);
+  expect(movesShownBy([described], new Map(), previous)).toEqual(previous);
+  const partitions = described.partitions.map((each) => ({ ...each, replicas: [2, 3] }));
+  expect(movesShownBy([{ ...described, partitions }], new Map(), previous).size).toBe(0);
+});
+
+test('partitions below min.insync.replicas are counted apart, as by the CLI', () => {
+  const topics = [topic('a', 1, [1]), topic('b', 1, [1, 2])];
+  expect(found({ topics, minIsrs: new Map(topics.map(({ name }) => [name, 2])) })).toEqual([
+    '1 partition below min.insync.replicas: a-0',
+    '1 partition under-replicated: b-0',
+  ]);
+});
+
+test('full disks share one problem', () => {
+  const brokers = [1, 2].map((id) => ({ ...broker(id), degradation: `Node ${id}'s disk is full.` }));
+  const disks = new Map([1, 2].map((id) => [id, [disk(0, true)]]));
+  expect(found({ cluster: { ...HEALTHY.cluster, brokers }, disks })).toEqual([
+    'The disks of nodes 1, 2 are full',
+  ]);
+});
+
+test('a node that is down and has been replaced can be removed', () => {
+  const cluster = { ...HEALTHY.cluster, brokers: [broker(1), broker(2), broker(3), broker(4, true)] };
+  expect(problemsOf({ ...HEALTHY, cluster, counts: new Map([[4, { total: 0 }]]) })).toMatchObject([
+    { level: 'warning', next: expect.stringContaining('odradek cluster remove 4') },
   ]);
 });

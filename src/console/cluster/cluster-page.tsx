@@ -1,16 +1,18 @@
 import { useComputed } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
-import { logs, nodes, quorum, topics } from '../feeds.ts';
+import { moving, nodes, quorum, topics } from '../feeds.ts';
 import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { bytes, counted, rate, shortCount } from '../text/format.ts';
 import { Chart } from '../ui/chart.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { FailureImpacts } from './failure-impacts.tsx';
+import { FailureImpacts, hasDomainAtRisk } from './failure-impacts.tsx';
 import { nodeRate, rates, samples } from './history.ts';
+import { knownCluster } from './known.ts';
 import { LastBackup } from './last-backup.tsx';
+import { MoveNotice } from './move-notice.tsx';
 import { disagreementProblems, erasureProblems, nodeConfigs, nodeVersion } from './node-configs.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
@@ -26,14 +28,8 @@ export function ClusterPage() {
   useEffect(() => (hasQueues ? queueCheck.watch() : undefined), [hasQueues]);
   const mayReadConfigs = may('describeConfigs');
   useEffect(() => (mayReadConfigs ? nodeConfigs.watch() : undefined), [mayReadConfigs]);
-  const cluster = nodes.value.value;
-  if (!cluster || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
-  const known = {
-    cluster,
-    quorum: quorum.value.value,
-    disks: logs.value.value?.brokers,
-    topics: topics.value.value ?? [],
-  };
+  const known = knownCluster();
+  if (!known || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
   const disagreements = disagreementProblems();
   const problems = [...problemsOf(known), ...disagreements, ...erasureProblems()];
   return (
@@ -46,8 +42,9 @@ export function ClusterPage() {
         problems={problems}
         ofQueues={hasQueues ? problemsOfQueues() : []}
         topics={known.topics}
-        nodes={cluster.brokers.length}
+        nodes={known.cluster.brokers.length}
       />
+      {may('describe') && <MoveNotice />}
       {may('describe') && <FailureImpacts nodesDisagree={disagreements.length > 0} />}
       {may('describe') && <Throughput />}
       <section class="panel">
@@ -80,13 +77,10 @@ interface HealthSummaryProps {
 
 function HealthSummary({ problems, ofQueues, topics, nodes }: HealthSummaryProps) {
   const all = [...problems, ...(ofQueues ?? [])];
-  const isHealthy = ofQueues?.length === 0;
+  const isHealthy = ofQueues?.length === 0 && !hasDomainAtRisk();
   // Count the topics that the topic list shows by default.
   const listed = topics.filter(({ isInternal }) => !isInternal);
-  const partitionsOf = (some: typeof topics) => some.reduce((sum, topic) => sum + topic.partitions.length, 0);
-  const partitions = partitionsOf(listed);
-  // The table of nodes counts these too.
-  const internal = partitionsOf(topics) - partitions;
+  const partitions = listed.reduce((sum, topic) => sum + topic.partitions.length, 0);
   const parts = [counted(nodes, 'node'), counted(listed.length, 'topic'), counted(partitions, 'partition')];
   return (
     <div role="status">
@@ -108,7 +102,7 @@ function HealthSummary({ problems, ofQueues, topics, nodes }: HealthSummaryProps
             {isHealthy && may('describe') ? 'The cluster is healthy.' : 'All nodes are up.'}
           </b>{' '}
           {may('describe')
-            ? `${parts.join(', ')}${internal > 0 ? ` (and ${counted(internal, 'internal partition')})` : ''}, every replica in sync.`
+            ? `${parts.join(', ')}, every replica in sync${moving.value.size > 0 ? ', except for the copies that moves are making' : ''}.`
             : 'More details require the describe permission on the cluster.'}
         </p>
       )}
@@ -157,7 +151,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   {
     title: 'State',
     width: 1.5,
-    by: ({ isDown, isDegraded }) => Number(isDown || isDegraded),
+    by: ({ isDown, isDegraded, drain }) => (isDown || isDegraded ? 2 : Number(drain !== undefined)),
     cell: (node) => <NodeState {...node} />,
   },
   { title: 'Role', by: ({ role = '' }) => role, cell: ({ role = '–' }) => role, width: 1.3 },

@@ -17,7 +17,10 @@ const impacts = new Feed(
     ),
 );
 
-/** Shows what would be lost or stop if one node failed. */
+/** True if the failure of a machine or rack would do harm. Such a cluster is not called healthy. */
+export const hasDomainAtRisk = (): boolean => (impacts.value.value?.domainImpacts?.length ?? 0) > 0;
+
+/** Shows what would be lost or stop if one node, machine or rack failed. */
 export function FailureImpacts({ nodesDisagree }: { readonly nodesDisagree: boolean }) {
   useFeeds(impacts);
   const report = impacts.value.value;
@@ -36,7 +39,7 @@ export function FailureImpacts({ nodesDisagree }: { readonly nodesDisagree: bool
   if (brokers.length === 1)
     return <p class="verdict neutral">The only node holds the only copy of everything. {advice}</p>;
   return (
-    <ul class="problems impacts" aria-label="If one node fails">
+    <ul class="problems impacts" aria-label="If a node, machine or rack fails">
       {found.map(({ title, lines }, at, all) => (
         <li key={title} class="warning">
           <b>{title}</b>

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
-import { logs, nodes, quorum, topics } from '../feeds.ts';
+import { quorum, topics } from '../feeds.ts';
 import { route } from '../navigation.ts';
 import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
@@ -8,6 +8,7 @@ import { bytes, count, rate } from '../text/format.ts';
 import { ConfigList } from '../topics/configs-tab.tsx';
 import { Icon } from '../ui/icons.tsx';
 import { nodeRate } from './history.ts';
+import { knownCluster } from './known.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 
@@ -15,15 +16,9 @@ import { NodeState } from './node-state.tsx';
 export function NodePage() {
   useFeeds(quorum);
   const [, id] = route.value.path;
-  const cluster = nodes.value.value;
-  if (!cluster || !topics.value.value) return <p class="waiting">Loading…</p>;
-  const rows = nodeRows({
-    cluster,
-    quorum: quorum.value.value,
-    disks: logs.value.value?.brokers,
-    topics: topics.value.value,
-  });
-  const node = rows.find((each) => String(each.id) === id);
+  const known = knownCluster();
+  if (!known || !topics.value.value) return <p class="waiting">Loading…</p>;
+  const node = nodeRows(known).find((each) => String(each.id) === id);
   if (!node)
     return (
       <div class="empty">

@@ -5,6 +5,7 @@ import type {
   TopicDescription,
 } from '../../client/index.ts';
 import { addressText } from '../../platform/text/address.ts';
+import { storedTopics } from './partition-states.ts';
 
 export interface NodeRow {
   readonly id: number;
@@ -12,6 +13,9 @@ export interface NodeRow {
   readonly rack: string | null;
   readonly isDown: boolean;
   readonly isDegraded: boolean;
+  readonly isDiskFull: boolean;
+  /** Set if the node accepts no new replicas. It is `drained` once it has none. */
+  readonly drain: 'draining' | 'drained' | undefined;
   /** The node's role in the metadata quorum, or undefined if the quorum's state has not loaded. */
   readonly role: 'controller' | 'voter' | 'observer' | undefined;
   /** The number of partitions that the node leads. */
@@ -27,13 +31,15 @@ interface Known {
   readonly topics: readonly TopicDescription[];
   readonly quorum: Pick<QuorumDescription, 'currentVoters'> | undefined;
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
+  /** The replicas of each node, including those of topics that the user may not describe. */
+  readonly counts?: ReadonlyMap<number, { readonly total: number }> | undefined;
 }
 
 /** Returns one row per node, sorted by id. */
-export function nodeRows({ cluster, topics, quorum, disks }: Known): NodeRow[] {
+export function nodeRows({ cluster, topics, quorum, disks, counts }: Known): NodeRow[] {
   const leads = new Map<number, number>();
   const replicas = new Map<number, number>();
-  for (const partition of topics.flatMap(({ partitions }) => partitions)) {
+  for (const partition of storedTopics(topics).flatMap(({ partitions }) => partitions)) {
     if (partition.leader !== undefined) leads.set(partition.leader, (leads.get(partition.leader) ?? 0) + 1);
     for (const id of partition.replicas) replicas.set(id, (replicas.get(id) ?? 0) + 1);
   }
@@ -43,16 +49,23 @@ export function nodeRows({ cluster, topics, quorum, disks }: Known): NodeRow[] {
   };
   const rows = cluster.brokers.map(({ id, host, port, rack, isFenced, degradation }): NodeRow => {
     const dirs = disks?.get(id);
+    const held = counts?.get(id)?.total ?? replicas.get(id) ?? 0;
+    const logBytes = dirs
+      ?.flatMap(({ replicas }) => replicas)
+      .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const drain = held > 0 || logBytes ? 'draining' : 'drained';
     return {
       id,
       address: addressText(host, port),
       rack,
       isDown: isFenced,
       isDegraded: degradation !== undefined,
+      isDiskFull: dirs?.some(({ isFull }) => isFull) ?? false,
+      drain: dirs?.some(({ isCordoned }) => isCordoned) ? drain : undefined,
       role: roleOf(id),
       leads: leads.get(id) ?? 0,
-      replicas: replicas.get(id) ?? 0,
-      logBytes: dirs?.flatMap(({ replicas }) => replicas).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      replicas: held,
+      logBytes,
       disk: dirs && fullest(dirs),
     };
   });

@@ -1,7 +1,9 @@
 import type { NodeRow } from './node-rows.ts';
 
 /** A degraded node may also be fenced, but restarting it would not help. */
-export function NodeState({ isDown, isDegraded }: Pick<NodeRow, 'isDown' | 'isDegraded'>) {
+export function NodeState({ isDown, isDegraded, isDiskFull, drain }: NodeRow) {
+  if (isDiskFull) return <span class="tag bad">disk full</span>;
   if (isDegraded) return <span class="tag bad">degraded</span>;
-  return isDown ? <span class="tag bad">down</span> : <span class="tag good">up</span>;
+  if (isDown) return <span class="tag bad">down</span>;
+  return drain ? <span class="tag">{drain}</span> : <span class="tag good">up</span>;
 }

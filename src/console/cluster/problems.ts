@@ -10,6 +10,7 @@ import type {
 import { addressText } from '../../platform/text/address.ts';
 import { votersLost } from '../../protocol/recovery/voter-states.ts';
 import { bytes, count, counted, duration } from '../text/format.ts';
+import { type StateInputs, statesOf, storedTopics } from './partition-states.ts';
 
 export interface Problem {
   /** A `bad` problem affects clients now, and a `warning` may affect them soon. */
@@ -21,11 +22,12 @@ export interface Problem {
 }
 
 /** The known cluster state. Parts that have not loaded yet are undefined. */
-export interface Findings {
+export interface Findings extends StateInputs {
   readonly cluster: ClusterDescription;
   readonly topics: readonly TopicDescription[] | undefined;
   readonly quorum: Pick<QuorumDescription, 'leaderId' | 'currentVoters' | 'observers'> | undefined;
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
+  readonly counts?: ReadonlyMap<number, { readonly total: number }> | undefined;
 }
 
 /**
@@ -43,7 +45,7 @@ export function problemsOf(findings: Findings): Problem[] {
   return [...all.filter(({ level }) => level === 'bad'), ...all.filter(({ level }) => level !== 'bad')];
 }
 
-function* ofNodes({ cluster }: Findings): Iterable<Problem> {
+function* ofNodes({ cluster, disks, counts }: Findings): Iterable<Problem> {
   if (cluster.controllerId === undefined)
     yield {
       level: 'bad',
@@ -51,11 +53,19 @@ function* ofNodes({ cluster }: Findings): Iterable<Problem> {
       next: 'Topics, groups and leaders cannot change until a majority of voters is running. Start the nodes that are down.',
     };
   for (const { id, host, port, isFenced, degradation } of cluster.brokers) {
+    // `ofDisks` reports a full disk, with the remedy.
+    if (disks?.get(id)?.some(({ isFull }) => isFull) && degradation?.endsWith('disk is full.')) continue;
     if (degradation)
       yield {
         level: 'bad',
         what: degradation,
         next: `Node ${id} is degraded: other nodes take over its partitions where they can. It returns by itself once the fault is repaired.`,
+      };
+    else if (isFenced && counts?.get(id)?.total === 0)
+      yield {
+        level: 'warning',
+        what: `Node ${id} is down`,
+        next: `It holds no replicas. Restart it at ${addressText(host, port)}, or remove it: odradek cluster remove ${id}`,
       };
     else if (isFenced)
       yield {
@@ -66,10 +76,16 @@ function* ofNodes({ cluster }: Findings): Iterable<Problem> {
   }
 }
 
-function* ofPartitions({ cluster, topics = [] }: Findings): Iterable<Problem> {
-  const partitions = topics.flatMap(({ name, partitions }) =>
-    partitions.map((each) => ({ ...each, name: `${name}-${each.partition}`, topic: name })),
-  );
+function* ofPartitions({ cluster, topics = [], moving, minIsrs }: Findings): Iterable<Problem> {
+  const partitions = storedTopics(topics).flatMap((topic) => {
+    const states = statesOf(topic, { moving, minIsrs });
+    return topic.partitions.map((each, at) => ({
+      ...each,
+      name: `${topic.name}-${each.partition}`,
+      topic: topic.name,
+      state: states[at],
+    }));
+  });
   const lost = partitions.filter(isLost);
   if (lost[0])
     yield {
@@ -78,10 +94,7 @@ function* ofPartitions({ cluster, topics = [] }: Findings): Iterable<Problem> {
       next: `The last in-sync replica lost its data. To accept the loss, run: ${acceptLossCommand(lost[0])}`,
       at: ['topics'],
     };
-  const [offline, led] = [
-    partitions.filter((each) => each.leader === undefined && !isLost(each)),
-    partitions.filter(({ leader }) => leader !== undefined),
-  ];
+  const offline = partitions.filter((each) => each.leader === undefined && !isLost(each));
   if (offline.length > 0) {
     const holders = [...new Set(offline.flatMap(({ replicas }) => replicas))].sort((a, b) => a - b);
     yield {
@@ -91,43 +104,62 @@ function* ofPartitions({ cluster, topics = [] }: Findings): Iterable<Problem> {
       at: ['topics'],
     };
   }
-  const behind = led.filter(({ replicas, isr }) => replicas.some((id) => !isr.includes(id)));
-  if (behind.length === 0) return;
-  const lagging = new Set(behind.flatMap(({ replicas, isr }) => replicas.filter((id) => !isr.includes(id))));
-  const isDown = new Map(cluster.brokers.map(({ id, isFenced }) => [id, isFenced]));
-  const sorted = [...lagging].sort((a, b) => a - b);
-  const isDegraded = (id: number) => cluster.brokers.some((each) => each.id === id && each.degradation);
+  for (const state of ['under-min-isr', 'under-replicated'] as const) {
+    const behind = partitions.filter((each) => each.state === state);
+    if (behind.length === 0) continue;
+    const lagging = behind.flatMap(({ name, replicas, isr }) =>
+      replicas.filter((id) => !isr.includes(id) && !moving?.get(name)?.addingReplicas.includes(id)),
+    );
+    const isWritable = state === 'under-replicated';
+    yield {
+      level: isWritable ? 'warning' : 'bad',
+      what: `${counted(behind.length, 'partition')} ${isWritable ? state : 'below min.insync.replicas'}: ${some(behind)}`,
+      next: `${isWritable ? '' : 'These partitions reject writes with acks=all. '}${outlookOf(lagging, cluster)}`,
+      at: ['topics'],
+    };
+  }
+}
+
+/** Says when the replicas on these nodes will be in sync again. */
+function outlookOf(lagging: readonly number[], { brokers }: ClusterDescription): string {
+  const isDown = new Map(brokers.map(({ id, isFenced }) => [id, isFenced]));
+  const sorted = [...new Set(lagging)].sort((a, b) => a - b);
+  const isDegraded = (id: number) => brokers.some((each) => each.id === id && each.degradation);
   const degraded = sorted.filter(isDegraded).join(', ');
   const down = sorted.filter((id) => !isDegraded(id) && isDown.get(id)).join(', ');
   const slow = sorted.filter((id) => !isDegraded(id) && !isDown.get(id)).join(', ');
-  yield {
-    level: 'warning',
-    what: `${counted(behind.length, 'partition')} under-replicated: ${some(behind)}`,
-    next: [
-      degraded && `The replicas on node ${degraded} will be in sync again once it has recovered.`,
-      down && `The replicas on node ${down} will catch up automatically after a restart.`,
-      slow && `Node ${slow} is catching up. If this persists, check its disk and its log.`,
-    ]
-      .filter(Boolean)
-      .join(' '),
-    at: ['topics'],
-  };
+  return [
+    degraded && `The replicas on node ${degraded} will be in sync again once it has recovered.`,
+    down && `The replicas on node ${down} will catch up automatically after a restart.`,
+    slow && `Node ${slow} is catching up. If this persists, check its disk and its log.`,
+  ]
+    .filter(Boolean)
+    .join(' ');
 }
 
 function* ofDisks({ disks }: Findings): Iterable<Problem> {
-  for (const [id, dirs] of disks ?? [])
-    for (const { isFull, totalBytes, usableBytes, path } of dirs) {
-      const free = usableBytes === undefined ? '' : `, ${bytes(usableBytes)} left`;
-      const next = `Shorten retention.ms of large topics, delete records, or move partitions away: odradek cluster drain ${id}`;
-      if (isFull)
-        yield {
-          level: 'bad',
-          what: `The disk of node ${id} is full${free}`,
-          next: `The node rejects writes. ${next}`,
-        };
-      else if (totalBytes && usableBytes !== undefined && usableBytes / totalBytes < FREE_SHARE_MIN)
-        yield { level: 'warning', what: `The disk of node ${id} is almost full${free} at ${path}`, next };
-    }
+  const all = [...(disks ?? [])]
+    .flatMap(([id, dirs]) => dirs.map((dir) => ({ id, ...dir })))
+    .sort((a, b) => a.id - b.id);
+  const left = ({ usableBytes }: LogDirDescription) =>
+    usableBytes === undefined ? '' : `, ${bytes(usableBytes)} left`;
+  const next =
+    'Enlarge the disk, shorten retention.ms of large topics, delete records, or start more nodes and run: odradek cluster scale';
+  const full = all.filter(({ isFull }) => isFull);
+  if (full[0])
+    yield {
+      level: 'bad',
+      what:
+        full.length === 1
+          ? `The disk of node ${full[0].id} is full${left(full[0])}`
+          : `The disks of nodes ${full.map(({ id }) => id).join(', ')} are full`,
+      next: `A full node rejects writes. ${next}`,
+    };
+  for (const dir of all) {
+    const { id, isFull, totalBytes, usableBytes, path } = dir;
+    if (!isFull && totalBytes && usableBytes !== undefined && usableBytes / totalBytes < FREE_SHARE_MIN)
+      yield { level: 'warning', what: `The disk of node ${id} is almost full${left(dir)} at ${path}`, next };
+  }
 }
 
 function* ofQuorum({ cluster, quorum }: Findings): Iterable<Problem> {

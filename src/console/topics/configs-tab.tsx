@@ -7,7 +7,7 @@ import { Icon } from '../ui/icons.tsx';
 import { notify } from '../ui/notice.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import type { TabProps } from './tab-props.ts';
-import { meaningOf } from './topic-rows.ts';
+import { meaningOf, valueText } from './topic-rows.ts';
 
 const SOURCES: Readonly<Record<ConfigDescription['source'], string>> = {
   topic: 'set on the topic',
@@ -38,6 +38,10 @@ const isSet = ({ source }: ConfigDescription) =>
 
 /** Orders the configs that were set first, and those that cannot be edited last. */
 const rankOf = (config: ConfigDescription) => (isSet(config) ? 0 : config.readOnly ? 2 : 1);
+
+/** The documentation of a config marks names and values with backticks. */
+const withCode = (text: string) =>
+  text.split('`').map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part));
 
 /** Lists and edits the configs of a topic or a broker, or a broker's log levels. */
 export function ConfigList({ resource, mayAlter }: ListProps) {
@@ -75,7 +79,7 @@ export function ConfigList({ resource, mayAlter }: ListProps) {
           <li key={config.name} class={isSet(config) ? 'set' : ''}>
             <div>
               <b>{config.name}</b>
-              <small>{config.documentation}</small>
+              <small>{withCode(config.documentation ?? '')}</small>
             </div>
             {edited === config.name ? (
               <Editor
@@ -86,7 +90,7 @@ export function ConfigList({ resource, mayAlter }: ListProps) {
               />
             ) : (
               <div class="value">
-                <code>{config.isSensitive ? 'hidden' : config.value || '–'}</code>
+                <code>{config.isSensitive ? 'hidden' : valueText(config.value)}</code>
                 <small>{[meaningOf(config), sources[config.source]].filter(Boolean).join(', ')}</small>
                 {!config.readOnly && mayAlter && (
                   <button

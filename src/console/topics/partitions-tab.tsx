@@ -1,21 +1,15 @@
 import { ReplicaLogs, topicHealth } from '../../client/admin/health/partition-health.ts';
 import type { PartitionHealth } from '../../client/admin/operation-types.ts';
-import { logs } from '../feeds.ts';
+import { logs, minIsrs, moving } from '../feeds.ts';
 import { bytes, count, shortCount } from '../text/format.ts';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
+import { StateTag } from './state-tag.tsx';
 import type { TabProps } from './tab-props.ts';
 
-const CLASSES = {
-  offline: 'bad',
-  'under-min-isr': 'bad',
-  'under-replicated': 'warning',
-  moving: '',
-  ok: 'good',
-} as const;
-
 export function PartitionsTab({ topic }: Pick<TabProps, 'topic'>) {
-  const health = topicHealth(topic, new ReplicaLogs(logs.value.value?.brokers ?? new Map()));
+  const replicaLogs = new ReplicaLogs(logs.value.value?.brokers ?? new Map());
+  const health = topicHealth(topic, replicaLogs, minIsrs.value.value?.get(topic.name), moving.value);
   return (
     <section class="panel">
       <Table
@@ -39,9 +33,16 @@ const COLUMNS: readonly Column<PartitionHealth>[] = [
   {
     title: 'Replicas',
     width: 2.1,
-    cell: ({ replicas }) => (
+    cell: ({ topic, partition, replicas }) => (
       <span class="replicas">
         {replicas.map(({ broker, inSync, lag }) => {
+          if (!inSync && moving.value.get(`${topic}-${partition}`)?.addingReplicas.includes(broker))
+            return (
+              <span key={broker} class="behind" title="A move is copying this replica">
+                <NodeMark id={broker} />
+                <small> new</small>
+              </span>
+            );
           const behind = lag === null ? 'not responding' : `lags by ${count(lag)} records`;
           return (
             <span key={broker} class={inSync ? '' : 'behind'} title={inSync ? 'in sync' : behind}>
@@ -58,7 +59,7 @@ const COLUMNS: readonly Column<PartitionHealth>[] = [
     width: 1.6,
     narrowWidth: 0.7,
     by: ({ state }) => state,
-    cell: ({ state }) => <span class={`tag state ${CLASSES[state]}`}>{state}</span>,
+    cell: ({ state }) => <StateTag state={state} />,
   },
   {
     title: 'Start offset',

@@ -1,11 +1,10 @@
-import { tierTotals } from '../../client/admin/health/partition-health.ts';
-import type { MirrorStatus } from '../../client/admin/operation-types.ts';
+import { PARTITION_STATES, tierTotals } from '../../client/admin/health/partition-health.ts';
+import type { MirrorStatus, PartitionState } from '../../client/admin/operation-types.ts';
 import type { ConfigDescription, TopicDescription } from '../../client/index.ts';
 import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import { type StateInputs, statesOf } from '../cluster/partition-states.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';
 import { bytes, duration } from '../text/format.ts';
-
-type TopicState = 'offline' | 'under-replicated' | 'ok';
 
 export interface TopicRow {
   readonly name: string;
@@ -15,7 +14,8 @@ export interface TopicRow {
   /** The leader of each partition. */
   readonly leaders: readonly (number | undefined)[];
   readonly replicas: number;
-  readonly state: TopicState;
+  /** The worst state of a partition. */
+  readonly state: PartitionState;
   /**
    * The number of records in the topic, estimated from its offsets. Undefined until the nodes have responded
    * to DescribeLogDirs.
@@ -32,28 +32,30 @@ export function topicRows(
   topics: readonly TopicDescription[],
   ends: LogEnds | undefined,
   rates: Rates | undefined,
+  inputs: StateInputs = {},
 ): TopicRow[] {
-  return topics.map(({ name, isInternal, queue, partitions }) => {
+  return topics.map((topic) => {
+    const { name, isInternal, queue, partitions } = topic;
+    const states = new Set(isInternal ? [] : statesOf(topic, inputs));
+    const addedTo = (partition: number) =>
+      inputs.moving?.get(`${name}-${partition}`)?.addingReplicas.length ?? 0;
     const logs = ends?.topics.get(name)?.filter(Boolean);
     return {
       name,
       isInternal,
       queue,
       leaders: partitions.map(({ leader }) => leader),
-      replicas: Math.max(0, ...partitions.map(({ replicas }) => replicas.length)),
-      state: stateOf(partitions),
+      replicas: Math.max(
+        0,
+        ...partitions.map(({ partition, replicas }) => replicas.length - addedTo(partition)),
+      ),
+      state: PARTITION_STATES.find((state) => states.has(state)) ?? 'ok',
       records: logs?.reduce((sum, log) => sum + countOffsets(log.gaps, log.startOffset, log.endOffset), 0),
       bytes: logs?.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
       tiers: logs && tierTotals(logs),
       recordsPerSecond: rates?.byTopic.get(name)?.records,
     };
   });
-}
-
-function stateOf(partitions: TopicDescription['partitions']): TopicState {
-  if (partitions.some(({ leader }) => leader === undefined)) return 'offline';
-  const lacksReplicas = partitions.some(({ replicas, isr }) => replicas.some((id) => !isr.includes(id)));
-  return lacksReplicas ? 'under-replicated' : 'ok';
 }
 
 export const isAuxiliary = ({ name, queue }: TopicRow): boolean => queue !== undefined && queue !== name;
@@ -69,7 +71,8 @@ export type Shown = (typeof SHOWN)[number];
 export function filterTopics(rows: readonly TopicRow[], words: string, shown: Shown): TopicRow[] {
   const wanted = words.toLowerCase().split(/\s+/).filter(Boolean);
   return rows.filter(({ name, isInternal, state }) => {
-    if (shown === 'problems' ? state === 'ok' : isInternal !== (shown === 'internal')) return false;
+    if (shown === 'problems' ? state === 'ok' || state === 'moving' : isInternal !== (shown === 'internal'))
+      return false;
     const lower = name.toLowerCase();
     return wanted.every((word) => lower.includes(word));
   });
@@ -97,6 +100,10 @@ export function configsOf(text: string): Record<string, string> {
     }),
   );
 }
+
+/** Kafka's configs use the largest 64-bit integer to turn a limit off. */
+export const valueText = (value: string | null): string =>
+  value === '9223372036854775807' ? 'unlimited' : value || '–';
 
 /** Formats a large `.ms` or `.bytes` config in readable units. Returns undefined for other values. */
 export function meaningOf({

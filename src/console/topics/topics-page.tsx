@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import { ends, rates } from '../cluster/history.ts';
+import { knownCluster } from '../cluster/known.ts';
 import { useFeeds } from '../feed.ts';
 import { topics } from '../feeds.ts';
 import { go, route } from '../navigation.ts';
@@ -13,6 +14,7 @@ import { type Column, Table } from '../ui/table.tsx';
 import { CleanupPolicy } from './cleanup-policy.tsx';
 import { MirrorTag, mirrored } from './mirror-mark.tsx';
 import { NewTopic } from './new-topic.tsx';
+import { StateTag } from './state-tag.tsx';
 import {
   filterTopics,
   isAuxiliary,
@@ -35,7 +37,7 @@ export function TopicsPage() {
   const { q = '', show = 'all' } = route.value.query;
   const shown = SHOWN.find((each) => each === show) ?? 'all';
   const known = topics.value.value;
-  const rows = filterTopics(topicRows(known ?? [], ends.value, rates.value), q, shown);
+  const rows = filterTopics(topicRows(known ?? [], ends.value, rates.value, knownCluster()), q, shown);
   const change = (query: { readonly q?: string; readonly show?: string }) =>
     go(['topics'], { q, show, ...query }, { replace: true });
   return (
@@ -99,8 +101,6 @@ function Nothing({ hasTopics, shown }: { readonly hasTopics: boolean; readonly s
 const totalBytes = ({ bytes: local, tiers }: TopicRow) =>
   tiers ? tiers.remoteBytes + tiers.uploadLagBytes : local;
 
-const STATE_CLASS = { offline: 'bad', 'under-replicated': 'warning' } as const;
-
 const COLUMNS: readonly Column<TopicRow>[] = [
   {
     title: 'Topic',
@@ -115,11 +115,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     by: ({ state }) => state,
     cell: ({ name, state, queue }) => (
       <>
-        {state === 'ok' ? (
-          <MirrorTag topic={name} />
-        ) : (
-          <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>
-        )}
+        {state === 'ok' ? <MirrorTag topic={name} /> : <StateTag state={state} />}
         {queue && <span class="tag owner">{queue === name ? 'queue' : 'of a queue'}</span>}
       </>
     ),

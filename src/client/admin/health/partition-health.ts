@@ -69,18 +69,17 @@ export function tierTotals(
 
 function partitionHealth(
   topic: string,
-  { partition, leader, leaderEpoch, replicas, isr }: PartitionDescription,
+  described: PartitionDescription,
   logs: ReplicaLogs,
   minInSyncReplicas: number,
   moving: ReassignmentsByPartition,
 ): PartitionHealth {
-  const added = moving.get(partitionName({ topic, partition }))?.addingReplicas;
-  const isOwn = (id: number) => !added?.includes(id);
+  const { partition, leader, leaderEpoch, replicas, isr } = described;
   const led = logs.find(topic, partition, leader);
   return {
     topic,
     partition,
-    state: stateOf(leader, replicas.filter(isOwn), isr, minInSyncReplicas) ?? (added ? 'moving' : 'ok'),
+    state: partitionState(topic, described, minInSyncReplicas, moving),
     leader: leader ?? null,
     leaderEpoch,
     isr,
@@ -103,15 +102,19 @@ function partitionHealth(
   };
 }
 
-function stateOf(
-  leader: number | undefined,
-  replicas: readonly number[],
-  isr: readonly number[],
-  minInSyncReplicas: number,
-): PartitionState | undefined {
+/** The replicas that a move adds do not count as missing. */
+export function partitionState(
+  topic: string,
+  { partition, leader, replicas, isr }: PartitionDescription,
+  minInSyncReplicas = 1,
+  moving: ReassignmentsByPartition = NOTHING_MOVES,
+): PartitionState {
   if (leader === undefined) return 'offline';
-  if (isr.length < Math.min(minInSyncReplicas, replicas.length)) return 'under-min-isr';
-  return replicas.every((id) => isr.includes(id)) ? undefined : 'under-replicated';
+  const added = moving.get(partitionName({ topic, partition }))?.addingReplicas;
+  const own = added ? replicas.filter((id) => !added.includes(id)) : replicas;
+  if (isr.length < Math.min(minInSyncReplicas, own.length)) return 'under-min-isr';
+  if (!own.every((id) => isr.includes(id))) return 'under-replicated';
+  return added ? 'moving' : 'ok';
 }
 
 /** Counts the partitions in each state. */
