@@ -12,7 +12,7 @@ import { security } from '../server/support/owner.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-test.each([25, 26])(
+test.each([24, 26])(
   'at feature level %i, the report follows a rack through its replacement',
   async (catalogueVersion) => {
     const world = new SimWorld({ seed: 1 });

@@ -1,15 +1,14 @@
-import { useComputed } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
-import { moving, nodes, quorum, topics } from '../feeds.ts';
+import { moving, quorum, topics } from '../feeds.ts';
 import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { bytes, counted, rate, shortCount } from '../text/format.ts';
-import { Chart } from '../ui/chart.tsx';
+import { lazyPage } from '../ui/lazy-page.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { FailureImpacts, hasDomainAtRisk } from './failure-impacts.tsx';
-import { nodeRate, rates, samples } from './history.ts';
+import { nodeRate } from './history.ts';
 import { knownCluster } from './known.ts';
 import { LastBackup } from './last-backup.tsx';
 import { MoveNotice } from './move-notice.tsx';
@@ -19,7 +18,9 @@ import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
 import { queueCheck } from './queue-check.ts';
 import { SwitchNotices } from './switch-notices.tsx';
-import { totalOf } from './throughput.ts';
+
+/** The chart's library is an eighth of the first page, and has nothing to draw until the second poll. */
+const Throughput = lazyPage(() => import('./throughput-panel.tsx').then((all) => all.ThroughputPanel));
 
 /** The home page, which shows current problems, write throughput and the nodes. */
 export function ClusterPage() {
@@ -107,42 +108,6 @@ function HealthSummary({ problems, ofQueues, topics, nodes }: HealthSummaryProps
         </p>
       )}
     </div>
-  );
-}
-
-function Throughput() {
-  const ids = useComputed(() => (nodes.value.value?.brokers ?? []).map(({ id }) => id).sort((a, b) => a - b));
-  const data = useComputed(() => [
-    samples.value.map(({ seconds }) => seconds),
-    ...ids.value.map((id) => samples.value.map(({ byNode }) => byNode.get(id)?.records ?? 0)),
-  ]);
-  const total = rates.value && totalOf(rates.value.byNode.values());
-  return (
-    <section class="panel throughput" aria-label="Write throughput">
-      <dl class="figures">
-        <div>
-          <dt>Records written</dt>
-          <dd>
-            {rate(total?.records)}
-            {total && <small>/s</small>}
-          </dd>
-        </div>
-        <div>
-          <dt>Bytes written</dt>
-          <dd>
-            {total ? bytes(total.bytes) : '–'}
-            {total && <small>/s</small>}
-          </dd>
-        </div>
-      </dl>
-      <Chart
-        label="Records written per second in recent minutes, by leader"
-        lines={ids.value.map((node) => ({ node, label: `node ${node}` }))}
-        data={data.value}
-        format={shortCount}
-        height={150}
-      />
-    </section>
   );
 }
 
