@@ -61,7 +61,7 @@ export interface PartitionState {
   readonly isMoving?: boolean;
 }
 
-export interface TopicState {
+interface TopicState {
   readonly name: string;
   readonly queue?: string | undefined;
   /** True if the caller may not describe the topic. No result contains its name. */
