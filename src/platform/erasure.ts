@@ -15,6 +15,16 @@ export interface ErasureSchedule {
   readonly checkMs: number;
 }
 
+/** The times of one compacted log, which depend on the configs of its topic. */
+export interface CompactionSchedule {
+  /** The time for which a log collects changes before the deadline causes a compaction. */
+  readonly rewriteMs: number;
+  /** The longest time for which a record stays uncompacted for the next backup. */
+  readonly backupHoldMs: number;
+  /** The age up to which an expired tombstone stays for a group that has not read it, or 0 if it does not. */
+  readonly groupHoldMs: number;
+}
+
 /** Something that may still hold deleted data after the deadline. Both texts are logged, so they name no user data. */
 export interface OverdueErasure {
   /** For example, `partition orders-3`. */
@@ -35,9 +45,9 @@ const CHECKS_PER_DEADLINE = 64;
 const CHECK_MS_MAX = 15_000;
 
 /**
- * The log has five eighths of the deadline. Its longest path is a tombstone's: one batch, a hold for the next backup,
- * a hold for consumers, half a batch, and a check before each. With seven days, a hold exceeds a day, so that daily
- * backups and Kafka's default for tombstones are unaffected.
+ * A log below an upper layer has five eighths of the deadline. Its longest path is a tombstone's: one batch, a hold for
+ * the next backup, a hold for consumers, half a batch, and a check before each. With seven days, a hold exceeds a day,
+ * so that daily backups and Kafka's default for tombstones are unaffected.
  */
 export function erasureScheduleOf(deadlineMs: number): ErasureSchedule {
   const part = (divisor: number): number => Math.floor(deadlineMs / divisor);
@@ -48,6 +58,26 @@ export function erasureScheduleOf(deadlineMs: number): ErasureSchedule {
     batchMs: part(8),
     holdMs: part(6),
     checkMs: Math.min(part(CHECKS_PER_DEADLINE), CHECK_MS_MAX),
+  };
+}
+
+/**
+ * A log to which clients write their tombstones themselves also has the time of the upper layer. It spends that time on
+ * fewer rewrites, a late backup and lagging groups. With seven days and default configs, a log is compacted after 84
+ * hours, at the latest after 116, and a tombstone is gone after 140.
+ */
+export function compactionScheduleOf(
+  { deadlineMs, standbyMs, batchMs, holdMs, checkMs }: ErasureSchedule,
+  config: { readonly deleteRetentionMs: number; readonly minCompactionLagMs: number },
+): CompactionSchedule {
+  // The checks and the rewrites need time too.
+  const purgedByMs = deadlineMs - standbyMs - Math.max(Math.floor(deadlineMs / 24), 5 * checkMs);
+  const compactedByMs = purgedByMs - config.deleteRetentionMs;
+  const collectedByMs = compactedByMs - Math.max(holdMs, config.minCompactionLagMs);
+  return {
+    rewriteMs: Math.max(batchMs, Math.min(collectedByMs, Math.floor(deadlineMs / 2))),
+    backupHoldMs: Math.max(holdMs, compactedByMs - batchMs),
+    groupHoldMs: purgedByMs,
   };
 }
 

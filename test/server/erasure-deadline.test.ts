@@ -1,80 +1,22 @@
 /** With `erasureDeadlineMs` and otherwise default settings, deleted data leaves every file. */
 
 import { expect, test, vi } from 'vitest';
-import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
-import { SimWorld } from '../../chaos/sim/world.ts';
-import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { fileSearch } from '../../chaos/workloads/erasure.ts';
 import { remoteLogIn } from '../../src/cluster/metadata/sections/remote-logs.ts';
 import { COMPRESSION, loadCompressor, setCodec } from '../../src/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
+import { erasureOf } from '../../src/server/partitions/erasure.ts';
 import { ObjectStoreError } from '../../src/storage/object-store/object-store.ts';
 import { RemoteLog } from '../../src/storage/tiering/remote-log.ts';
 import { Sweeper } from '../../src/storage/tiering/sweeper.ts';
-import '../../src/client/admin/operations.ts';
-import { erasureOf } from '../../src/server/partitions/erasure.ts';
+import { AT, DEADLINE_MS, started } from './erasure-support.ts';
 
-const DEADLINE_MS = 4000;
 /** The rest belongs to the layers above the log, and to a standby. */
 const SHARE_MS = (DEADLINE_MS * 5) / 8;
 const COMPACTED = { 'cleanup.policy': 'compact', 'key.index.enable': true };
-const AT = { topic: 't', partition: 0 };
 
 // A codec loads in real time, which the simulation does not wait for.
 setCodec(COMPRESSION.gzip, await javascriptCodecs(COMPRESSION.gzip));
 await loadCompressor(COMPRESSION.gzip);
-
-async function started(configs: Record<string, string | number | boolean>, node = {}, nodes = 3) {
-  const world = new SimWorld({ seed: 1, logLinesMax: 10_000 });
-  const cluster = new SimCluster(world, nodes, { erasureDeadlineMs: DEADLINE_MS, ...node });
-  cluster.startAll();
-  await world.runUntil(() => cluster.isReady, 10_000);
-  const client = new ClientMachine(world, 'client', cluster.bootstrap).client();
-  const [admin, producer] = [client.admin(), client.producer()];
-  await world.settle(admin.createTopic({ name: 't', partitions: 1, replicationFactor: nodes, configs }));
-  return {
-    world,
-    cluster,
-    client,
-    admin,
-    pass: (ms: number) => world.run(world.nowMs + ms),
-    /** Sends the records in one batch. */
-    send: (records: Record<string, string | null>, more = {}, sender = producer) =>
-      world.settle(
-        Promise.all(
-          Object.entries(records).map(([key, value]) => sender.send({ topic: 't', key, value, ...more })),
-        ),
-      ),
-    deleteBefore: (offset: number) => world.settle(admin.deleteRecords([{ ...AT, offset }])),
-    filesWith: (text: string) => fileSearch(cluster)(text),
-    overdue: () => cluster.nodes[0]?.node?.erasure?.overdue(),
-    /** Reads the committed values up to the end of the log. */
-    async values() {
-      const consumer = client.consumer({ isolationLevel: 'read_committed', autoOffsetReset: 'earliest' });
-      const read = async () => {
-        const [end] = await admin.listOffsets([AT], 'latest');
-        await consumer.assign([AT]);
-        const values: unknown[] = [];
-        do
-          for (const { value } of await consumer.poll(100))
-            values.push(value && Buffer.from(value).toString());
-        while (((await consumer.position(AT)) ?? 0) < (end?.offset ?? 0));
-        await consumer.close();
-        return values;
-      };
-      return world.settle(read());
-    },
-    async restart(how: 'stop' | 'power') {
-      for (const member of cluster.nodes) {
-        if (how === 'stop') cluster.stop(member);
-        else cluster.kill(member, how);
-        await world.runUntil(() => member.node === undefined, 40_000);
-        cluster.start(member);
-        await world.runUntil(() => cluster.isReady, 20_000);
-      }
-    },
-  };
-}
 
 test('the edition sets seven days, which leave the default of delete.retention.ms alone', () => {
   expect(erasureOf({})).toBeUndefined();
@@ -156,15 +98,24 @@ test.each(['stop', 'power'] as const)('frequent restarts (%s) do not postpone an
   expect(await t.values()).toEqual(['kept']);
 });
 
+const SEVEN_DAYS = { ...COMPACTED, 'min.compaction.lag.ms': 604_800_000, 'delete.retention.ms': 604_800_000 };
+
 test('the history that a source gives its topics is shortened', async () => {
-  const t = await started(
-    { ...COMPACTED, 'min.compaction.lag.ms': 604_800_000, 'delete.retention.ms': 604_800_000 },
-    {},
-    1,
-  );
+  const t = await started({ ...SEVEN_DAYS, 'max.message.bytes': 32 * 2 ** 20 }, {}, 1);
   await t.send({ '<ada>': null });
   await t.pass(SHARE_MS);
   expect(t.filesWith('<ada>')).toEqual([]);
+});
+
+test.each([
+  ['seven days for both lags', SEVEN_DAYS],
+  ['the lag of a delay topic', { 'delay.targets': 'other', 'min.compaction.lag.ms': 604_800_000 }],
+])('%s stays if a user has set it', async (_, configs) => {
+  const t = await started(configs, {}, 1);
+  await t.pass(100);
+  const { node } = t.cluster.nodes[0] ?? {};
+  const log = node?.replicas.partition(node.store.image.topicIds.get('t') ?? '', 0)?.log;
+  expect(log?.config.minCompactionLagMs).toBe(604_800_000);
 });
 
 test('expired records go although their segment keeps growing', async () => {

@@ -16,3 +16,13 @@ test('the dates of a pending erasure are read and written', () => {
   });
   expect(new TextDecoder().decode(encodeOffsets(entries))).toBe(FIXTURE);
 });
+
+test('so are the dates of compacted tombstones', () => {
+  const fixture = 'offsets 1\nt-0 9 9 0 sync 5 ;9:1700:-1;2500;3:100:600,5:700:1200\ncrc32c 93bf4fce\n';
+  const entries = decodeOffsets(new TextEncoder().encode(fixture)) ?? [];
+  expect(entries[0]?.erasure?.compacted).toEqual([
+    { endOffset: 3, sinceMs: 100, closedMs: 600 },
+    { endOffset: 5, sinceMs: 700, closedMs: 1200 },
+  ]);
+  expect(new TextDecoder().decode(encodeOffsets(entries))).toBe(fixture);
+});

@@ -14,6 +14,7 @@ import { KafkaError } from '../../protocol/errors/errors.ts';
 import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
 import { PROGRESS_CONFIGS, progressTopicOf } from '../../protocol/reading/progress.ts';
 import { type RecordHeader, sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
+import { SOURCE_HISTORY_MS, SOURCE_MESSAGE_BYTES_MAX } from '../../protocol/topics/source-topics.ts';
 import { ValueError } from '../../values/errors.ts';
 import type { JobMessage } from '../outbox/message.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';
@@ -46,10 +47,6 @@ interface Stamping {
   states(): TopicState[];
 }
 
-/** `max.message.bytes` of new table and dead-letter topics. An update holds its row twice. */
-const MESSAGE_BYTES_MAX = 32 * 2 ** 20;
-/** The time for which a new topic in the `debezium` format keeps every event. */
-const HISTORY_MS = 7 * 86_400_000;
 /** An upper bound for the framing of a batch with one record. */
 const FRAMING_BYTES = 100;
 const HEADER_FRAMING_BYTES = 6;
@@ -65,7 +62,7 @@ const SLOW_FLUSH_MS = 3_000;
 /** A timeout loses nothing, because the next instance completes or aborts the transaction. */
 const CLOSE = { timeoutMs: 3_000 };
 const LAST_COMMIT_MS = 1_000;
-const ROOMY = { 'max.message.bytes': MESSAGE_BYTES_MAX };
+const ROOMY = { 'max.message.bytes': SOURCE_MESSAGE_BYTES_MAX };
 
 /** `TextEncoder` would allocate an ArrayBuffer for each event, whereas small buffers come from a pool. */
 const pooledText: Serializer<TextOrBytes> = {
@@ -221,7 +218,11 @@ export class Writer {
     const compacted = { ...ROOMY, 'cleanup.policy': 'compact' };
     const configs = {
       rows: { ...compacted, 'key.index.enable': true },
-      debezium: { ...compacted, 'min.compaction.lag.ms': HISTORY_MS, 'delete.retention.ms': HISTORY_MS },
+      debezium: {
+        ...compacted,
+        'min.compaction.lag.ms': SOURCE_HISTORY_MS,
+        'delete.retention.ms': SOURCE_HISTORY_MS,
+      },
     };
     // An application that finds the topic must also find its progress.
     const isPublished = this.#stamping && (await this.#createProgressTopic(progressTopicOf(topic)));
@@ -288,6 +289,12 @@ export class Writer {
       });
     const actual = new Map(described.map((each) => [each.name, each.value]));
     const policy = actual.get('cleanup.policy') ?? '';
+    const historyMs = Number(actual.get('min.compaction.lag.ms'));
+    if (historyMs < Number(configs['min.compaction.lag.ms']))
+      this.#context.logger.info(
+        { topic: name, historyMs },
+        'This topic keeps every event for less than seven days, because of its min.compaction.lag.ms or the erasure deadline',
+      );
     this.#limits.set(name, {
       bytesMax: Number(actual.get('max.message.bytes')),
       isCompacted: policy.includes('compact'),

@@ -1,5 +1,6 @@
 /** Keeps a node's logs from deleting records that a running backup, the next one or a standby needs. */
 
+import { erasingConfigOf } from '../../cluster/metadata/erasing-config.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { queueOf } from '../../cluster/metadata/queue-topics.ts';
 import {
@@ -28,8 +29,7 @@ export function backupHolds(
   const bounded = boundedLogger(logger, clock);
   return {
     isHeld: (topicId) => isHeldForBackup(image(), topicId),
-    uncompactedSinceMs: (topicId, nowWallMs) =>
-      uncompactedSinceMs(image(), topicId, nowWallMs, erasure()?.holdMs),
+    uncompactedSinceMs: (topicId, nowWallMs) => uncompactedSinceMs(image(), topicId, nowWallMs, erasure()),
     uncompactedFromOffset: (log, nowWallMs) =>
       Math.min(
         neededByHeldCut(image(), log.topicId, log.partition),
@@ -53,21 +53,31 @@ export function backupHolds(
 /**
  * Delay, status and state topics are compacted within minutes, but a restore to a point in time needs the values that
  * they had between two backups. They keep those until the next backup, or as long as their queue keeps its finished jobs.
- * An erasure deadline limits the wait for a backup to `holdMs`.
+ * An erasure deadline limits that wait. It also closes the segments of other topics early, so those wait too, but no
+ * longer than their `segment.ms` would have kept the values.
  */
 function uncompactedSinceMs(
   image: MetadataImage,
   topicId: string,
   nowWallMs: number,
-  holdMs = Number.POSITIVE_INFINITY,
+  erasure: ErasureSchedule | undefined,
 ): number | undefined {
   const topic = image.topics.get(topicId);
   // A topic with `max.compaction.lag.ms` has a deadline for erasing old values.
   if (!topic || Number.isSafeInteger(topic.config.maxCompactionLagMs)) return undefined;
   const queue = queueOf(image, topic);
-  if (queue === undefined && !topic.config.delay && !isStateTopic(image, topicId)) return undefined;
+  const isCompactedEarly = queue !== undefined || topic.config.delay || isStateTopic(image, topicId);
+  const { segmentMs } = topic.config;
+  if (!isCompactedEarly && (!erasure || segmentMs <= erasure.batchMs)) return undefined;
   const retentionMs = queue === undefined ? undefined : image.topicByName(queue)?.config.finishedRetentionMs;
   if (retentionMs !== undefined) return retentionMs > 0 ? nowWallMs - retentionMs : undefined;
   const backupMs = nextBackupStartMs(image, nowWallMs);
-  return backupMs === undefined ? undefined : Math.max(backupMs - BACKUP_MARGIN_MS, nowWallMs - holdMs);
+  if (backupMs === undefined) return undefined;
+  const holdMs = erasure
+    ? erasingConfigOf(topic, image, erasure).erasure.backupHoldMs
+    : Number.POSITIVE_INFINITY;
+  return Math.max(
+    backupMs - BACKUP_MARGIN_MS,
+    nowWallMs - (isCompactedEarly ? holdMs : Math.min(holdMs, segmentMs)),
+  );
 }

@@ -1,6 +1,6 @@
 /** The settings of one partition log (Kafka's topic configs) and the limits of a whole log directory. */
 
-import type { ErasureSchedule } from '../../platform/erasure.ts';
+import type { CompactionSchedule, ErasureSchedule } from '../../platform/erasure.ts';
 
 export interface LogConfig {
   /** `segment.bytes`: a segment is rolled before it would grow beyond this. */
@@ -37,7 +37,7 @@ export interface LogConfig {
    */
   readonly maxCompactionLagMs: number;
   /** Set on a node with an erasure deadline. */
-  readonly erasure?: ErasureSchedule;
+  readonly erasure?: ErasureSchedule & CompactionSchedule;
   /** `key.index.enable`. */
   readonly hasKeyIndex?: boolean;
   /** `keep.tombstones`: compaction removes a tombstone only if a later record has its key. */

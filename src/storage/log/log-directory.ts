@@ -75,6 +75,10 @@ export interface LogPolicy {
     log: Pick<PartitionLog, 'topicId' | 'partition' | 'overridesHolds'>,
     nowWallMs: number,
   ): number;
+  /** Returns the lowest offset that a group has committed. The cleaner asks at every survey of a compacted log. */
+  unreadOffset?(log: PartitionLog): number;
+  /** Is called before compaction removes tombstones below an offset. Resolves to false if they must stay for now. */
+  confirmPurge?(log: PartitionLog, endOffset: number): Promise<boolean>;
   /** Returns whether a topic's readers want only its newest state, so that it is compacted early. */
   holdsState?(topicId: string): boolean;
   /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
@@ -272,6 +276,8 @@ export class LogDirectory {
       confirm: (topicId) => policy.confirmCompaction(topicId),
       uncompactedSinceMs: (topicId, nowWallMs) => policy.uncompactedSinceMs?.(topicId, nowWallMs),
       uncompactedFromOffset: (log, nowWallMs) => policy.uncompactedFromOffset?.(log, nowWallMs),
+      unreadOffset: (log) => policy.unreadOffset?.(log),
+      confirmPurge: async (log, endOffset) => policy.confirmPurge?.(log, endOffset) ?? true,
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
     });
     this.#scrubber = new Scrubber({

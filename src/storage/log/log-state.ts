@@ -13,7 +13,7 @@ import { type EpochStart, LeaderEpochs } from './leader-epochs.ts';
 import type { LogConfig } from './log-config.ts';
 import { openOffsetOf, type ProducerEntry, type ProducerStates } from './producers/producer-states.ts';
 import type { Tail } from './reading/tail-cache.ts';
-import { NOTHING_PENDING, type PendingErasure } from './retention/erasure-backlog.ts';
+import { type LastPurge, NOTHING_PENDING, type PendingErasure } from './retention/erasure-backlog.ts';
 import { expiredSegments, segmentBytesOf } from './retention/retention.ts';
 import { Segment, segmentFor } from './segments/segment.ts';
 import { indexedBatch, type SegmentIndex } from './segments/segment-index.ts';
@@ -131,6 +131,9 @@ export class LogState {
   cleaningOffset = 0;
   /** What waits for the erasure deadline, and since when. */
   erasure: PendingErasure = NOTHING_PENDING;
+  lastPurge: LastPurge | undefined;
+  /** The lowest offset that a group has committed, as of the cleaner's last survey. */
+  unreadOffset = Number.POSITIVE_INFINITY;
   /** True if all replicas are in sync and so have every committed record. Set by the replication layer. */
   isOnAllReplicas = true;
   /**
@@ -189,6 +192,7 @@ export class LogState {
     this.cleaningOffset = offset;
     this.purgedOffset = 0;
     this.erasure = NOTHING_PENDING;
+    this.lastPurge = undefined;
   }
 
   /** Installs the segments that recovery found on disk and treats them as durable. */

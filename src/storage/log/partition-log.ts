@@ -330,11 +330,13 @@ export class PartitionLog {
    * @throws KafkaError `CORRUPT_MESSAGE` if a batch is corrupt or does not start at the log end. Earlier
    * batches stay appended.
    */
-  appendAsFollower(records: Uint8Array): { lastOffset: number } {
+  appendAsFollower(records: Uint8Array, isCatchingUp = false): { lastOffset: number } {
     this.#checkWritable();
     this.#state.isFollowing = true;
     try {
-      return { lastOffset: appendFollowerRecords(this.#state, records, this.#context.clock.wallMs()) };
+      const lastOffset = appendFollowerRecords(this.#state, records, this.#context.clock.wallMs());
+      if (isCatchingUp) this.retention.dateCopiedRecords(records);
+      return { lastOffset };
     } finally {
       this.flusher.request();
     }

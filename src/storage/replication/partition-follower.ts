@@ -216,7 +216,8 @@ export class PartitionFollower {
     const { purgedOffset = 0 } = response;
     if (purgedOffset > (this.#log.purgedOffset ?? 0)) void this.#log.adoptPurgedOffset(purgedOffset);
     try {
-      for (const run of records) this.#log.appendAsFollower(run);
+      for (const run of records)
+        this.#log.appendAsFollower(run, this.#log.logEndOffset < response.highWatermark);
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
       this.#backOff(error.errorCode);

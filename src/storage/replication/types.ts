@@ -156,7 +156,7 @@ export interface ReplicaLog extends LogView {
   appendMarker(marker: SentMarker, leaderEpoch: number, nowWallMs: number): number;
   producer(producerId: number): ProducerEntry | undefined;
   producers(): readonly ProducerEntry[];
-  appendAsFollower(records: Uint8Array): { readonly lastOffset: number };
+  appendAsFollower(records: Uint8Array, isCatchingUp?: boolean): { readonly lastOffset: number };
   read(offset: number, bytesMax: number, endOffset: number): FetchedRecords | Promise<FetchedRecords>;
   /** The aborted transactions with records between two offsets, in the order of their first offsets. */
   abortedBetween(

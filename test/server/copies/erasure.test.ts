@@ -116,6 +116,7 @@ test('a deleted row leaves its topic and the topics of a view whose application 
     // A source creates its topics of the format `debezium` like this.
     const configs = {
       'cleanup.policy': 'compact',
+      'max.message.bytes': 32 * 2 ** 20,
       'min.compaction.lag.ms': 604_800_000,
       'delete.retention.ms': 604_800_000,
     };

@@ -180,7 +180,11 @@ function withErasure(entries: Entry[], topic: TopicImage, { config, image }: Bro
   return entries.map((entry) => {
     const field = SHORTENED_CONFIGS.get(entry.name);
     return field && effective[field] < topic.config[field]
-      ? { ...entry, value: String(effective[field]) }
+      ? {
+          ...entry,
+          value: String(effective[field]),
+          documentation: `${entry.documentation} The erasure deadline has lowered it from ${entry.value}.`,
+        }
       : entry;
   });
 }

@@ -37,6 +37,10 @@ export interface CleanerOptions extends CleanerThrottleOptions {
   uncompactedSinceMs(topicId: string, nowWallMs: number): number | undefined;
   /** Returns the offset from which a standby needs a log uncompacted. */
   uncompactedFromOffset(log: PartitionLog, nowWallMs: number): number | undefined;
+  /** Returns the lowest offset that a group has committed in a log. */
+  unreadOffset(log: PartitionLog): number | undefined;
+  /** Resolves to false if the tombstones below an offset must not be removed yet. */
+  confirmPurge(log: PartitionLog, endOffset: number): Promise<boolean>;
 }
 
 interface DirtyLog {
@@ -204,6 +208,7 @@ export class Cleaner implements CleanerHost {
 
   #survey(log: PartitionLog, nowWallMs: number): Promise<DirtyLog['part'] | undefined> {
     const keptSinceMs = this.#options.uncompactedSinceMs(log.topicId, nowWallMs);
+    const unreadOffset = this.#options.unreadOffset(log);
     return log
       .rollIfIdle(nowWallMs)
       .then(() =>
@@ -211,6 +216,7 @@ export class Cleaner implements CleanerHost {
           nowWallMs,
           log.overridesHolds ? undefined : keptSinceMs,
           this.#options.uncompactedFromOffset(log, nowWallMs),
+          log.overridesHolds ? undefined : unreadOffset,
         ),
       )
       .catch((error) => {
@@ -229,7 +235,9 @@ export class Cleaner implements CleanerHost {
     const { name } = log;
     this.#throttle.begin(part);
     try {
-      const report = await log.cleaner.clean(part, nowWallMs, this);
+      const report = await log.cleaner.clean(part, nowWallMs, this, (endOffset) =>
+        this.#options.confirmPurge(log, endOffset),
+      );
       this.#failed.delete(log);
       if (report === undefined) return true;
       this.#bytesRead.add(report.bytesRead);

@@ -41,6 +41,8 @@ export interface CompactionRules {
   readonly isErasing?: boolean | undefined;
   /** If true, tombstones do not expire, because they may hide a value in another partition. */
   readonly keepsTombstones?: boolean | undefined;
+  /** Expired tombstones from this offset on stay, because a group has not read them. */
+  readonly heldFromOffset?: number | undefined;
   /**
    * True if every replica has the records being compacted. Only then may tombstones be removed: a replica
    * that has a record but misses its tombstone would keep the record forever.
@@ -76,6 +78,10 @@ export class Compactor {
   readonly removedMarkers = new Set<number>();
   /** The end of the last batch whose tombstones or marker have expired, or 0. */
   purgedOffset = 0;
+  /** The offset after the last expired tombstone, or 0. */
+  purgedTombstonesOffset = 0;
+  /** The offset of the first retained tombstone. */
+  firstTombstoneOffset = Number.POSITIVE_INFINITY;
   recordsRead = 0;
   recordsKept = 0;
   keylessRecords = 0;
@@ -193,7 +199,12 @@ export class Compactor {
     const { header } = cursor;
     if (this.#isSuperseded(cursor)) return false;
     if (!cursor.hasValue) {
-      if (!this.#rules.keepsTombstones && this.#expires(header)) return false;
+      const { keepsTombstones, heldFromOffset = Number.POSITIVE_INFINITY } = this.#rules;
+      if (!keepsTombstones && cursor.offset < heldFromOffset && this.#expires(header)) {
+        this.purgedTombstonesOffset = cursor.offset + 1;
+        return false;
+      }
+      this.firstTombstoneOffset = Math.min(this.firstTombstoneOffset, cursor.offset);
       const horizonMs = this.#horizonOf(header);
       if (!hasHorizon(header) || horizonMs !== header.baseTimestamp) this.changes++;
       this.deleteHorizonMs = Math.max(this.deleteHorizonMs, horizonMs);

@@ -15,7 +15,7 @@ import type { LogContext } from '../log-context.ts';
 import type { LogState } from '../log-state.ts';
 import type { LogReader } from '../reading/log-reader.ts';
 import { closedOffset } from '../retention/erasure-backlog.ts';
-import { mustCompactToErase } from '../retention/log-erasure.ts';
+import { heldFromOffsetOf, mustCompactToErase, mustPurgeToErase } from '../retention/log-erasure.ts';
 import { isPlausible, segmentBytesOf } from '../retention/retention.ts';
 import { Segment } from '../segments/segment.ts';
 import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segments/segment-walk.ts';
@@ -50,6 +50,9 @@ export interface CleanerHost extends Throttle {
   secret(): Uint8Array;
   begin(run: CompactionRun): Promise<CompactionWork>;
 }
+
+/** Is called before the tombstones below an offset are removed. Resolving to false interrupts the compaction. */
+export type ConfirmPurge = (endOffset: number) => Promise<boolean>;
 
 export interface CleaningReport {
   readonly fromOffset: number;
@@ -110,17 +113,19 @@ export class LogCleaner {
   /**
    * Returns the range that can be compacted, or `undefined` if the log is not compacted or is closed, corrupt
    * or being truncated. The range excludes the records from `keptSinceMs` on, unless they are too many,
-   * and all records from `keptFromOffset` on.
+   * and all records from `keptFromOffset` on. A group has yet to read the records from `unreadOffset` on.
    */
   async survey(
     nowWallMs: number,
     keptSinceMs?: number,
     keptFromOffset = Number.POSITIVE_INFINITY,
+    unreadOffset = Number.POSITIVE_INFINITY,
   ): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
     const state = this.#state;
     const { config } = state;
     if (!config.isCompacted || this.#isCancelled(state.generation)) return undefined;
     this.#surveyedGeneration = state.generation;
+    state.unreadOffset = unreadOffset;
     const closed = state.segments.slice(0, -1);
     for (const segment of closed) {
       if (config.minCompactionLagMs === 0 && keptSinceMs === undefined) break;
@@ -144,8 +149,9 @@ export class LogCleaner {
       return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs, agedOffset);
     };
     const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
-    // For a backup, a log of state keeps the history that an ordinary log has in its active segment.
-    const postponedBytesMax = this.#holdsState() ? config.segmentBytes : POSTPONED_BYTES_MAX;
+    // For a backup, a log that is rolled early keeps the history that an ordinary log has in its active segment.
+    const isRolledEarly = this.#holdsState() || (config.erasure && !config.holdsJobCopies);
+    const postponedBytesMax = isRolledEarly ? config.segmentBytes : POSTPONED_BYTES_MAX;
     const awaitsBackup = backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < postponedBytesMax;
     // While a closed segment has to wait, rolling further ones early would only leave many small files.
     state.isCompactionPostponed = awaitsBackup || keptFromOffset < (closed.at(-1)?.endOffset ?? 0);
@@ -157,9 +163,15 @@ export class LogCleaner {
           this.#mayBeHalfDead(part.segments) ||
           (await this.#isOverdue(part, nowWallMs))
         : this.#hasExpiredTombstones(part, nowWallMs);
-    if (isDue || part.segments.length === 0 || !mustCompactToErase(state, part.endOffset, nowWallMs))
+    if (isDue || part.segments.length === 0 || part.endOffset < state.cleanedOffset)
       return { ...part, isDue };
-    return { ...part, isDue: true, isOnlyForErasure: true };
+    if (mustCompactToErase(state, part.endOffset, nowWallMs))
+      return { ...part, isDue: true, isOnlyForErasure: true };
+    if (!mustPurgeToErase(state, nowWallMs)) return { ...part, isDue: false };
+    // The new records stay out of this pass, because they would cause a rewrite of the large segments.
+    const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < state.cleanedOffset);
+    const size = dirtySizeOf(cleaned, state.cleanedOffset);
+    return { ...part, ...size, segments: cleaned, isDue: cleaned.length > 0, isOnlyForErasure: true };
   }
 
   /** Returns whether compacting a delay or status topic up to an offset is worthwhile, whatever its dirty ratio. */
@@ -189,10 +201,15 @@ export class LogCleaner {
   }
 
   /** Compacts `part` until the offset map is full. Returns `undefined` if compaction was interrupted. */
-  clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport | undefined> {
+  clean(
+    part: DirtyPart,
+    nowWallMs: number,
+    host: CleanerHost,
+    confirmPurge?: ConfirmPurge,
+  ): Promise<CleaningReport | undefined> {
     if (this.#isCancelled(this.#surveyedGeneration) || part.segments.some(({ removed }) => removed))
       return Promise.resolve(undefined);
-    return this.#interruptible(this.#clean(part, nowWallMs, host));
+    return this.#interruptible(this.#clean(part, nowWallMs, host, confirmPurge));
   }
 
   /** Erases single records of a log without compaction, and its aborted records, which may be copies of them. */
@@ -243,9 +260,15 @@ export class LogCleaner {
 
   /** Returns whether a log without new records must be compacted again to remove its tombstones. */
   #hasExpiredTombstones({ segments, endOffset }: DirtyPart, nowWallMs: number): boolean {
-    const { cleanedOffset, isOnAllReplicas, config } = this.#state;
+    const { cleanedOffset, isOnAllReplicas, config, lastPurge } = this.#state;
     if (segments.length === 0 || endOffset !== cleanedOffset || !isOnAllReplicas) return false;
     if (config.keepsTombstones) return false;
+    // `mustPurgeToErase` knows when tombstones that wait for a group can go.
+    const heldFromOffset = Math.min(
+      heldFromOffsetOf(this.#state, nowWallMs),
+      lastPurge?.heldFromOffset ?? cleanedOffset,
+    );
+    if (heldFromOffset < cleanedOffset) return false;
     // After a restart, only a pass over the whole log finds the tombstones. That is worth its cost only for a
     // topic that sets a deadline for compaction.
     if (this.#deleteHorizonMs === undefined) return Number.isSafeInteger(config.maxCompactionLagMs);
@@ -254,7 +277,12 @@ export class LogCleaner {
     return this.#deleteHorizonMs >= 0 && (nowWallMs >= this.#deleteHorizonMs || isTooDistant);
   }
 
-  async #clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport> {
+  async #clean(
+    part: DirtyPart,
+    nowWallMs: number,
+    host: CleanerHost,
+    confirmPurge: ConfirmPurge | undefined,
+  ): Promise<CleaningReport> {
     const { directory } = this.#files;
     const startOffset = part.segments[0]?.baseOffset ?? 0;
     // The worker thread reads only files, and a compacted segment takes the name of one that it replaces.
@@ -268,7 +296,7 @@ export class LogCleaner {
       mergesCommits: this.#holdsState(),
     });
     try {
-      return await this.#cleanBy(work, part, nowWallMs, host);
+      return await this.#cleanBy(work, part, nowWallMs, host, confirmPurge);
     } finally {
       // `work.end()` only releases files and memory, so its failure can be ignored.
       await work.end().catch(() => {});
@@ -280,6 +308,7 @@ export class LogCleaner {
     part: DirtyPart,
     nowWallMs: number,
     host: CleanerHost,
+    confirmPurge: ConfirmPurge | undefined,
   ): Promise<CleaningReport> {
     const state = this.#state;
     const { generation, config, cleanedOffset: fromOffset } = state;
@@ -288,8 +317,10 @@ export class LogCleaner {
     const endOffset = await this.#mapKeys(part, work, walk);
     if (endOffset < part.endOffset && endOffset <= fromOffset)
       throw new KafkaError('RECORD_LIST_TOO_LARGE', `the batch at ${fromOffset} has too many keys`);
+    const heldFromOffset = heldFromOffsetOf(state, nowWallMs);
     await work.decide({
       endOffset,
+      heldFromOffset,
       nowWallMs,
       deleteRetentionMs: config.deleteRetentionMs,
       keepsTombstones: config.keepsTombstones,
@@ -303,14 +334,20 @@ export class LogCleaner {
     await this.#context.persistOffsets();
     state.cleaningOffset = endOffset;
     const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
-    const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
+    // A pass without new records changes nothing before the first tombstone. A lagging group can cause many such passes.
+    const isOnlyPurge = part.dirtyBytes === 0 && Boolean(config.erasure?.groupHoldMs);
+    const skippedOffset = isOnlyPurge ? (state.lastPurge?.firstOffset ?? 0) : 0;
+    const cleaned = part.segments.filter(
+      (segment) => segment.baseOffset < endOffset && segment.endOffset > skippedOffset,
+    );
     let deleteHorizonMs = -1;
     let firstHorizonMs = Number.POSITIVE_INFINITY;
+    let firstOffset = endOffset;
     const groups = groupsOf(cleaned, segmentBytesOf(config));
     const isSparing = part.isOnlyForErasure || (config.erasure !== undefined && part.dirtyBytes === 0);
     for (const group of isSparing ? groups.flatMap(splitOffLarge) : groups) {
       const unchanged = isSparing ? await this.#ifUnchanged(group, work, walk) : undefined;
-      const written = unchanged ?? (await this.#cleanGroup(group, work, walk, host));
+      const written = unchanged ?? (await this.#cleanGroup(group, work, walk, host, confirmPurge));
       sum.bytesRead += bytesOf(group);
       sum.bytesKept += written.sizeBytes;
       sum.recordsRead += written.recordsRead;
@@ -318,12 +355,16 @@ export class LogCleaner {
       sum.keylessRecords += written.keylessRecords;
       deleteHorizonMs = Math.max(deleteHorizonMs, written.deleteHorizonMs);
       firstHorizonMs = Math.min(firstHorizonMs, written.firstHorizonMs);
+      firstOffset = Math.min(firstOffset, written.firstTombstoneOffset);
     }
+    state.lastPurge = { atMs: nowWallMs, heldFromOffset, firstOffset };
     if (config.erasure)
       state.erasure = { ...state.erasure, horizonMs: deleteHorizonMs < 0 ? -1 : firstHorizonMs };
     this.#deleteHorizonMs = deleteHorizonMs;
-    this.#last = { atWallMs: nowWallMs, recordsKept: sum.recordsKept };
-    this.#deadShare.onCompacted(part.dirtyBytes, sum);
+    if (skippedOffset === 0) {
+      this.#last = { atWallMs: nowWallMs, recordsKept: sum.recordsKept };
+      this.#deadShare.onCompacted(part.dirtyBytes, sum);
+    }
     state.cleanedOffset = endOffset;
     return { fromOffset, endOffset, ...sum };
   }
@@ -410,6 +451,7 @@ export class LogCleaner {
     work: CompactionWork,
     walk: Walk,
     host: CleanerHost,
+    confirmPurge?: ConfirmPurge,
   ): Promise<WrittenSegment> {
     const [from, to] = [(group[0] as Segment).baseOffset, (group.at(-1) as Segment).endOffset];
     const { disk, pool } = this.#context;
@@ -424,6 +466,9 @@ export class LogCleaner {
         for await (const _ of walk.steps(segment, (at) => work.read(segment.baseOffset, at)))
           await work.rewrite();
       written = await work.close();
+      const { purgedTombstonesOffset } = written;
+      if (purgedTombstonesOffset > 0 && (await confirmPurge?.(purgedTombstonesOffset)) === false)
+        throw new Interrupted();
       const isChanged = group.length > 1 || written.changes > 0;
       if (isChanged && this.#keys.isEnabled)
         keys = await this.#keys.prepare(swap.written, {

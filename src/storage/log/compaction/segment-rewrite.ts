@@ -31,6 +31,8 @@ export interface WrittenSegment {
   readonly firstHorizonMs: number;
   /** From `Compactor.purgedOffset`. */
   readonly purgedOffset: number;
+  readonly purgedTombstonesOffset: number;
+  readonly firstTombstoneOffset: number;
 }
 
 export class SegmentRewrite {
@@ -79,8 +81,9 @@ export class SegmentRewrite {
     const { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs } =
       this.#compactor;
     const counts = { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs };
-    const { firstHorizonMs, purgedOffset } = this.#compactor;
-    return { sizeBytes, maxTimestamp, firstHorizonMs, purgedOffset, index: this.#index.encode(), ...counts };
+    const { firstHorizonMs, firstTombstoneOffset, purgedOffset, purgedTombstonesOffset } = this.#compactor;
+    const tombstones = { firstHorizonMs, firstTombstoneOffset, purgedOffset, purgedTombstonesOffset };
+    return { sizeBytes, maxTimestamp, index: this.#index.encode(), ...counts, ...tombstones };
   }
 
   async close(): Promise<void> {

@@ -17,6 +17,7 @@ import type { LogTiers } from '../tiers/log-tiers.ts';
 import type { LogFlusher } from '../writing/group-commit.ts';
 import type { LogWriter } from '../writing/log-writer.ts';
 import {
+  dateCopiedRecords,
   dueDeletedOffset,
   mustRollToErase,
   type Obstacles,
@@ -154,9 +155,14 @@ export class LogRetention {
     );
     observeErasure(state, { doneOffset, endOffset: this.#log.logStartOffset }, nowWallMs);
     if (state.failed !== undefined) return;
-    if (mustRollToErase(state, nowWallMs)) this.#roll(nowWallMs);
+    if (mustRollToErase(state)) this.#roll(nowWallMs);
     // Compaction waits for the snapshots that recovery has queued, and only a flush writes them.
     else if (state.rolled.length > 0) this.#log.flusher.request();
+  }
+
+  /** Dates records that this replica has just appended, and that the other replicas had committed before. */
+  dateCopiedRecords(records: Uint8Array): void {
+    dateCopiedRecords(this.#state, records, this.#context.clock.wallMs());
   }
 
   /** Returns the offset below which the erasure deadline requires deleted records to leave both tiers now. */

@@ -270,6 +270,22 @@ describe('a point in time', () => {
       expect(valuesOf(await read('copy'))).toEqual(['a']);
     }));
 
+  test('has the exact values of a compacted topic although the erasure deadline compacts it', () =>
+    inCluster({ config: { erasureDeadlineMs: 420_000 }, timeoutMs: 900_000 }, async (scene) => {
+      const { admin, backup, machine, producer, read, restore } = scene;
+      await admin.createTopic({ name: 't', partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+      await producer.send({ topic: 't', key: 'k', value: 'older' });
+      await backup();
+      await producer.send({ topic: 't', key: 'k', value: 'exact' });
+      const untilMs = await pause(scene);
+      await producer.send({ topic: 't', key: 'k', value: 'mistake' });
+      // These are two days of a deadline of seven.
+      await machine.sleep(120_000);
+      await backup();
+      await restore({ topics: ['t'], untilMs, newName: 'copy' });
+      expect(valuesOf(await read('copy')).at(-1)).toBe('exact');
+    }));
+
   test.each([null, 0, DAY_MS])(
     'runs the later jobs of a queue again unless it deletes them, with queue.finished.retention.ms=%s',
     async (retentionMs) => {
