@@ -2,10 +2,14 @@
 #
 #   docker build --file config/docker/Dockerfile --tag odradek .
 #   docker run --name odradek --publish 7001:7001 --publish 9091:9091 --volume odradek:/var/lib/odradek \
-#     --stop-timeout 60 \
+#     --stop-timeout 60 --memory 2g --env ODRADEK_EDITION=2027 \
 #     --env ODRADEK_NODE_ID=1 --env ODRADEK_VOTERS=1@localhost:7001 --env ODRADEK_ADVERTISED_HOST=localhost \
 #     --env ODRADEK_TOPIC_DEFAULTS_REPLICATION_FACTOR=1 odradek
 #   docker exec odradek odradek topics list
+#
+# The node fits its limits to --memory. In a cluster, also set ODRADEK_RACK to the zone or rack of each host.
+# The image itself has no edition, because pulling it must not change the defaults of an existing volume: the edition erases
+# deleted data, for example. Read docs/reference/editions.md before you add the variable to a node that ran without it.
 #
 # Clients connect to the advertised addresses. If you publish different ports, also set ODRADEK_ADVERTISED_PORT and
 # ODRADEK_KAFKA_ADVERTISED_PORT. See compose.yaml for three nodes with a listener for external clients.

@@ -17,6 +17,10 @@ x-node: &node
   stop_grace_period: 60s
 x-environment: &environment
   ODRADEK_EDITION: "2027"
+  # Each node uses a third of the machine's memory. Remove this variable if you give each container a mem_limit.
+  ODRADEK_LOCAL_NODES: "3"
+  # The nodes fail together. On several hosts, give each node the zone or rack of its host.
+  ODRADEK_RACK: local
   ODRADEK_VOTERS: 1@node-1:7001,2@node-2:7001,3@node-3:7001
   ODRADEK_TOPIC_DEFAULTS_MIN_INSYNC_REPLICAS: "2"
   ODRADEK_LISTENERS_OUTSIDE_ENCODING: kafka

@@ -8,6 +8,7 @@ metadata:
   labels: { app.kubernetes.io/name: odradek }
 spec:
   serviceName: odradek-nodes
+  # Before you lower this number, remove the nodes: see docs/operations/install.md#scale-on-kubernetes.
   replicas: 3
   # Start the pods in parallel, because creating the cluster requires every voter. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
@@ -60,6 +61,9 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: ODRADEK_NODE_ID
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            # Kubernetes 1.35 copies the zone of the machine to this label. Without the label, the node has no rack.
+            - name: ODRADEK_RACK
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - name: ODRADEK_ADVERTISED_HOST
               value: $(POD_NAME).odradek-nodes.$(POD_NAMESPACE).svc
             # List the voters by their advertised names, so that each node's certificate needs only one name.
@@ -95,8 +99,9 @@ spec:
             httpGet: { path: /healthz, port: health }
             periodSeconds: 10
             failureThreshold: 6
+          # The node fits its limits to the memory limit. Request as much, because the kubelet first evicts pods that exceed their request.
           resources:
-            requests: { cpu: 500m, memory: 1Gi }
+            requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false

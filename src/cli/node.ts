@@ -1,5 +1,7 @@
 /** The main program of a node. `odradek start` loads it through `start-node.ts`. */
+
 import { resolve } from 'node:path';
+import { EDITION } from '../platform/editions.ts';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
 import { growHeapWithLoad } from '../platform/process/v8-flags.ts';
@@ -7,6 +9,7 @@ import { sleep } from '../platform/time/retry.ts';
 import type { NodeConfig } from '../server/config/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
+import { EDITION_ENV } from './options.ts';
 import { run } from './run.ts';
 import { onStopSignal, onSupervisorRequest } from './stop-requests.ts';
 
@@ -72,6 +75,13 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
     node = await createNode(config, written.origins.keys());
     for (const warning of written.warnings)
       node.platform.logger.warn({ warning }, 'The config has a placeholder');
+    if (config.edition === undefined && !args.isDevelopment)
+      node.platform.logger.info(
+        {
+          advice: `read docs/reference/editions.md, and set ${EDITION_ENV}=${EDITION} or edition: ${EDITION} on every node`,
+        },
+        'This node has no edition, and keeps the original defaults',
+      );
     const { joined } = await node.start();
     const ports = { main: node.port, kafka: node.kafkaPort, registry: await serveRegistry(node) };
     const ready = args.isDevelopment ? untilServing(node, joined) : joined;

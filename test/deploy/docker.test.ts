@@ -50,7 +50,12 @@ test('the image requires only node-specific settings', () => {
     nodeId: 1,
     host: '0.0.0.0',
     dataDir: '/var/lib/odradek',
+    edition: 2027,
   });
+});
+
+test('the image does not give an existing volume an edition', () => {
+  expect(imageEnvironment()).not.toHaveProperty('ODRADEK_EDITION');
 });
 
 test('the nodes of compose.yaml find each other, and clients from outside find them all', () => {
@@ -58,7 +63,8 @@ test('the nodes of compose.yaml find each other, and clients from outside find t
   const published = new Set<string>();
   for (const [name, { environment, ports }] of Object.entries(services)) {
     const { config } = resolveConfig({ env: { ...imageEnvironment(), ...environment } });
-    expect(config.advertisedHost).toBe(name);
+    expect(config).toMatchObject({ advertisedHost: name, edition: 2027, rack: 'local' });
+    expect(Number(environment.ODRADEK_LOCAL_NODES)).toBe(Object.keys(services).length);
     expect(config.voters).toContainEqual({ id: config.nodeId, host: name, port: config.port });
     expect(ports).toContain(`127.0.0.1:700${config.nodeId}:${config.port}`);
     const listeners = Object.values(config.listeners);

@@ -116,6 +116,17 @@ test('every pod gets a valid configuration, in which it is a voter by its own na
   }
 });
 
+test("a pod's rack is its zone if it has one, and its memory is reserved", () => {
+  const [{ env, resources }] = parse(readConfigFile('kubernetes/statefulset.yaml')).spec.template.spec
+    .containers;
+  const fieldPath = "metadata.labels['topology.kubernetes.io/zone']";
+  expect(env).toContainEqual({ name: 'ODRADEK_RACK', valueFrom: { fieldRef: { fieldPath } } });
+  // Kubernetes gives the variable of a missing label an empty value.
+  expect(environmentOf(0).ODRADEK_RACK).toBe('');
+  expect([configOf(0).edition, configOf(0).rack]).toEqual([2027, undefined]);
+  expect(resources.requests.memory).toBe(resources.limits.memory);
+});
+
 test('the grace period allows a controlled shutdown', () => {
   const { limits } = configOf(0);
   expect(pod.terminationGracePeriodSeconds * 1000).toBeGreaterThan(2 * limits.controlledShutdownTimeoutMs);
