@@ -24,6 +24,19 @@ export const TRANSPORT_METRICS = {
     help: 'Requests that failed with a top-level error',
     worry: 'UNKNOWN_SERVER_ERROR occurs, which indicates a bug; the log has the stack trace',
   },
+  certificateRemaining: {
+    name: 'odradek_tls_certificate_remaining_seconds',
+    type: 'gauge',
+    labels: ['file', 'kind'],
+    help: "Time until a certificate in use expires. `kind` is `certificate` for the node's own, `intermediate` for the first to expire of the others in its file, and `ca` for their issuer in `caFile`",
+    worry: 'it is below 30 days, and nothing renews the certificate: new connections will fail',
+  },
+  certificateLifetime: {
+    name: 'odradek_tls_certificate_lifetime_seconds',
+    type: 'gauge',
+    labels: ['file', 'kind'],
+    help: 'Whole validity period of the certificates in odradek_tls_certificate_remaining_seconds',
+  },
   bytesReceived: {
     name: 'odradek_received_bytes_total',
     type: 'counter',

@@ -4,6 +4,7 @@ import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { KafkaNetwork } from '../../transport/kafka/kafka-network.ts';
 import { BufferBudget } from '../../transport/limits/buffer-budget.ts';
+import { sampleExpiry } from '../../transport/tcp/certificate-expiry.ts';
 import { lookupReporter } from '../../transport/tcp/lookup-events.ts';
 import { TlsIdentity } from '../../transport/tcp/tls.ts';
 import { TrustedProxies } from '../../transport/tcp/trusted-proxies.ts';
@@ -68,9 +69,10 @@ class Identities {
   of({ certFile, keyFile }: Pick<ListenerTls, 'certFile' | 'keyFile'>): TlsIdentity {
     const known = this.#byFile.get(certFile);
     if (known) return known;
-    const { logger, timers = nodeTimers } = this.#options;
+    const { logger, meter, timers = nodeTimers } = this.#options;
     const identity = new TlsIdentity({ certFile, keyFile, caFile: this.#caFile }, logger);
     identity.watch(timers);
+    meter?.onScrape((sample) => sampleExpiry(certFile, identity.pem, nodeClock.wallMs(), sample));
     this.#byFile.set(certFile, identity);
     return identity;
   }
