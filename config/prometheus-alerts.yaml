@@ -110,11 +110,21 @@ groups:
         for: 15m
         annotations:
           summary: '{{ $labels.instance }} may hold deleted data after its erasure deadline; "odradek cluster describe" shows the reason'
+      - alert: OdradekGroupMissedDeletions
+        expr: max by (group) (odradek_group_missed_deletions) > 0
+        annotations:
+          summary: 'The consumers of {{ $labels.group }} may keep deleted keys, because compaction has removed tombstones that they had not read'
       - alert: OdradekSettingsDiffer
         expr: odradek_setting_differing_nodes == on (job, setting) group_left max by (job, setting) (odradek_setting_differing_nodes)
         for: 30m
         annotations:
           summary: '{{ $labels.setting }} on {{ $labels.instance }} differs from that of other nodes; "odradek cluster describe" shows the values'
+      - alert: OdradekCertificateExpiring
+        # The second term leaves time for automatic renewal, which usually starts with a third of the lifetime left.
+        expr: odradek_tls_certificate_remaining_seconds < 30 * 86400 and odradek_tls_certificate_remaining_seconds < odradek_tls_certificate_lifetime_seconds / 4
+        for: 5m
+        annotations:
+          summary: 'The {{ $labels.kind }} of {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
       - alert: OdradekClockWrong
         expr: abs(odradek_clock_skew_seconds) > 0
         for: 2m

@@ -1,4 +1,7 @@
-/** Deletes and replaces marked records, and finally searches every file and object for them. */
+/**
+ * Deletes and replaces marked records, and finally searches every file and object for them. A group that has stopped
+ * reading must keep its tombstones as long as the deadline allows, and be reported for those that it loses.
+ */
 
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
@@ -26,7 +29,12 @@ export function fileSearch({ nodes, objectStore }: SimCluster): (text: string) =
 interface Markers {
   readonly live: Set<string>;
   readonly deleted: Set<string>;
+  /** True once a group has committed an offset in the compacted topic. */
+  hasStoppedGroup?: boolean;
 }
+
+const TABLE = 'erased-table';
+const STOPPED_GROUP = 'stopped-reader';
 
 export const erasure: WorkloadKind = {
   name: 'erasure',
@@ -40,7 +48,7 @@ export const erasure: WorkloadKind = {
         () => [part(context, name, markers)],
       );
     const parts = together([
-      topic('erased-table', { 'cleanup.policy': 'compact' }, replacing),
+      topic(TABLE, { 'cleanup.policy': 'compact' }, replacing),
       topic('erased-log', { 'retention.ms': '-1' }, deleting),
     ]);
     return { ...parts, finalCheck: () => check(context, markers) };
@@ -57,22 +65,27 @@ function repeating(
   return { stop: () => loop.stop(), waitingFor: () => (loop.isBusy ? [`a change of ${topic} waits`] : []) };
 }
 
-function replacing(context: WorkloadContext, topic: string, { live, deleted }: Markers): Part {
+function replacing(context: WorkloadContext, topic: string, markers: Markers): Part {
+  const { live, deleted } = markers;
   const { random } = context;
-  const producer = context.machine(topic).client().producer();
+  const client = context.machine(topic).client();
+  const [producer, admin] = [client.producer(), client.admin({ timeoutMs: 5000 })];
   const rows: { key: string; value: string }[] = [];
   return repeating(context, topic, async (marker) => {
     const old = random.chance(0.6) ? rows.shift() : undefined;
     const key = old?.key ?? marker();
     const value = old && random.chance(0.5) ? null : marker();
     if (old) live.delete(old.value);
-    await producer.send({ topic, key, value });
+    const { offset } = await producer.send({ topic, key, value });
     if (old) deleted.add(old.value);
     if (value === null) deleted.add(key);
     else {
       live.add(value);
       rows.push({ key, value });
     }
+    if (markers.hasStoppedGroup || !random.chance(0.2)) return;
+    await admin.alterOffsets(STOPPED_GROUP, [{ topic, partition: 0, offset: offset + 1 }]);
+    markers.hasStoppedGroup = true;
   });
 }
 
@@ -101,13 +114,42 @@ function deleting(context: WorkloadContext, topic: string, { live, deleted }: Ma
   });
 }
 
-async function check({ cluster, machine }: WorkloadContext, { live, deleted }: Markers): Promise<void> {
-  await machine('erased-log').sleep(ERASURE_DEADLINE_MS);
+function checkErased(cluster: SimCluster, deleted: Iterable<string>): void {
   const filesWith = fileSearch(cluster);
   for (const text of deleted) {
     const [file] = filesWith(text);
     if (file) throw new InvariantViolation('erased by the deadline', `${text} is in ${file}`);
   }
+}
+
+/** Deletes one more key, and lets the deadline pass. */
+async function checkStoppedGroup({ cluster, machine }: WorkloadContext): Promise<void> {
+  const reader = machine('stopped-reader');
+  const client = reader.client();
+  const [producer, key] = [client.producer(), '<unread>'];
+  // The size causes a compaction at once, so that only the group keeps the tombstone.
+  await producer.send({ topic: TABLE, key, value: 'x'.repeat(50_000) });
+  const { offset } = await producer.send({ topic: TABLE, key, value: null });
+  await reader.sleep(0.6 * ERASURE_DEADLINE_MS);
+  if (fileSearch(cluster)(key).length === 0)
+    throw new InvariantViolation('tombstones wait for groups', `offset ${offset} of ${TABLE} is gone`);
+  await reader.sleep(0.4 * ERASURE_DEADLINE_MS);
+  checkErased(cluster, [key]);
+  const { missedDeletions: [missed] = [] } = await client.admin().describeGroupLag(STOPPED_GROUP);
+  if (missed?.offset !== offset + 1)
+    throw new InvariantViolation(
+      'missed deletions are reported',
+      `offset ${offset} of ${TABLE} is gone, but the report is ${JSON.stringify(missed)}`,
+    );
+}
+
+async function check(context: WorkloadContext, markers: Markers): Promise<void> {
+  const { cluster, machine } = context;
+  const { live, deleted } = markers;
+  if (markers.hasStoppedGroup) await checkStoppedGroup(context);
+  else await machine('erased-log').sleep(ERASURE_DEADLINE_MS);
+  checkErased(cluster, deleted);
+  const filesWith = fileSearch(cluster);
   for (const text of live) {
     const files = filesWith(text);
     const isKept =

@@ -166,6 +166,8 @@ export const FEATURE_LEVEL = {
   operations: 26,
   /** A node reports the impact of the failure of a node, machine or rack on all topics. */
   redundancyReports: 26,
+  /** The cluster remembers which groups have missed tombstones, and their sinks stop. */
+  missedDeletions: 26,
 };
 
 /** The start of a message, such as "backups require". */

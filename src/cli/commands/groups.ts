@@ -45,6 +45,18 @@ export function groupsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           ),
         remove,
       )
+      .command(
+        'clear-missed-deletions <group>',
+        'Clear the report that a group has missed tombstones',
+        (command: Argv<CommonOptions>) =>
+          named(command).example(
+            example(
+              '$0 groups clear-missed-deletions airports',
+              'Let a sink continue after its table was repaired',
+            ),
+          ),
+        clearMissedDeletions,
+      )
       .command('reset-offsets <group>', 'Reset the committed offsets of an empty group', withReset, reset)
       .command(
         'configs <group> [configs..]',
@@ -52,7 +64,10 @@ export function groupsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         withConfigs,
         (options) => showOrAlterConfigs('groups configs', { group: options.group }, options),
       )
-      .demandCommand(1, 'Specify a subcommand: list, describe, delete, reset-offsets or configs'),
+      .demandCommand(
+        1,
+        'Specify a subcommand: list, describe, delete, clear-missed-deletions, reset-offsets or configs',
+      ),
   );
 }
 
@@ -224,6 +239,20 @@ function asText(group: GroupLag): string {
       ),
     );
   }
+  if (group.missedDeletions) {
+    const rows = group.missedDeletions.map(({ topic, partition, offset, timeMs }) => [
+      topic,
+      partition,
+      offset,
+      new Date(timeMs).toISOString(),
+    ]);
+    text.push(
+      '',
+      'Compaction has removed tombstones that this group had not read, so its consumers may keep deleted keys:',
+      titled(['topic', 'partition', 'below offset', 'since'], rows),
+      `Rebuild what they store, and then run "odradek groups clear-missed-deletions ${printable(group.groupId)}".`,
+    );
+  }
   return text.join('\n');
 }
 
@@ -237,6 +266,14 @@ function remove({ bootstrap, json, group }: GroupOptions): Promise<void> {
     await explainingGroup(group, () => admin.deleteGroups([group]));
     if (json) sayJson({ groupId: group, deleted: true });
     else say(`Deleted group ${printable(group)}.`);
+  });
+}
+
+function clearMissedDeletions({ bootstrap, json, group }: GroupOptions): Promise<void> {
+  return withConnection(bootstrap, async ({ admin }) => {
+    await explainingGroup(group, () => admin.clearMissedDeletions(group));
+    if (json) sayJson({ groupId: group, cleared: true });
+    else say(`Group ${printable(group)} is no longer reported for missed deletions.`);
   });
 }
 

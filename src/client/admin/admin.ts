@@ -382,10 +382,25 @@ export class Admin {
    */
   describeGroupLag(groupId: string, options: DescribeOptions = {}): Promise<GroupLag> {
     return this.#run(options, async (admin) => {
-      const { groupLag } = await operations();
+      const { groupLag, missedDeletionsOf } = await operations();
       const group = await admin.#describeGroup(groupId, options);
-      return { ...group, ...(await groupLag(admin, group)) };
+      const [lag, missedDeletions] = await Promise.all([
+        groupLag(admin, group),
+        admin.#calls.retry((attempt) => missedDeletionsOf(this.#cluster, groupId, attempt)),
+      ]);
+      return { ...group, ...lag, ...(missedDeletions.length > 0 && { missedDeletions }) };
     });
+  }
+
+  /**
+   * Removes a group's `missedDeletions`, so that its sink continues. Call it once the consumers have dropped the deleted
+   * keys. Requires feature level 26.
+   * @throws KafkaError `GROUP_ID_NOT_FOUND` if the group does not exist
+   */
+  clearMissedDeletions(groupId: string, options?: CallOptions): Promise<void> {
+    return this.#calls.run(options, async (calls) =>
+      (await operations()).clearMissedDeletions(calls, groupId),
+    );
   }
 
   /**

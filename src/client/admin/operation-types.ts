@@ -133,12 +133,22 @@ export interface ShareGroupOffset extends TopicPartition {
   readonly lag: number | null;
 }
 
+/** A partition in which compaction has removed tombstones that a group had not read. */
+export interface MissedDeletions extends TopicPartition {
+  /** The offset after the last tombstone that was removed. */
+  readonly offset: number;
+  /** The time at which the first of them was removed, in milliseconds since the epoch. */
+  readonly timeMs: number;
+}
+
 /** The result of `describeGroupLag`. */
 export interface GroupLag extends GroupDescription {
   /** Every partition that is assigned or has a committed offset, sorted by topic and partition. */
   readonly partitions: readonly PartitionLag[];
   /** The group's lag, summed over all partitions whose lag is known. */
   readonly totalLag: number;
+  /** Present if the group's consumers may keep deleted keys, until `clearMissedDeletions` is called. */
+  readonly missedDeletions?: readonly MissedDeletions[];
 }
 
 /** The target of an offset reset. New offsets are clamped to each partition's start and end offsets. */

@@ -10,6 +10,7 @@ export { describeHealth } from './health/cluster-health.ts';
 export { countReplicas, describeLogDirs } from './log-dirs.ts';
 export { deleteRecords } from './logs.ts';
 export { describeMirrors } from './mirrors.ts';
+export { clearMissedDeletions, missedDeletionsOf } from './missed-deletions.ts';
 export { planOffsetReset } from './offset-reset.ts';
 export { alterQuotas, describeQuotas } from './quotas.ts';
 export { alterReassignments, listReassignments } from './reassignments.ts';

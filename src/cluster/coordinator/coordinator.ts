@@ -26,6 +26,7 @@ import { Heartbeat } from '../../protocol/messages/heartbeat.ts';
 import { JoinGroup } from '../../protocol/messages/join-group.ts';
 import { LeaveGroup } from '../../protocol/messages/leave-group.ts';
 import { ListGroups } from '../../protocol/messages/list-groups.ts';
+import { AlterMissedDeletions } from '../../protocol/messages/missed-deletions.ts';
 import { OffsetCommit } from '../../protocol/messages/offset-commit.ts';
 import { OffsetDelete } from '../../protocol/messages/offset-delete.ts';
 import { OffsetFetch } from '../../protocol/messages/offset-fetch.ts';
@@ -52,6 +53,7 @@ import { GroupLog, type MetadataLog } from './group-log.ts';
 import { FailureReporter, LimitError } from './limit-errors.ts';
 import { GROUP_LIMITS, type GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
+import { decideMissedDeletions } from './missed-deletions.ts';
 import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
 import { type ListOffsetsAt, ShareCoordinator } from './share/coordinator.ts';
 import { SteppedJobs } from './stepped-jobs.ts';
@@ -380,6 +382,14 @@ export class GroupCoordinator {
       const { records, response } = decideDeleteOffsets(term.log.image(), request, this.#live);
       await term.log.append([request.groupId], records);
       return response;
+    });
+
+  readonly alterMissedDeletions: Handles<typeof AlterMissedDeletions> = (request) =>
+    this.#handle(AlterMissedDeletions, request, async (term) => {
+      term.log.appendWaiting();
+      const records = decideMissedDeletions(term.log.image(), request, this.#clock.wallMs());
+      await term.log.append([request.groupId], records);
+      return {};
     });
 
   readonly #live: LiveGroups = {

@@ -34,6 +34,14 @@ export const COORDINATOR_METRICS = {
     labels: ['group'],
     help: 'Members per group. At most 10,000 empty groups are included. Reported by the active controller',
   },
+  missedDeletions: {
+    name: 'odradek_group_missed_deletions',
+    type: 'gauge',
+    labels: ['group'],
+    help: 'Partitions in which compaction has removed tombstones that the group had not read; absent if there are none. Reported by the active controller',
+    worry:
+      'it is present: the consumers may keep deleted keys; `odradek groups describe` names the partitions',
+  },
   rebalances: {
     name: 'odradek_group_rebalances_total',
     type: 'counter',

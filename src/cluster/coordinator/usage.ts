@@ -29,6 +29,8 @@ export function sampleGroups(image: MetadataImage, limits: GroupLimits, sample: 
   let mostMembers = 0;
   for (const { id, members } of sampledGroups(image)) {
     sample(COORDINATOR_METRICS.members, members.size, id);
+    const missed = image.missedDeletions.get(id);
+    if (missed) sample(COORDINATOR_METRICS.missedDeletions, missed.size, id);
     mostMembers = Math.max(mostMembers, members.size);
   }
   const largestShare = sampleShares(groupShares, COORDINATOR_METRICS.groupsByPrincipal, sample);

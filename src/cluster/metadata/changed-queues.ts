@@ -20,6 +20,7 @@ const UNRELATED: ReadonlySet<Field> = new Set([
   'topicIds',
   'groupIdsByTopic',
   'groupShares',
+  'missedDeletions',
   'offsetsLogEnds',
   'offsetTombstones',
   'offsetTombstonePeriod',

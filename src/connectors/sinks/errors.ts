@@ -2,6 +2,7 @@ import { ConnectorError, SETUP_ADVICE, SetupError } from '../runtime/errors.ts';
 
 /** Identifies why a sink failed. `SINK_ADVICE` has the remedy for each code. */
 export type SinkErrorCode =
+  | 'DELETIONS_MISSED'
   | 'DISK_FAILED'
   | 'INVALID_CONFIG'
   | 'MISSING_PACKAGE'
@@ -11,6 +12,8 @@ export type SinkErrorCode =
 
 /** The suggested remedy for each error code, also available as `SinkError.advice`. */
 export const SINK_ADVICE: Readonly<Record<SinkErrorCode, string>> = {
+  DELETIONS_MISSED:
+    'Empty the table or index, and start the sink with a new group. To keep its contents instead, run "odradek groups clear-missed-deletions GROUP".',
   DISK_FAILED:
     'Free up space in the temporary directory, or set TMPDIR to another one, and restart the sink.',
   ...SETUP_ADVICE,

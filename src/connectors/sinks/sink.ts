@@ -32,6 +32,7 @@ import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
+import { DeletionWatch } from './missed-deletions.ts';
 import { isolated, PATIENCE_MS, PartitionFailure, pauseAfter } from './pauses.ts';
 import { GenerationStore } from './restored-topics.ts';
 import { hasLostMembership, retrying } from './retrying.ts';
@@ -74,6 +75,7 @@ export class Sink {
   readonly #acceptsPartialRows: boolean;
   readonly #consumer: BytesConsumer;
   readonly #deadLetters: DeadLetters | undefined;
+  readonly #deletions: DeletionWatch | undefined;
   readonly #loop: TaskLoop<AssignedPartition>;
   /** The topics that have ever been assigned to this process. */
   readonly #topics = new Set<string>();
@@ -101,6 +103,9 @@ export class Sink {
     });
     this.#loop = new TaskLoop(this.#consumer, nodeClock, COMMIT_INTERVAL_MS);
     this.#deadLetters = deadLetterTopic ? new DeadLetters(ports, this.#consumer, deadLetterTopic) : undefined;
+    this.#deletions = ports.store.appliesTombstones
+      ? new DeletionWatch(ports.client.internalCluster(), settings)
+      : undefined;
     ports.meter.onScrape((sample) => {
       for (const owned of this.#loop.partitions) {
         const lag =
@@ -238,6 +243,8 @@ export class Sink {
         );
       owned.recheckEnd = recheck?.end ?? 0;
       offset = recheck?.start ?? (owned.mark === null ? (own ?? offset) : offset);
+      if (!group) await this.#retrying(async () => this.#deletions?.adopt(owned, own));
+      await this.#retrying(async () => this.#deletions?.refresh());
     });
     if (offset !== undefined) this.#consumer.seek({ topic, partition, offset });
     // `from: latest` applies only to a topic's first assignment. Added partitions and recreated topics are
@@ -355,6 +362,7 @@ export class Sink {
     polled: ReadonlyMap<AssignedPartition, PolledRecord[]>,
     decoder: Decoder,
   ): Promise<void> {
+    this.#deletions?.refreshIfDue();
     const active = this.#loop.partitions.filter(({ pause }) => pause?.dueMs === undefined);
     await all(
       active.map((owned) =>
@@ -370,6 +378,7 @@ export class Sink {
     if (owned.read === 0) owned.stored = sources[0]?.offset ?? 0;
     const last = sources.at(-1);
     if (last) owned.read = last.offset + 1;
+    this.#deletions?.check(owned);
     if (store.retryDeferred) await this.#callStore(owned, async () => store.retryDeferred?.(owned));
     try {
       // If the store has buffered records, call it even without new ones, so that it can flush on time.

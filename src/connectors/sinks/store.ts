@@ -92,6 +92,8 @@ export interface Store {
    * throw a ValueError.
    */
   readonly forwardsJson?: boolean;
+  /** True if a tombstone deletes a row or document, so that the sink must not miss one. */
+  readonly appliesTombstones?: boolean;
   /**
    * Checks all topics of the sink, including those of other processes, before each assignment.
    * @throws SinkError if the store cannot keep them apart

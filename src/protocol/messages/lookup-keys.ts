@@ -78,6 +78,8 @@ export const LookupKeys = api({
         logStartOffset: int64(),
         /** Compaction may have removed the records that a record below this offset replaces. */
         compactedOffset: int64(),
+        /** Compaction has removed tombstones or transaction markers below this offset. */
+        purgedOffset: int64().sinceProtocol(26, { ignorable: true }).optional(),
       }),
     ),
   }),

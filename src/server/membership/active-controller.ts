@@ -21,6 +21,7 @@ import { DescribeTransactions } from '../../protocol/messages/describe-transacti
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
+import { AlterMissedDeletions } from '../../protocol/messages/missed-deletions.ts';
 import { OffsetFetch } from '../../protocol/messages/offset-fetch.ts';
 import { WriteShareState } from '../../protocol/messages/write-share-state.ts';
 import { isSessionRevoked } from '../../security/credentials.ts';
@@ -184,6 +185,7 @@ export class ActiveController {
     if (api === EndTxn) return (request) => this.transactions.end(request, true);
     if (api === ListTransactions) return list;
     if (api === WriteShareState) return this.coordinator.shares.write;
+    if (api === AlterMissedDeletions) return this.coordinator.alterMissedDeletions;
     if (api === OffsetFetch) return this.coordinator.fetchOffsets;
     return api === DescribeTransactions
       ? describe

@@ -16,6 +16,7 @@ import type { AgreedSettings } from '../membership/agreed-settings.ts';
 import type { ControllerLink } from '../peers/controller-link.ts';
 import { backupHolds } from './backup-holds.ts';
 import { erasureOf } from './erasure.ts';
+import { laggingGroups } from './lagging-groups.ts';
 
 /**
  * The maximum number of concurrent disk operations for partition logs. It is high enough to keep the I/O
@@ -58,6 +59,7 @@ function policyOf(
     remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
     holdsState: (topicId) => isStateTopic(image(), topicId),
     ...holds,
+    ...laggingGroups(image, link, platform),
     uncompactedFromOffset: (log, nowWallMs) =>
       Math.min(
         holds.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,

@@ -127,6 +127,7 @@ export class KeyReader {
       endLeaderEpoch: log.epochAt(endOffset - 1),
       logStartOffset,
       compactedOffset: log.compactedOffset,
+      ...(log.purgedOffset && { purgedOffset: log.purgedOffset }),
     };
   }
 

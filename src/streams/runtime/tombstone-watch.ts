@@ -3,9 +3,9 @@
  * `delete.retention.ms` after it is written, so a table is safe if it has read everything older than that.
  */
 
+import { compactionProgressOf } from '../../client/cluster/compaction-progress.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { NEVER } from '../topology/clocks.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError } from './failures.ts';
@@ -35,28 +35,10 @@ export async function tombstoneRetentionOf({ admin }: Context, topic: string): P
 /** Returns the offset up to which the leader has compacted a partition. */
 export function compactedOffsetOf(
   { cluster }: Context,
-  { topic, partition }: TopicPartition,
+  at: TopicPartition,
   signal: AbortSignal,
 ): Promise<number> {
-  const lookUp = async (): Promise<number> => {
-    const {
-      partitions: [page],
-    } = await cluster.sendHedged(LookupKeys, {
-      topic,
-      // No record precedes offset 0, so the leader reads nothing.
-      partitions: [{ partition, currentLeaderEpoch: -1, offset: 0, leaderEpoch: -1 }],
-      keys: [],
-      keyPrefixes: [],
-      isBackward: true,
-      newestOnly: false,
-      isolationLevel: 0,
-      skipsOpenTransactions: false,
-      maxRecords: 1,
-      maxBytes: 1,
-    });
-    if (page.errorCode !== ERROR_CODE.NONE) throw errorFor(page.errorCode, page.errorMessage);
-    return page.compactedOffset;
-  };
+  const lookUp = async () => (await compactionProgressOf(cluster, at)).compactedOffset;
   return cluster.retry(lookupDeadline(cluster), lookUp, signal).catch((error: unknown) => {
     // An early release of the nodes cannot say.
     if (error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION') return NEVER;

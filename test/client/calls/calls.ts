@@ -44,6 +44,7 @@ export const CALLS: Readonly<
   'Admin.describeQuotas': (p, o) => p.Admin.describeQuotas(o),
   'Admin.describeCluster': (p, o) => p.Admin.describeCluster(o),
   'Admin.describeHealth': (p, o) => p.Admin.describeHealth(o),
+  'Admin.clearMissedDeletions': (p, o) => p.Admin.clearMissedDeletions('g', o),
   'Admin.describeBackups': (p, o) => p.Admin.describeBackups(o),
   'Admin.describeMirrors': (p, o) => p.Admin.describeMirrors(o),
   'Admin.describeQuorum': (p, o) => p.Admin.describeQuorum(o),

@@ -91,12 +91,12 @@ const APIS: Expected = [
   [
     MEMBERS,
     `JoinGroup SyncGroup Heartbeat LeaveGroup OffsetCommit ConsumerGroupHeartbeat ShareGroupHeartbeat StreamsGroupHeartbeat
-     ShareFetch ShareAcknowledge AlterShareGroupOffsets DiscardShareRecords`,
+     ShareFetch ShareAcknowledge AlterMissedDeletions AlterShareGroupOffsets DiscardShareRecords`,
   ],
   [
     `${GROUP_VIEWERS} caller`,
     `FindCoordinator DescribeGroups ConsumerGroupDescribe ShareGroupDescribe StreamsGroupDescribe OffsetFetch
-     DescribeShareGroupOffsets DescribeSharePartition ListShareRecords`,
+     DescribeMissedDeletions DescribeShareGroupOffsets DescribeSharePartition ListShareRecords`,
   ],
   [GROUP_VIEWERS, 'ListShareKeys'],
   // End users get another error, before any part is authorized.

@@ -11,6 +11,7 @@ import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
 import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
+import { missedDeletions } from './missed-deletions.ts';
 import { nodeSettings } from './node-settings.ts';
 import { offsetTombstones } from './offset-tombstones.ts';
 import { operation } from './operation.ts';
@@ -45,6 +46,7 @@ export const SECTIONS = [
   retiredJobTopics,
   producerIds,
   groups,
+  missedDeletions,
   transactions,
   acls,
   roles,

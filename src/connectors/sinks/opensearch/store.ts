@@ -28,6 +28,7 @@ interface Ports {
  */
 export class OpenSearchStore implements Store {
   readonly forwardsJson = true;
+  readonly appliesTombstones: boolean;
   readonly #ports: Ports;
   readonly #bulk: Bulk;
   readonly #unmatched: UnmatchedDeletes;
@@ -43,6 +44,7 @@ export class OpenSearchStore implements Store {
   readonly #new = new Map<string, number>();
 
   constructor(ports: Ports, { batchRecords, shardWaitMs, ...target }: Settings) {
+    this.appliesTombstones = target.mode === 'upsert';
     this.#ports = ports;
     this.#bulk = new Bulk(ports.client, shardWaitMs);
     this.#unmatched = new UnmatchedDeletes(

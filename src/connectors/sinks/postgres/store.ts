@@ -39,6 +39,7 @@ export type PostgresSettings = CommonSettings & TableSettings;
  * reassigned.
  */
 export class PostgresStore implements Store {
+  readonly appliesTombstones: boolean;
   readonly #database: Database;
   readonly #settings: PostgresSettings;
   readonly #logger: Logger;
@@ -59,6 +60,7 @@ export class PostgresStore implements Store {
   #hasSkippedTombstone = false;
 
   constructor(database: Database, settings: PostgresSettings, logger: Logger, meter?: Meter) {
+    this.appliesTombstones = settings.mode !== 'insert';
     this.#database = database;
     this.#settings = settings;
     this.#logger = logger;

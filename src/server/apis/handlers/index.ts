@@ -63,6 +63,7 @@ export { listTransactions } from './list-transactions.ts';
 export { lookupKeys } from './lookup-keys.ts';
 export { metadata } from './metadata.ts';
 export * from './mirror.ts';
+export * from './missed-deletions.ts';
 export { offsetCommit } from './offset-commit.ts';
 export { offsetDelete } from './offset-delete.ts';
 export { offsetFetch } from './offset-fetch.ts';
