@@ -109,6 +109,9 @@ test.each([
 test('a replica that catches up keeps the age of what it copies', async () => {
   const t = await table({}, 3);
   await t.world.settle(t.admin.deleteGroups(['g']));
+  // A restart reopens the last segment, which must be too small to cause a compaction by the dirty ratio.
+  await t.send({ bob: 'new' });
+  await t.pass(90 * HOUR);
   const member = t.cluster.nodes[2];
   if (!member) throw new Error('there is no third node');
   t.cluster.stop(member);

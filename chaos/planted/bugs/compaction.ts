@@ -73,9 +73,9 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a tombstone does not wait for a group',
     row: 'a lagging group keeps its tombstones as long as the deadline allows',
-    file: 'src/storage/log/compaction/compactor.ts',
-    replace: 'cursor.offset < heldFromOffset && ',
-    by: 'heldFromOffset >= 0 && ',
+    file: 'src/storage/log/retention/log-erasure.ts',
+    replace: 'Math.max(state.unreadOffset, lateOffsetOf(state, nowWallMs))',
+    by: 'Math.max(state.logEndOffset, lateOffsetOf(state, nowWallMs))',
     scenario: 'erasure',
     seedsMax: 10,
     trips: 'tombstones wait for groups',
