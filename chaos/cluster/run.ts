@@ -10,6 +10,7 @@ import { PARTITIONS } from '../faults/target.ts';
 import { Handovers } from '../invariants/handovers.ts';
 import { ClusterWatch } from '../invariants/index.ts';
 import { LogStarts } from '../invariants/log-starts.ts';
+import { SafeOperations } from '../invariants/safe-operations.ts';
 import { TierWatch } from '../invariants/tier-watch.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { LOG_MESSAGE } from '../log-messages.ts';
@@ -22,6 +23,7 @@ import { Situations } from '../situations.ts';
 import { ERASURE_DEADLINE_MS } from '../workloads/erasure.ts';
 import { Intrusion } from '../workloads/intruder.ts';
 import { TINY_JOB_MEMORY } from '../workloads/job-stores.ts';
+import { shareRacks } from '../workloads/operations.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { LONG_ERASURE_DEADLINE_MS } from '../workloads/retained.ts';
 import { TIERED_NODE, TIERED_TOPIC } from '../workloads/tiers/index.ts';
@@ -163,6 +165,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     () => new Handovers(cluster, plan),
     (_, image) => new LogStarts(cluster, image, recorder),
     () => (isTiered ? tiers : {}),
+    () => (plan.pausesMs.operations ? new SafeOperations(cluster) : {}),
   ]);
   const image = () => watch.images.image;
   watchCrashes(world);
@@ -184,6 +187,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   });
   if (isUpgraded)
     for (const member of cluster.nodes) member.config = { catalogueVersion: OLDEST_PROTOCOL_VERSION };
+  if (plan.pausesMs.operations) shareRacks(cluster, plan.seed);
   cluster.startAll();
   if (!(await world.runUntil(() => cluster.isReady, READY_TIMEOUT_MS)))
     throw new Stuck('the cluster did not start');

@@ -67,16 +67,13 @@ const ONE_FAULT = {
 
 export const oneFaultPlan: fc.Arbitrary<Plan> = fc.oneof(...Object.values(ONE_FAULT));
 
+const aKill = (target: fc.Arbitrary<Target>): fc.Arbitrary<Fault> =>
+  fc.record({ kind: kind('kill'), target, how: fc.constantFrom('process', 'power') });
+
 const outage = (target: fc.Arbitrary<Target>): fc.Arbitrary<Step> =>
   fc
     .constantFrom(8000, FAULT_MS + 10_000)
-    .chain((forMs) =>
-      aStep(
-        [500, 7000],
-        [forMs - 6000, forMs],
-        fc.record({ kind: kind('kill'), target, how: fc.constantFrom('process', 'power') }),
-      ),
-    );
+    .chain((forMs) => aStep([500, 7000], [forMs - 6000, forMs], aKill(target)));
 
 export const PARTIAL = {
   ...ONE_FAULT,
@@ -100,6 +97,27 @@ export const PARTIAL = {
         nodes: 5,
         forMs: FAULT_MS + 5000,
         pausesMs: { producers: 250, reader: 500, replacements: 100 },
+      }),
+    ),
+  /** Five nodes with small disks and shared racks run operations, while one is down and controllers restart. */
+  operations: fc
+    .noBias(
+      aPlan(
+        fc
+          .tuple(
+            fc.array(aStep([3000, 9000], [1, 500], aKill(theController)), { maxLength: 2 }),
+            fc.array(aStep([3000, 9000], [2000, 14_000], aKill(aTarget)), { maxLength: 1 }),
+            fc.array(aStep([3000, 9000], [1, 500], aKill(theController)), { maxLength: 2 }),
+          )
+          .map((steps) => steps.flat()),
+      ),
+    )
+    .map(
+      (plan): Plan => ({
+        ...plan,
+        nodes: 5,
+        forMs: FAULT_MS + 5000,
+        pausesMs: { producers: 500, reader: 1000, operations: 700 },
       }),
     ),
   /** Every disk is equally slow, so no node may be evicted. */

@@ -21,6 +21,7 @@ import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { standbys } from './mirrors/standbys.ts';
 import { mixedLimits } from './mixed-limits.ts';
+import { operations } from './operations.ts';
 import { soleCopies } from './producers.ts';
 import { noEviction, progress } from './progress.ts';
 import { FAIR_QUEUE_WORKLOADS, QUEUE_WORKLOADS } from './queues/index.ts';
@@ -78,6 +79,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   retained,
   guarded,
   soleCopies,
+  operations,
 ];
 
 export interface WorkloadsOptions {

@@ -13,6 +13,7 @@ import { LIMIT_BUGS } from './limits.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
 import { MIRROR_BUGS } from './mirrors.ts';
+import { OPERATION_BUGS } from './operations.ts';
 import { PARTIAL_FAILURE_BUGS } from './partial.ts';
 import { PROGRAM_BUGS } from './programs.ts';
 import { QUEUE_BUGS } from './queues.ts';
@@ -59,4 +60,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...APPLICATION_BUGS,
   ...WRONG_NODE_BUGS,
   ...PROGRAM_BUGS,
+  ...OPERATION_BUGS,
 ];

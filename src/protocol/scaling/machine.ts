@@ -27,6 +27,7 @@ import type { ClusterOperationObstacle, ClusterOperationState } from './types.ts
 const REPLACING_MAX = 20;
 /** Bounds the size of a log entry. */
 const CONFIGS_PER_STEP_MAX = 200;
+const WARNINGS_MAX = 20;
 
 export type Change =
   | { readonly type: 'cordon'; readonly node: number; readonly isCordoned: boolean }
@@ -308,10 +309,11 @@ class Machine {
     ];
   }
 
-  /** Keeps the warnings of the first plan that had any, because the later ones plan only the rest. */
+  /** Keeps the earlier warnings, because later plans cover only the rest. A replacement plans too often to add more. */
   #warningsWith(plan: ClusterPlan): readonly string[] {
     const { warnings, goal } = this.#operation;
-    return warnings.length > 0 ? warnings : planWarnings(this.#cluster, plan, goal);
+    if (warnings.length >= (goal.kind === 'replace' ? 1 : WARNINGS_MAX)) return warnings;
+    return [...new Set([...warnings, ...planWarnings(this.#cluster, plan, goal)])];
   }
 
   #start(moves: readonly Move[], fields: Partial<Operation>): Step {

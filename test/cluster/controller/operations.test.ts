@@ -32,6 +32,20 @@ test('a scale changes the voters, copies, and raises the minimum only afterwards
   });
 });
 
+test('a minimum does not rise above the replicas that are in sync', async () => {
+  const c = await clusterOf('---', 1);
+  const minIsr = () => c.h.image.topicByName('t')?.config.minInsyncReplicas;
+  const leader = c.brokers.get(c.h.partition().leader);
+  if (leader) await c.h.alterIsr(leader, [leader]);
+  c.copied = 0;
+  await c.start({ kind: 'scale' });
+  await c.pass(3);
+  expect([minIsr(), (await c.status())?.obstacle?.code]).toEqual([1, 'out-of-sync']);
+  c.copied = 1;
+  await c.pass(3);
+  expect([minIsr(), (await c.status())?.state]).toEqual([2, 'done']);
+});
+
 test('the status has the bytes, rate and remaining time of each move and of all', async () => {
   const c = await clusterOf('----', 4);
   c.copied = 0;

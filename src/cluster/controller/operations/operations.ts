@@ -162,7 +162,7 @@ function noteChanges(draft: Draft, before: Operation | undefined, after: Operati
   if (!before) draft.note(fields, 'Started an operation');
   if (dead.some((node) => !before?.dead.includes(node)))
     draft.note({ ...fields, brokerIds: dead }, 'Replacing the replicas of dead brokers', 'warn');
-  if (warnings.length > 0 && !before?.warnings.length)
+  if (warnings.length > (before?.warnings.length ?? 0))
     draft.note({ ...fields, warnings }, 'The plan of an operation has warnings', 'warn');
   if (found && found.message !== before?.obstacle?.message)
     draft.note(
