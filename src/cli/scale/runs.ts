@@ -79,7 +79,7 @@ export class LocalRun implements Run {
     this.#connection = connection;
     this.#throttle = throttle;
     this.#operation = startOperation(undefined, goal, state, nodeClock.wallMs());
-    const { defaults } = planOperation(state, goal, false);
+    const { defaults } = planOperation(state, goal, 0);
     if (goal.kind === 'remove' && featureLevel < FEATURE_LEVEL.scaling) this.#deferred = defaults;
     else if (DEFAULT_FACTOR in defaults)
       requireLevel(

@@ -9,6 +9,8 @@ import { holds, type Layout, type Planned, weightOf } from './layout.ts';
 const BYTES_TOLERANCE = 0.1;
 /** A move must narrow the difference between two nodes, and not just reverse it. */
 const GAP_PER_MOVED_BYTE = 1.25;
+/** Comparing all topics for every move would take minutes with tens of thousands, during which the controller stalls. */
+const TOPICS_COMPARED_MAX = 64;
 
 export function balance(layout: Layout): void {
   const { planned } = layout;
@@ -18,7 +20,10 @@ export function balance(layout: Layout): void {
   for (const each of planned) spreadOut(layout, each);
   evenOwners(layout, owners);
   // Moves that also spread a topic go first, so that a busy topic does not end up on the new nodes alone.
-  while ([2, 1, undefined].some((topicGap) => evenBytes(layout, large, topicGap)) || evenCounts(layout)) {}
+  const improves = () =>
+    [2, 1, undefined].some((topicGap) => evenBytes(layout, large, topicGap)) || evenCounts(layout);
+  while (!layout.isFull && improves()) {}
+  if (layout.isFull) return;
   evenLeaders(layout, large, ({ from }) => !from.ownsQueue);
   evenLeaders(layout, planned, (each) => !each.from.ownsQueue && weightOf(each) === 0);
 }
@@ -82,6 +87,7 @@ function evenBytes(layout: Layout, large: readonly Planned[], topicGap: number |
   };
   let hasMoved = false;
   for (const planned of large) {
+    if (layout.isFull) break;
     ids.sort((a, b) => layout.bytes(a) - layout.bytes(b) || a - b);
     for (const from of ids.filter((id) => planned.replicas.includes(id)).reverse()) {
       const to = ids.find((id) => helps(planned, from, id) && canMove(layout, planned, from, id));
@@ -110,19 +116,23 @@ function evenCounts(layout: Layout): boolean {
   // Node pairs between which no replica can move, usually because of rack constraints. Other moves rarely
   // change that, so these pairs are skipped until the next pass.
   const stuck = new Set<string>();
+  const cursors: Cursors = new Map();
   let hasMoved = false;
-  while (moveOne(layout, stuck)) hasMoved = true;
+  while (!layout.isFull && moveOne(layout, stuck, cursors)) hasMoved = true;
   return hasMoved;
 }
 
-function moveOne(layout: Layout, stuck: Set<string>): boolean {
+/** Where the search among the topics of a node continues, by node id. */
+type Cursors = Map<number, Iterator<[string, ReadonlySet<Planned>]>>;
+
+function moveOne(layout: Layout, stuck: Set<string>, cursors: Cursors): boolean {
   const eligibleHosts = layout.eligibleHosts();
   for (const { id: to } of eligibleHosts) {
     for (const { id: from } of eligibleHosts.toReversed()) {
       if (layout.load(from) - layout.load(to) < 2) break;
       const pair = `${from} ${to}`;
       if (stuck.has(pair)) continue;
-      const planned = bestToMove(layout, from, to);
+      const planned = bestToMove(layout, from, to, cursors);
       if (!planned) {
         stuck.add(pair);
         continue;
@@ -135,15 +145,24 @@ function moveOne(layout: Layout, stuck: Set<string>): boolean {
 }
 
 /** Chooses the smallest movable partition of the topic that is most unbalanced between the two nodes. */
-function bestToMove(layout: Layout, from: number, to: number): Planned | undefined {
+function bestToMove(layout: Layout, from: number, to: number, cursors: Cursors): Planned | undefined {
+  const topics = layout.heldBy(from);
+  let cursor = (topics.size > TOPICS_COMPARED_MAX && cursors.get(from)) || topics.entries();
   let best: Planned | undefined;
   let bestUnevenness = Number.NEGATIVE_INFINITY;
-  for (const [topic, held] of layout.heldBy(from)) {
+  for (let seen = 0; seen < topics.size && !(best && seen >= TOPICS_COMPARED_MAX); seen++) {
+    let next = cursor.next();
+    if (next.done) {
+      cursor = topics.entries();
+      next = cursor.next();
+    }
+    const [topic, held] = next.value as [string, ReadonlySet<Planned>];
     const unevenness = held.size - layout.topicLoad(topic, to);
     if (held.size === 0 || unevenness <= bestUnevenness) continue;
     const smallest = smallestToMove(layout, held, from, to);
     if (smallest) [best, bestUnevenness] = [smallest, unevenness];
   }
+  cursors.set(from, cursor);
   return best;
 }
 
@@ -159,6 +178,7 @@ function smallestToMove(
     if (smallest && planned.from.sizeBytes >= smallest.from.sizeBytes) continue;
     const keepsBytesEven = weightOf(planned) <= Math.max(0, layout.bytes(from) - layout.bytes(to));
     if (keepsBytesEven && canMove(layout, planned, from, to)) smallest = planned;
+    if (smallest?.from.sizeBytes === 0) break;
   }
   return smallest;
 }

@@ -100,13 +100,26 @@ export class Layout {
   readonly #hostsById: ReadonlyMap<number, Host>;
   /** The bytes that the plan copies to each volume. */
   readonly #incoming = new Map<string, number>();
+  /** The partitions that `replace` has given a node that they did not have. */
+  readonly #replaced = new Set<Planned>();
+  readonly #movesMax: number;
 
-  constructor(partitions: readonly PlacedPartition[], hosts: readonly Host[]) {
+  constructor(
+    partitions: readonly PlacedPartition[],
+    hosts: readonly Host[],
+    movesMax = Number.POSITIVE_INFINITY,
+  ) {
+    this.#movesMax = movesMax;
     this.#hosts = hosts;
     this.#hostsById = new Map(hosts.map((host) => [host.id, host]));
     this.#domains = new Map(hosts.map((host) => [host.id, domainOf(host)]));
     this.planned = partitions.map((from) => ({ from, replicas: [...from.replicas] }));
     for (const each of this.planned) for (const id of each.replicas) this.#count(each, id, 1);
+  }
+
+  /** True if the plan is as large as it may be. Nothing fits any more, which ends every search. */
+  get isFull(): boolean {
+    return this.#replaced.size >= this.#movesMax;
   }
 
   /** Returns the nodes that accept new replicas, least loaded first. */
@@ -131,6 +144,7 @@ export class Layout {
    * once, and a replica is deleted only when its move has completed.
    */
   fits({ from }: Planned, id: number): boolean {
+    if (this.isFull) return false;
     const { disk, isDegraded, isSilent } = this.#hostsById.get(id) ?? {};
     // A replica that the plan has taken off a volume above the ceiling must not return.
     if (holds(from, id)) return !disk || disk.roomBytes >= 0;
@@ -211,6 +225,9 @@ export class Layout {
     planned.replicas[planned.replicas.indexOf(id)] = by;
     this.#count(planned, id, -1);
     this.#count(planned, by, 1);
+    if (planned.replicas.every((each) => planned.from.replicas.includes(each)))
+      this.#replaced.delete(planned);
+    else this.#replaced.add(planned);
   }
 
   #count(planned: Planned, id: number, change: 1 | -1): void {

@@ -25,6 +25,10 @@ import type { ClusterOperationObstacle, ClusterOperationState } from './types.ts
 
 /** Few partitions of a dead node move at once, so that it keeps the others if it returns. */
 const REPLACING_MAX = 20;
+/** Large clusters take their steps less often, so they replace this share of their partitions at once. */
+const REPLACING_SHARE = 0.005;
+/** The moves that start together. This bounds the size of a log entry, and the time for which balancing blocks the controller. */
+export const MOVES_MAX = 2_000;
 /** Bounds the size of a log entry. */
 const CONFIGS_PER_STEP_MAX = 200;
 const WARNINGS_MAX = 20;
@@ -147,7 +151,8 @@ class Machine {
     if (dead.length === 0) return undefined;
     const isReplacing = (move: PlacedPartition) =>
       move.removing?.some((id) => dead.includes(id)) && this.#canProceed(move);
-    const slots = REPLACING_MAX - this.#moving.filter(isReplacing).length;
+    const window = Math.max(REPLACING_MAX, Math.floor(this.#cluster.partitions.length * REPLACING_SHARE));
+    const slots = window - this.#moving.filter(isReplacing).length;
     if (slots <= 0) return undefined;
     const plan = planOperation(this.#cluster, goalOf({ kind: 'replace', nodes: dead }));
     const moves = plan.moves.slice(0, slots);
@@ -201,7 +206,7 @@ class Machine {
       );
     let plan: ClusterPlan;
     try {
-      plan = planOperation(this.#cluster, goal, balancesLeft > 0);
+      plan = planOperation(this.#cluster, goal, balancesLeft > 0 ? MOVES_MAX : 0);
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
       const down = hosts.flatMap(({ id, isDown }) => (isDown && !this.#leaving.includes(id) ? id : []));
@@ -224,10 +229,11 @@ class Machine {
     const isCrowded = hosts.some(
       ({ acceptsReplicas, disk }) => acceptsReplicas && disk && disk.roomBytes < 0,
     );
-    return this.#start(plan.moves, {
+    const isPartial = plan.moves.length >= MOVES_MAX;
+    return this.#start(plan.moves.slice(0, MOVES_MAX), {
       warnings: planned.warnings,
-      waiting: waitingFor(plan),
-      balancesLeft: isCrowded ? Math.max(0, balancesLeft - 1) : 0,
+      waiting: plus(waitingFor(plan), plan.moves.slice(MOVES_MAX).map(describeMove)),
+      balancesLeft: isPartial ? balancesLeft : isCrowded ? Math.max(0, balancesLeft - 1) : 0,
     });
   }
 
@@ -256,7 +262,7 @@ class Machine {
     if (foreign.length > 0)
       return {
         operation: this.#start(
-          foreign.map((from) => ({ from, replicas: from.replicas })),
+          foreign.slice(0, MOVES_MAX).map((from) => ({ from, replicas: from.replicas })),
           {},
         ).operation,
       };

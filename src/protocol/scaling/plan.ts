@@ -23,8 +23,12 @@ export interface Move {
 }
 
 /** Spreads queue owners, bytes, replicas and preferred leaders evenly over all nodes that accept replicas. */
-export function rebalance(partitions: readonly PlacedPartition[], hosts: readonly Host[]): Move[] {
-  return plan(partitions, hosts, balance);
+export function rebalance(
+  partitions: readonly PlacedPartition[],
+  hosts: readonly Host[],
+  movesMax?: number,
+): Move[] {
+  return plan(partitions, hosts, balance, { movesMax });
 }
 
 /** Moves all replicas off some nodes. @throws KafkaError if too few nodes remain for a partition */
@@ -68,6 +72,7 @@ export function changeFactor(
   factor: number,
 ): Move[] {
   const isDown = (id: number) => !hosts.some((host) => host.id === id && host.acceptsReplicas);
+  if (!partitions.some((each) => isChosen(each) && each.replicas.length !== factor)) return [];
   // A priority may not follow its main topic unless both are chosen.
   const chosen = new Set(partitions.filter(isChosen).map(({ topic, partition }) => `${topic} ${partition}`));
   const follows = (each: PlacedPartition): boolean =>
@@ -97,7 +102,7 @@ export function changeFactor(
       }
     }
   };
-  return plan(partitions, hosts, change, follows);
+  return plan(partitions, hosts, change, { follows });
 }
 
 /**
@@ -164,12 +169,20 @@ export function afterMoves(
   moves: readonly Move[],
 ): PlacedPartition[] {
   const targets = new Map(moves.map(({ from, replicas }) => [from, replicas]));
-  return partitions.map((each) => ({ ...each, replicas: targets.get(each) ?? each.replicas }));
+  return partitions.map((each) => {
+    const replicas = targets.get(each);
+    return replicas ? { ...each, replicas } : each;
+  });
 }
 
 /** Returns the moves between two placements that list the same partitions in the same order. */
 export function movesBetween(before: readonly PlacedPartition[], after: readonly PlacedPartition[]): Move[] {
   return before.map((from, i) => ({ from, replicas: (after[i] ?? from).replicas })).filter(isChange);
+}
+
+interface PlanOptions {
+  readonly follows?: (priority: PlacedPartition) => boolean;
+  readonly movesMax?: number | undefined;
 }
 
 /**
@@ -180,26 +193,28 @@ function plan(
   partitions: readonly PlacedPartition[],
   hosts: readonly Host[],
   change: (layout: Layout) => void,
-  follows: (priority: PlacedPartition) => boolean = () => true,
+  { follows = () => true, movesMax }: PlanOptions = {},
 ): Move[] {
-  const keyOf = (each: PlacedPartition): string =>
-    `${each.priorityOf && follows(each) ? each.priorityOf : each.topic} ${each.partition} ${each.replicas.toSorted()}`;
-  const units = new Map<string, PlacedPartition>();
-  for (const each of partitions) {
-    const other = units.get(keyOf(each));
+  const queues = new Set(partitions.map(({ priorityOf }) => priorityOf));
+  const keyOf = (each: PlacedPartition): unknown =>
+    each.priorityOf || queues.has(each.topic)
+      ? `${each.priorityOf && follows(each) ? each.priorityOf : each.topic} ${each.partition} ${each.replicas.toSorted()}`
+      : each;
+  const keys = partitions.map(keyOf);
+  const units = new Map<unknown, PlacedPartition>();
+  partitions.forEach((each, at) => {
+    const other = units.get(keys[at]);
     const sizeBytes = each.sizeBytes + (other?.sizeBytes ?? 0);
-    units.set(keyOf(each), { ...(other && each.priorityOf ? other : each), sizeBytes });
-  }
-  const layout = new Layout([...units.values()], hosts);
+    units.set(keys[at], other ? { ...(each.priorityOf ? other : each), sizeBytes } : each);
+  });
+  const layout = new Layout([...units.values()], hosts, movesMax);
   change(layout);
-  const targets = new Map(movesOf(layout).map(({ from, replicas }) => [keyOf(from), replicas]));
-  return partitions
-    .map((from) => ({ from, replicas: targets.get(keyOf(from)) ?? from.replicas }))
-    .filter(isChange);
-}
-
-function movesOf({ planned }: Layout): Move[] {
-  return planned.filter(isChange).map(({ from, replicas }) => ({ from, replicas }));
+  const planned = new Map(Array.from(units.keys(), (key, at) => [key, layout.planned[at]]));
+  return partitions.flatMap((from, at) => {
+    const unit = planned.get(keys[at]);
+    const move = unit && isChange(unit) ? { from, replicas: unit.replicas } : undefined;
+    return move && isChange(move) ? move : [];
+  });
 }
 
 function isChange({ from, replicas }: Move): boolean {

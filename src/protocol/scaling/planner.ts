@@ -2,15 +2,23 @@
 
 import { type ClusterState, isHiddenTopic } from './cluster-state.ts';
 import { domainOf, type Host, type PlacedPartition } from './layout.ts';
-import { type Goal, leavingOf } from './operation.ts';
+import { DISK_PERCENT_MAX, type Goal, leavingOf } from './operation.ts';
 import { afterMoves, drain, type Move, rebalance, replaceDead, spreadTo } from './plan.ts';
 import { type ClusterPlan, MIN_ISR, planRemoval, planScale, topicsWithoutSpare } from './target.ts';
 import type { ClusterOperationMove } from './types.ts';
 
 const NAMES_MAX = 8;
 
-/** Plans all that is left to do for a goal. @throws KafkaError if the goal cannot be reached in this state */
-export function planOperation(whole: ClusterState, goal: Goal, balances = true): ClusterPlan {
+/**
+ * Plans what is left to do for a goal.
+ * @param balancedMax the number of moves after which balancing stops
+ * @throws KafkaError if the goal cannot be reached in this state
+ */
+export function planOperation(
+  whole: ClusterState,
+  goal: Goal,
+  balancedMax = Number.POSITIVE_INFINITY,
+): ClusterPlan {
   const { kind, nodes } = goal;
   // Only dead replicas of hidden topics are replaced, because a restore relies on the leaders that it has found.
   const isAutomatic = kind === 'replace' || kind === 'repair';
@@ -34,14 +42,14 @@ export function planOperation(whole: ClusterState, goal: Goal, balances = true):
         minIsr: goal.minInsyncReplicas ?? undefined,
         voters: goal.voters ?? undefined,
       };
-      return planScale(state, target, balances);
+      return planScale(state, target, balancedMax);
     }
     case 'remove':
       return planRemoval(state, nodes, factor);
     case 'drain':
       return only(drain(partitions, hosts, ...nodes), nodes);
     case 'rebalance':
-      return only(balances ? rebalance(partitions, hosts) : []);
+      return only(balancedMax > 0 ? rebalance(partitions, hosts, balancedMax) : []);
     case 'replace':
       return only(replaceDead(partitions, hosts, nodes), nodes);
     case 'repair': {
@@ -124,6 +132,11 @@ export function planWarnings(state: ClusterState, plan: ClusterPlan, goal: Goal)
   ].filter(isHiddenTopic);
   if (hidden.length > 0) warnings.push(hiddenTopicsText(hidden));
   const usable = hosts.filter(({ id, acceptsReplicas }) => acceptsReplicas && !leavingOf(goal).includes(id));
+  const crowded = usable.flatMap(({ id, disk }) => (disk && disk.roomBytes < 0 ? `${id}` : []));
+  if (crowded.length > 0 && plan.moves.length === 0 && (goal.kind === 'scale' || goal.kind === 'rebalance'))
+    warnings.push(
+      `the disk of node ${listOf(crowded)} stays above ${goal.diskPercentMax ?? DISK_PERCENT_MAX}%, because no other node can take its replicas: add a node, or free space`,
+    );
   const unlabelled = usable.flatMap(({ id, rack }) => (rack === null ? `${id}` : []));
   if (unlabelled.length > 0 && unlabelled.length < usable.length)
     warnings.push(

@@ -2,7 +2,7 @@
 
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
-import { keyOf } from './machine.ts';
+import { keyOf, MOVES_MAX } from './machine.ts';
 import { unplacedObstacle } from './obstacles.ts';
 import { type Goal, ifRunning, leavingOf, NOTHING, nameOf, type Operation } from './operation.ts';
 import { describeMove, planOperation, planWarnings, withEndlessRoom } from './planner.ts';
@@ -36,7 +36,7 @@ export function startOperation(
       'OPERATION_IN_PROGRESS',
       `the operation "${nameOf(running.goal)}" is still running: follow it with "odradek cluster status --wait", or run "odradek cluster cancel"`,
     );
-  planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, goal, false);
+  planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, goal, 0);
   return newOperation(last, goal, state, wallMs);
 }
 
@@ -88,7 +88,7 @@ export function newOperation(
     cordoned: leavingOf(goal).filter(cordons),
     targetVoters: [],
     balancesLeft: BALANCING_PLANS_MAX,
-    moves: adopted.map((from) => describeMove({ from, replicas: from.replicas })),
+    moves: adopted.slice(0, MOVES_MAX).map((from) => describeMove({ from, replicas: from.replicas })),
     moved: NOTHING,
     waiting: NOTHING,
     dead: running?.dead ?? [],

@@ -30,8 +30,16 @@ export interface ClusterPlan {
   readonly unplaced: readonly PlacedPartition[];
 }
 
-/** Plans the way to a target on the nodes that accept replicas. @throws KafkaError if it cannot be reached */
-export function planScale(state: ClusterState, target: Target, balances = true): ClusterPlan {
+/**
+ * Plans the way to a target on the nodes that accept replicas.
+ * @param balancedMax the number of moves after which balancing stops
+ * @throws KafkaError if the target cannot be reached
+ */
+export function planScale(
+  state: ClusterState,
+  target: Target,
+  balancedMax = Number.POSITIVE_INFINITY,
+): ClusterPlan {
   const { hosts, partitions } = state;
   const down = hosts.find(({ isDown }) => isDown);
   if (down) throw impossible(`node ${down.id} is down: start it, or run "odradek cluster remove ${down.id}"`);
@@ -51,7 +59,8 @@ export function planScale(state: ClusterState, target: Target, balances = true):
     target.factor !== undefined || replicas.length < factor;
   const copies = changeFactor(partitions, hosts, isChosen, factor);
   const copied = afterMoves(partitions, copies);
-  const placed = balances ? afterMoves(copied, rebalance(copied, afterCopies(hosts, copies))) : copied;
+  const placed =
+    balancedMax > 0 ? afterMoves(copied, rebalance(copied, afterCopies(hosts, copies), balancedMax)) : copied;
   const moves = movesBetween(partitions, placed);
   const minIsrOf: MinIsrRule = (value, isLowered) =>
     target.minIsr ?? Math.max(usualMinIsr(factor), isLowered ? withSpare(value, factor) : value);

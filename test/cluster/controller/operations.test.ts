@@ -233,6 +233,17 @@ test('new nodes relieve full ones, even if their bytes are even', async () => {
   expect([c.loads()[0], (await c.status())?.state]).toEqual([5, 'done']);
 });
 
+test('a rebalance names the disks that it cannot relieve', async () => {
+  const c = await clusterOf('---');
+  c.capacities.set(1, 81 * MIB);
+  await c.start({ kind: 'rebalance' });
+  await c.pass(3);
+  expect(await c.status()).toMatchObject({
+    state: 'done',
+    warnings: [expect.stringContaining('node 1 stays above 85%')],
+  });
+});
+
 test('nodes with a rack do not get all the data beside nodes without one', async () => {
   const c = await clusterOf('---', 10);
   await c.add('ab');
