@@ -151,6 +151,7 @@ export function brokerContext(
     }),
     slabs: node.logs.slabs,
     disk: node.platform.disk,
+    trashBytes: () => node.logs.trashBytes,
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => node.store.image, node.platform.clock)]]),
     rejections: new Rejections({ ...ports, endUserLines }),
     audit,

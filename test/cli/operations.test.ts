@@ -36,7 +36,7 @@ async function interrupted(admin: Admin, run: () => Promise<string>): Promise<st
 
 const large = () => Array.from({ length: 16 }, () => ({ topic: 't', value: randomBytes(2 ** 19) }));
 
-test.each([25, 26])(
+test.each([24, 26])(
   'at feature level %i, one node grows to three and shrinks again, and no throttle is left',
   async (catalogueVersion) => {
     await using cluster = await startCluster({ topics: ['t'], config: { catalogueVersion } });
@@ -55,6 +55,9 @@ test.each([25, 26])(
     expect(await odradek(cluster, 'cluster remove 2 3 --replication-factor 1 --no-wait')).toContain(
       'Stop node 2, 3 now',
     );
+    // The logs of a node that replicas have left wait in its trash.
+    const trashBytes = async () => (await admin.describeLogDirs(2, null))[0].trashBytes ?? 0;
+    if (catalogueVersion >= 26) await expect.poll(trashBytes, PATIENCE).toBeGreaterThan(2 ** 23);
     for (const node of added) await node.stop();
     expect(await odradek(cluster, 'cluster remove 2 3')).toContain('Removed node 2, 3');
     await expect.poll(async () => (await admin.describeCluster()).brokers, PATIENCE).toHaveLength(1);

@@ -138,10 +138,12 @@ export function cancelOperation({ bootstrap, json }: CommonOptions): Promise<voi
     const cancelled = await cancelRunning(connection, () => true);
     if (json) sayJson({ operation: cancelled?.id ?? null, cancelled: cancelled?.moves.length ?? 0 });
     else if (!cancelled) say('No operation is running.');
-    else
+    else {
+      const { length } = cancelled.moves;
       say(
-        `Cancelled "${nameOf(cancelled)}", with the unfinished moves of ${partitionsText(cancelled.moves.length)}.`,
+        `Cancelled "${nameOf(cancelled)}"${length > 0 ? `, with the unfinished moves of ${partitionsText(length)}` : ''}.`,
       );
+    }
   });
 }
 

@@ -14,8 +14,9 @@ import { progressText } from './status-text.ts';
 const POLL_MS = 500;
 /** Long enough for a node to restart during a move. */
 const DOWN_MS_MAX = 300_000;
-/** Long enough for the replicas that have moved to be deleted. */
-const ROOM_MS_MAX = 15_000;
+/** Long enough for the replicas that have moved to be deleted, with the default `limits.trashDelayMs`. */
+const ROOM_MS_MAX = 90_000;
+const REJECTED_MS_MAX = 15_000;
 /** Long enough for all nodes to apply a change. */
 const SETTLING_MS_MAX = 3_000;
 
@@ -24,7 +25,8 @@ function patienceMs({ code }: ClusterOperationObstacle, operation: ClusterOperat
   if (code === 'node-down') return hasDefaultThrottle(operation) ? DOWN_MS_MAX : Number.POSITIVE_INFINITY;
   if (code === 'node-running' || code === 'no-progress') return Number.POSITIVE_INFINITY;
   if (code === 'out-of-sync') return DOWN_MS_MAX;
-  return code === 'no-room' || code === 'rejected' ? ROOM_MS_MAX : SETTLING_MS_MAX;
+  if (code === 'no-room') return ROOM_MS_MAX;
+  return code === 'rejected' ? REJECTED_MS_MAX : SETTLING_MS_MAX;
 }
 
 interface FollowOptions {

@@ -31,6 +31,7 @@ export async function describeLogDirs(
       usableBytes: dir.usableBytes < 0 ? undefined : dir.usableBytes,
       isFull: dir.isFull ?? false,
       isCordoned: dir.isCordoned ?? false,
+      ...(dir.trashBytes ? { trashBytes: dir.trashBytes } : {}),
       replicas: dir.topics.flatMap(({ name, partitions }) =>
         partitions.map((each) => ({
           topic: name,

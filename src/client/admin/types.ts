@@ -302,6 +302,8 @@ export interface LogDirDescription {
   readonly isFull: boolean;
   /** True if new replicas are not placed on the broker, as during and after a drain. */
   readonly isCordoned: boolean;
+  /** The size of the deleted and reassigned logs whose space is not free yet, if there are any. */
+  readonly trashBytes?: number;
   /** The replicas stored in the directory. */
   readonly replicas: readonly ReplicaLogSize[];
 }

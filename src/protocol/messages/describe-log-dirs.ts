@@ -62,6 +62,8 @@ export const DescribeLogDirs = api({
         isCordoned: bool().since(5).sinceProtocol(4, { ignorable: true }).optional(),
         /** Odradek extension: whether writes are rejected because the volume is full. */
         isFull: bool().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
+        /** Odradek extension: the size of the removed logs that wait for their deletion. */
+        trashBytes: int64().notInKafka().sinceProtocol(26, { ignorable: true }).optional(),
       }),
     ),
     /** Odradek extension: the replicas that are assigned to each broker, including those that move to or from it. */

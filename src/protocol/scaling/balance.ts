@@ -32,13 +32,13 @@ export function balance(layout: Layout): void {
 function relieve(layout: Layout): void {
   const freed = new Map<string, number>();
   for (const { id, disk } of layout.eligibleHosts()) {
-    if (!disk || disk.roomBytes >= 0) continue;
+    if (!disk?.excessBytes) continue;
     const held = layout.planned.filter(({ from, replicas }) => from.sizeBytes > 0 && replicas.includes(id));
     // Partitions that have not moved yet go first, so that each keeps most of its replicas.
     const moved = ({ from, replicas }: Planned) => replicas.filter((each) => !holds(from, each)).length;
     for (const planned of held.sort((a, b) => moved(a) - moved(b) || b.from.sizeBytes - a.from.sizeBytes)) {
       const freedBytes = freed.get(disk.volume) ?? 0;
-      if (freedBytes + disk.roomBytes >= 0) break;
+      if (freedBytes >= disk.excessBytes) break;
       const to = layout.bestHost(planned, id);
       if (to === undefined || !mayReplace(layout, planned, id, to)) continue;
       layout.replace(planned, id, to);

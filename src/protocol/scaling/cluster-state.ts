@@ -9,7 +9,9 @@ const FREE_SHARE_MAX = 0.1;
 /** A node's response to DescribeLogDirs. */
 export interface DiskReport {
   /** Undefined if the node cannot measure its volume. */
-  readonly space: { readonly totalBytes: number; readonly usableBytes: number } | undefined;
+  readonly space:
+    | { readonly totalBytes: number; readonly usableBytes: number; readonly trashBytes?: number | undefined }
+    | undefined;
   /** The size of each log, by topic and partition. */
   readonly logs: ReadonlyMap<string, ReadonlyMap<number, number>>;
 }
@@ -119,7 +121,9 @@ function diskOf(
   const volume = volumeOf(node);
   let logBytes = 0;
   let owedBytes = 0;
+  let trashBytes = 0;
   for (const { id, report } of nodes.filter((other) => volumeOf(other) === volume)) {
+    trashBytes += report?.space?.trashBytes ?? 0;
     owedBytes += owed.get(id) ?? 0;
     for (const sizes of report?.logs.values() ?? []) for (const bytes of sizes.values()) logBytes += bytes;
   }
@@ -128,6 +132,7 @@ function diskOf(
   return {
     volume,
     roomBytes: Math.floor(spareBytes - owedBytes),
+    excessBytes: Math.max(0, Math.ceil(owedBytes - spareBytes - trashBytes)),
     isNearlyFull: spareBytes < 0 && usableBytes < reserveBytes / 2,
   };
 }

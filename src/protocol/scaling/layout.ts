@@ -23,6 +23,8 @@ interface Disk {
   readonly volume: string;
   /** The bytes that may still be copied to the volume. It is negative if the volume is above the ceiling. */
   readonly roomBytes: number;
+  /** The bytes by which the volume stays above the ceiling once its removed logs have been deleted. */
+  readonly excessBytes: number;
   /** True if less than half of the space above the ceiling is left. */
   readonly isNearlyFull?: boolean;
 }
@@ -147,7 +149,7 @@ export class Layout {
     if (this.isFull) return false;
     const { disk, isDegraded, isSilent } = this.#hostsById.get(id) ?? {};
     // A replica that the plan has taken off a volume above the ceiling must not return.
-    if (holds(from, id)) return !disk || disk.roomBytes >= 0;
+    if (holds(from, id)) return !disk?.excessBytes;
     if (isDegraded || isSilent) return false;
     return !disk || from.sizeBytes <= disk.roomBytes - (this.#incoming.get(disk.volume) ?? 0);
   }

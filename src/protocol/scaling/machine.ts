@@ -217,7 +217,10 @@ class Machine {
       warnings: this.#warningsWith(plan),
       waiting: plus(waitingFor(plan), plan.moves.map(describeMove)),
     };
-    if (`${plan.voters.toSorted()}` !== `${voters.toSorted()}`)
+    // A running node that cannot be emptied yet keeps its vote, because the operator may well cancel its removal.
+    const keepsVoters =
+      plan.unplaced.length > 0 && goal.kind === 'remove' && !hosts.some(({ isDown }) => isDown);
+    if (!keepsVoters && `${plan.voters.toSorted()}` !== `${voters.toSorted()}`)
       return { operation: { ...this.#enter('voters').operation, ...planned, targetVoters: plan.voters } };
     const lowered = this.#configChanges(plan, 'lowers');
     if (lowered.length > 0)
@@ -226,9 +229,7 @@ class Machine {
       const step = this.#finish(plan);
       return { ...step, operation: { ...step.operation, warnings: planned.warnings } };
     }
-    const isCrowded = hosts.some(
-      ({ acceptsReplicas, disk }) => acceptsReplicas && disk && disk.roomBytes < 0,
-    );
+    const isCrowded = hosts.some(({ acceptsReplicas, disk }) => acceptsReplicas && disk?.excessBytes);
     const isPartial = plan.moves.length >= MOVES_MAX;
     return this.#start(plan.moves.slice(0, MOVES_MAX), {
       warnings: planned.warnings,

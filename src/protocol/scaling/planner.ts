@@ -116,7 +116,7 @@ export function planWarnings(state: ClusterState, plan: ClusterPlan, goal: Goal)
   const tolerated = ({ length }: readonly number[]) => Math.floor((length - 1) / 2);
   if (tolerated(plan.voters) < tolerated(state.voters))
     warnings.push(
-      `the metadata quorum will tolerate the failure of ${tolerated(plan.voters)} voters instead of ${tolerated(state.voters)}`,
+      `the metadata quorum will tolerate fewer failed voters: ${tolerated(plan.voters)} instead of ${tolerated(state.voters)}`,
     );
   const strict = topicsWithoutSpare(state, plan);
   if (strict.length > 0)
@@ -132,10 +132,10 @@ export function planWarnings(state: ClusterState, plan: ClusterPlan, goal: Goal)
   ].filter(isHiddenTopic);
   if (hidden.length > 0) warnings.push(hiddenTopicsText(hidden));
   const usable = hosts.filter(({ id, acceptsReplicas }) => acceptsReplicas && !leavingOf(goal).includes(id));
-  const crowded = usable.flatMap(({ id, disk }) => (disk && disk.roomBytes < 0 ? `${id}` : []));
+  const crowded = usable.flatMap(({ id, disk }) => (disk?.excessBytes ? `${id}` : []));
   if (crowded.length > 0 && plan.moves.length === 0 && (goal.kind === 'scale' || goal.kind === 'rebalance'))
     warnings.push(
-      `the disk of node ${listOf(crowded)} stays above ${goal.diskPercentMax ?? DISK_PERCENT_MAX}%, because no other node can take its replicas: add a node, or free space`,
+      `the disk of node ${listOf(crowded)} stays above ${goal.diskPercentMax ?? DISK_PERCENT_MAX}%, because no other node can take its replicas without giving up a rack or machine: add a node to its rack, or free space`,
     );
   const unlabelled = usable.flatMap(({ id, rack }) => (rack === null ? `${id}` : []));
   if (unlabelled.length > 0 && unlabelled.length < usable.length)

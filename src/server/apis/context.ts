@@ -56,6 +56,8 @@ export interface BrokerContext {
   readonly replicas: Replicas;
   /** The disk that holds the partition logs. */
   readonly disk: Pick<Disk, 'space'>;
+  /** Returns the size of the removed logs on that disk that wait for their deletion. */
+  trashBytes(): number;
   readonly fetchSessions: FetchSessionCache;
   readonly arrivals: SwitchArrivals;
   readonly announcements: {

@@ -15,9 +15,9 @@ export function operationPorts(raft: RaftNode, image: () => MetadataImage, send:
     async describeDisk(brokerId) {
       const [dir] = (await send(brokerId, DescribeLogDirs, { topics: null }, TIMEOUT_MS)).results;
       if (!dir) throw new KafkaError('BROKER_NOT_AVAILABLE');
-      const { totalBytes, usableBytes, topics } = dir;
+      const { totalBytes, usableBytes, trashBytes, topics } = dir;
       return {
-        space: totalBytes > 0 ? { totalBytes, usableBytes } : undefined,
+        space: totalBytes > 0 ? { totalBytes, usableBytes, trashBytes } : undefined,
         logs: new Map(
           topics.map(({ name, partitions }) => [
             name,

@@ -426,6 +426,11 @@ export class LogDirectory {
     this.#add(name, state);
   }
 
+  /** The size of the removed logs that wait for their deletion. */
+  get trashBytes(): number {
+    return this.#trash.sizeBytes;
+  }
+
   /** Closes a partition's log and durably moves it to the trash, where its files are deleted later. */
   remove(topicId: string, partition: number): Promise<void> {
     const name = `${topicId}-${partition}`;
@@ -458,7 +463,7 @@ export class LogDirectory {
       // Rewrite the offsets checkpoint without this log before moving its directory. Otherwise a crash could
       // leave a checkpoint entry without a directory, which recovery treats as lost data.
       await this.#offsetsCheckpoint.run();
-      await this.#moveToTrash(name);
+      await this.#moveToTrash(name, log.sizeBytes);
       return true;
     } catch (error) {
       if (!isDiskFull(error)) {
@@ -470,13 +475,13 @@ export class LogDirectory {
     }
   }
 
-  async #moveToTrash(name: string): Promise<void> {
+  async #moveToTrash(name: string, sizeBytes = 0): Promise<void> {
     const path = `${this.#options.dir}/${name}`;
     const { journal } = this.#context;
     // The copy in the trash should be complete, but a removal must also work on a full disk.
     await journal.writeBack(name)?.catch(unlessFull);
     await journal.discard(name);
-    await this.#trash.take(path);
+    await this.#trash.take(path, sizeBytes);
     // Close the directory's cached file descriptors only after the move. If they were closed first, a
     // concurrent read could reopen an old file, and a new log with the same name would then write to the file
     // in the trash.

@@ -233,6 +233,24 @@ test('new nodes relieve full ones, even if their bytes are even', async () => {
   expect([c.loads()[0], (await c.status())?.state]).toEqual([5, 'done']);
 });
 
+test('removed logs that wait for their deletion leave no room, but are no reason to move more', async () => {
+  const c = await clusterOf('----');
+  c.capacities.set(1, 100 * MIB);
+  c.trash.set(1, 30 * MIB);
+  await c.start({ kind: 'rebalance' });
+  await c.pass(3);
+  expect([c.loads(), await c.status()]).toMatchObject([[6, 6, 6, 6], { state: 'done', warnings: [] }]);
+  await c.start({ kind: 'remove', nodes: [2] });
+  await c.pass(3);
+  expect([c.loads()[0], c.h.voterIds, (await c.status())?.obstacle?.code]).toEqual([6, [1, 2, 3], 'no-room']);
+  c.trash.clear();
+  await c.pass(5);
+  expect([c.loads(), c.h.voterIds]).toEqual([
+    [8, 0, 8, 8],
+    [1, 3, 4],
+  ]);
+});
+
 test('a rebalance names the disks that it cannot relieve', async () => {
   const c = await clusterOf('---');
   c.capacities.set(1, 81 * MIB);
@@ -261,7 +279,7 @@ test('a plan names the redundancy that it gives up', async () => {
   await c.start({ kind: 'remove', nodes: [2, 3, 4], replicationFactor: 1 });
   await c.pass(5);
   expect((await c.status())?.warnings.join()).toMatch(
-    /only one replica will remain of t.*0 voters instead of 1/,
+    /only one replica will remain of t.*voters: 0 instead of 1/,
   );
 });
 

@@ -111,9 +111,12 @@ export async function readPlacement(
   return { ...placement, moving };
 }
 
-function reportOf({ totalBytes, usableBytes, replicas }: LogDirDescription): DiskReport {
+function reportOf({ totalBytes, usableBytes, trashBytes, replicas }: LogDirDescription): DiskReport {
   const logs = new Map<string, Map<number, number>>();
   for (const { topic, partition, sizeBytes } of replicas)
     logs.set(topic, (logs.get(topic) ?? new Map()).set(partition, sizeBytes));
-  return { space: totalBytes && usableBytes !== undefined ? { totalBytes, usableBytes } : undefined, logs };
+  return {
+    space: totalBytes && usableBytes !== undefined ? { totalBytes, usableBytes, trashBytes } : undefined,
+    logs,
+  };
 }

@@ -170,6 +170,7 @@ function noteChanges(draft: Draft, before: Operation | undefined, after: Operati
       'An operation stands still',
       'warn',
     );
-  if (!found && before?.obstacle && after.endedMs === null) draft.note(fields, 'An operation continues');
+  if (!found && before?.obstacle && after.endedMs === null && state !== 'cancelling')
+    draft.note(fields, 'An operation continues');
   if (after.endedMs !== null) draft.note({ ...fields, ...moved }, 'An operation has ended');
 }

@@ -34,12 +34,14 @@ export const describeLogDirs = serves(
       topic.partitions.push({ ...partitionResultOf(log), ...(tiers && { tiers }) });
     }
     const space = await disk.space(config.logDir).catch(() => UNKNOWN_SPACE);
+    const trashBytes = context.trashBytes();
     const response = {
       errorCode: ERROR_CODE.NONE,
       logDir: config.logDir,
       topics: [...topics.values()],
       isFull,
       isCordoned: isCordoned(image(), nodeId),
+      ...(trashBytes > 0 && { trashBytes }),
     };
     return {
       throttleTimeMs: 0,

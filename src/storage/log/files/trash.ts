@@ -15,6 +15,8 @@ export class Trash {
   readonly #onError: (error: unknown) => void;
   /** The paths that are waiting for deletion, by timer. */
   readonly #pending = new Map<Timer, string>();
+  /** The size of the records in each of those directories, by path, as far as it is known. */
+  readonly #sizes = new Map<string, number>();
   #isLowOnSpace = false;
   #count = 0;
 
@@ -37,13 +39,19 @@ export class Trash {
   }
 
   /** Durably moves a partition directory to the trash. Does nothing if the directory is missing. */
-  async take(directory: string): Promise<void> {
+  async take(directory: string, sizeBytes = 0): Promise<void> {
     if (!(await this.#disk.exists(directory))) return;
     const path = await this.#freeName(directory.slice(directory.lastIndexOf('/') + 1));
     await this.#disk.rename(directory, path);
+    this.#sizes.set(path, sizeBytes);
     await this.#disk.syncDir(this.#trashDir);
     await this.#disk.syncDir(this.#dir);
     this.#deleteLater(path, this.#isLowOnSpace ? 0 : this.#delayMs);
+  }
+
+  /** The space that the pending deletions will free. */
+  get sizeBytes(): number {
+    return [...this.#sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
   }
 
   /** Records whether disk space is low. While it is, the trash is emptied without the usual delay. */
@@ -71,10 +79,13 @@ export class Trash {
   #deleteLater(path: string, delayMs = this.#delayMs): void {
     const timer = this.#timers.set(delayMs, () => {
       this.#pending.delete(timer);
-      this.#disk.remove(path).catch((error) => {
-        if (isDiskFull(error)) this.#deleteLater(path);
-        else this.#onError(error);
-      });
+      this.#disk.remove(path).then(
+        () => this.#sizes.delete(path),
+        (error) => {
+          if (isDiskFull(error)) this.#deleteLater(path);
+          else this.#onError(error);
+        },
+      );
     });
     this.#pending.set(timer, path);
   }

@@ -20,6 +20,8 @@ export class OperatedCluster {
   readonly down = new Set<number>();
   /** The size of each disk. The default is 1,000 MiB. */
   readonly capacities = new Map<number, number>();
+  /** The size of the removed logs that each broker has not deleted yet. */
+  readonly trash = new Map<number, number>();
   partitionBytes = 10 * MIB;
   /** The share of each new replica that has arrived. At 1, the replica joins the ISR. */
   copied = 1;
@@ -94,7 +96,11 @@ export class OperatedCluster {
     );
     const usedBytes = [...logs.values()].flatMap((sizes) => [...sizes.values()]).reduce((a, b) => a + b, 0);
     const totalBytes = this.capacities.get(id) ?? 1000 * MIB;
-    this.h.disks.set(id, { logs, space: { totalBytes, usableBytes: totalBytes - usedBytes } });
+    const trashBytes = this.trash.get(id) ?? 0;
+    this.h.disks.set(id, {
+      logs,
+      space: { totalBytes, usableBytes: totalBytes - usedBytes - trashBytes, trashBytes },
+    });
   }
 
   async #catchUp(): Promise<void> {

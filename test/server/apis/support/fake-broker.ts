@@ -178,6 +178,7 @@ export function resetWorld(): void {
       logger,
       image: () => world.image,
     }),
+    trashBytes: () => 0,
     disk: { space: async () => world.space ?? Promise.reject(new Error('no answer')) },
     decompression,
     schemaValidator: new SchemaValidator({ timers: time, decompression }),
