@@ -5,6 +5,7 @@ import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { listConnectors } from '../../../src/connectors/runtime/list/list.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
+import { AlterMissedDeletions } from '../../../src/protocol/messages/missed-deletions.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { WAIT } from './pause-support.ts';
@@ -69,10 +70,17 @@ describe.skipIf(!hasPostgres)('missed deletions (needs PostgreSQL)', { timeout: 
     expect(await admin.fetchOffsets('paused')).toMatchObject([{ offset: 2 }]);
 
     await sql('CREATE TABLE rebuilt (id text PRIMARY KEY)');
-    await start({ group: 'rebuilt', table: 'rebuilt' });
+    const rebuilt = await start({ group: 'rebuilt', table: 'rebuilt' });
     await expect.poll(() => rows('rebuilt'), WAIT).toEqual(['bob', 'cy']);
 
     await admin.clearMissedDeletions('paused');
     await expect.poll(rows, WAIT).toEqual(['ada', 'bob', 'cy']);
+
+    // A sink that is running notices a report too.
+    const partitions = [{ topic: 'paused', partition: 0, offset: 9 }];
+    await client
+      .internalCluster()
+      .sendAny(AlterMissedDeletions, { groupId: 'rebuilt', clears: false, partitions }, 0);
+    await expect(rebuilt.done).rejects.toMatchObject({ code: 'DELETIONS_MISSED' });
   });
 });
