@@ -192,3 +192,13 @@ test.each([
   const passes = t.world.log.map((line) => Number(/bytesRead\W+(\d+)/.exec(JSON.stringify(line))?.[1]));
   expect(passes.filter((bytesRead) => bytesRead > LARGE.large.length)).toHaveLength(rewrites.length + 1);
 });
+
+test('below feature level 26, tombstones wait too, and only the log names the group', async () => {
+  const t = await table({}, 1, { catalogueVersion: 25 });
+  await t.send({ '<ada>': null });
+  await t.pass(125 * HOUR);
+  expect(t.filesWith('<ada>')).toHaveLength(1);
+  await t.pass(22 * HOUR);
+  expect([t.filesWith('<ada>'), await t.missed()]).toEqual([[], undefined]);
+  expect(JSON.stringify(t.world.log)).toContain('tombstones that a group has not read');
+});
