@@ -14,6 +14,7 @@ import { odradek } from './commands.ts';
 const BALLAST = 'ballast';
 const PARTITIONS = 8;
 const PARTITION_BYTES = 2 ** 19;
+const FULL_DISK = /^an error: KAFKA_STORAGE_ERROR: the disk .* is full$/;
 const ROOMY = { totalBytes: 2 ** 36, usableBytes: 2 ** 35 };
 
 /** Writes a topic that takes 98% of node 1's disk. Only that topic counts, so that every feature starts equally full. */
@@ -47,9 +48,14 @@ export const growth: Event = async (cell) => {
   await expect.poll(isFull, PATIENCE).toBe(true);
   const added = await addNodes(cluster, 2, 3, 4);
   const scaled = odradek(cluster, 'cluster', 'scale');
-  await Promise.race([expect.poll(isFull, PATIENCE).toBe(false), scaled]);
-  await cell.underLoad(() => scaled);
-  await expect.poll(isFull, PATIENCE).toBe(false);
+  const resume = async () => {
+    await expect.poll(isFull, PATIENCE).toBe(false);
+    // Workers were right to report the full disk while it lasted.
+    const { problems } = cell.ledger;
+    for (const problem of problems) if (FULL_DISK.test(problem)) problems.delete(problem);
+    await cell.underLoad(() => scaled);
+  };
+  await Promise.all([scaled, resume()]);
   await expect
     .poll(() => odradek(cluster, 'cluster', 'describe'), PATIENCE)
     .toMatchObject({ failureImpacts: [] });
