@@ -33,7 +33,10 @@ export function failureAdvice(state: Redundancy, { impacts, domainImpacts }: Imp
 
 /** `cluster scale` rejects a cluster with a node that is down, and `cluster remove` needs a source and room for each replica. */
 function forDownNodes(state: Redundancy): string | undefined {
-  const down = idsOf(state.nodes.filter(({ isUp, isDegraded }) => !isUp && !isDegraded));
+  // A degraded node can be fenced while it runs, but a full disk fences none.
+  const down = idsOf(
+    state.nodes.filter(({ isUp, isDegraded, isDiskFull }) => !isUp && (!isDegraded || isDiskFull)),
+  );
   if (down.length === 0) return undefined;
   const held = partitionsOf(state).filter(({ replicas }) => replicas.some((id) => down.includes(id)));
   const start = `start ${nodesText(down)}`;

@@ -127,12 +127,15 @@ function diskOf(
     owedBytes += owed.get(id) ?? 0;
     for (const sizes of report?.logs.values() ?? []) for (const bytes of sizes.values()) logBytes += bytes;
   }
-  const reserveBytes = totalBytes * (1 - ceiling);
-  const spareBytes = Math.max(usableBytes - reserveBytes, usableBytes * FREE_SHARE_MAX - logBytes);
+  const spareBelow = (share: number): number =>
+    Math.max(usableBytes - totalBytes * (1 - share), usableBytes * FREE_SHARE_MAX - logBytes);
+  const spareBytes = spareBelow(ceiling);
+  const highCeiling = Math.max(ceiling, DISK_PERCENT_MAX / 100);
   return {
     volume,
     roomBytes: Math.floor(spareBytes - owedBytes),
+    replacementRoomBytes: Math.floor(spareBelow(highCeiling) - owedBytes),
     excessBytes: Math.max(0, Math.ceil(owedBytes - spareBytes - trashBytes)),
-    isNearlyFull: spareBytes < 0 && usableBytes < reserveBytes / 2,
+    isNearlyFull: spareBelow(highCeiling) < 0 && usableBytes < (totalBytes * (1 - highCeiling)) / 2,
   };
 }

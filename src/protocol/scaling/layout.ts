@@ -23,9 +23,11 @@ interface Disk {
   readonly volume: string;
   /** The bytes that may still be copied to the volume. It is negative if the volume is above the ceiling. */
   readonly roomBytes: number;
+  /** Like `roomBytes`, for the replicas of dead nodes, whose ceiling is never below the default. */
+  readonly replacementRoomBytes?: number;
   /** The bytes by which the volume stays above the ceiling once its removed logs have been deleted. */
   readonly excessBytes: number;
-  /** True if less than half of the space above the ceiling is left. */
+  /** True if less than half of the space above the ceiling for dead nodes' replicas is left. */
   readonly isNearlyFull?: boolean;
 }
 

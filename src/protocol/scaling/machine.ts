@@ -16,7 +16,15 @@
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { PlacedPartition } from './layout.ts';
-import { blockersOf, hiddenReplicas, nodeDown, noProgress, obstacle, unplacedObstacle } from './obstacles.ts';
+import {
+  blockersOf,
+  hiddenReplicas,
+  nodeDown,
+  noProgress,
+  obstacle,
+  silentNodes,
+  unplacedObstacle,
+} from './obstacles.ts';
 import { goalOf, leavingOf, NOTHING, type Operation, plus } from './operation.ts';
 import type { Move } from './plan.ts';
 import { describeMove, listOf, narrowing, planOperation, planWarnings } from './planner.ts';
@@ -32,6 +40,8 @@ export const MOVES_MAX = 2_000;
 /** Bounds the size of a log entry. */
 const CONFIGS_PER_STEP_MAX = 200;
 const WARNINGS_MAX = 20;
+const MOVES_CANCELLED =
+  'some moves were cancelled by another client or because their disk filled up, so the cluster may be unbalanced: repeat this command';
 
 export type Change =
   | { readonly type: 'cordon'; readonly node: number; readonly isCordoned: boolean }
@@ -96,16 +106,22 @@ class Machine {
     this.#cluster = cluster;
     this.#leaving = leaving;
     this.#moving = unfinished.flatMap((move) => placed.get(keyOf(move)) ?? []);
+    const existing = operation.moves.filter((move) => placed.has(keyOf(move)));
+    const isUneven =
+      existing.length > unfinished.length + finished.length &&
+      stored.state !== 'cancelling' &&
+      (stored.goal.kind === 'scale' || stored.goal.kind === 'rebalance');
+    const warnings = isUneven ? [...new Set([...operation.warnings, MOVES_CANCELLED])] : operation.warnings;
     this.#settled =
       unfinished.length === operation.moves.length
         ? operation
-        : { ...operation, moves: unfinished, moved: plus(operation.moved, finished) };
+        : { ...operation, warnings, moves: unfinished, moved: plus(operation.moved, finished) };
   }
 
   step(): Step {
     const { state } = this.#operation;
     if (state === 'cancelling') return this.#cancel();
-    const urgent = this.#cordon() ?? this.#withdraw() ?? this.#replaceDead();
+    const urgent = this.#cordon() ?? this.#withdraw() ?? this.#replaceDead(this.#operation.dead);
     if (urgent) return urgent;
     if (state === 'voters') return this.#changeVoters();
     return state === 'copying' ? this.#copy() : this.#plan();
@@ -113,7 +129,7 @@ class Machine {
 
   #cancel(): Step {
     const { cordoned, awaited, goal } = this.#operation;
-    const reassignments = this.#moving.map(({ topic, partition }) => ({ topic, partition, replicas: null }));
+    const reassignments = this.#moving.map(cancellationOf);
     const changes = this.#cluster.hosts.flatMap(({ id: node, isCordoned }): Change[] =>
       isCordoned && cordoned.includes(node) ? [{ type: 'cordon', node, isCordoned: false }] : [],
     );
@@ -141,20 +157,25 @@ class Machine {
         // A new replica that is in sync may be needed for `min.insync.replicas`.
         return added.some((id) => full.includes(id)) && !added.some((id) => isr?.includes(id));
       })
-      .map(({ topic, partition }) => ({ topic, partition, replicas: null }));
+      .map(cancellationOf);
     return reassignments.length > 0 ? { operation: this.#operation, reassignments } : undefined;
   }
 
   /** Every operation replaces dead replicas, so that none delays the repair. */
-  #replaceDead(): Step | undefined {
-    const { dead, awaited, goal } = this.#operation;
+  #replaceDead(dead: readonly number[]): Step | undefined {
+    const { awaited, goal } = this.#operation;
     if (dead.length === 0) return undefined;
     const isReplacing = (move: PlacedPartition) =>
       move.removing?.some((id) => dead.includes(id)) && this.#canProceed(move);
     const window = Math.max(REPLACING_MAX, Math.floor(this.#cluster.partitions.length * REPLACING_SHARE));
     const slots = window - this.#moving.filter(isReplacing).length;
     if (slots <= 0) return undefined;
-    const plan = planOperation(this.#cluster, goalOf({ kind: 'replace', nodes: dead }));
+    // The operator's limit for the disks must not keep partitions short of replicas.
+    const hosts = this.#cluster.hosts.map(({ disk, ...host }) => ({
+      ...host,
+      disk: disk && { ...disk, roomBytes: disk.replacementRoomBytes ?? disk.roomBytes },
+    }));
+    const plan = planOperation({ ...this.#cluster, hosts }, goalOf({ kind: 'replace', nodes: dead }));
     const moves = plan.moves.slice(0, slots);
     if (moves.length === 0) return undefined;
     const narrowed = narrowing(moves, this.#cluster.hosts, 'rack');
@@ -163,7 +184,7 @@ class Machine {
     return this.#start(moves, {
       awaited: [...new Set([...awaited, ...missed])],
       ...(isOwnGoal && { waiting: plus(waitingFor(plan), plan.moves.slice(slots).map(describeMove)) }),
-      ...(isOwnGoal && { warnings: this.#warningsWith(plan) }),
+      ...((isOwnGoal || missed.length > 0) && { warnings: this.#warningsWith(plan) }),
     });
   }
 
@@ -181,8 +202,11 @@ class Machine {
 
   /** False if a move needs a node that is down, or leads to one that is leaving. */
   #canProceed(move: PlacedPartition): boolean {
-    const isAdded = (id: number) => move.replicas.includes(id) && !move.original?.includes(id);
-    return blockersOf(move, this.#cluster).length === 0 && !this.#leaving.some(isAdded);
+    return blockersOf(move, this.#cluster).length === 0 && !this.#leadsToLeaving(move);
+  }
+
+  #leadsToLeaving({ replicas, original }: PlacedPartition): boolean {
+    return this.#leaving.some((id) => replicas.includes(id) && !original?.includes(id));
   }
 
   #copy(): Step {
@@ -198,12 +222,8 @@ class Machine {
     const { goal, balancesLeft, dead } = this.#operation;
     const { hosts, voters } = this.#cluster;
     if (goal.kind === 'replace') return this.#finish(planOperation(this.#cluster, { ...goal, nodes: dead }));
-    const silent = hosts.flatMap(({ id, isSilent }) => (isSilent && !this.#leaving.includes(id) ? id : []));
-    if (silent.length > 0)
-      return this.#enter(
-        'planning',
-        obstacle('node-down', `node ${silent.join(', ')} does not describe its disk`, silent),
-      );
+    const silent = hosts.filter(({ id, isSilent }) => isSilent && !this.#leaving.includes(id));
+    if (silent.length > 0) return this.#enter('planning', silentNodes(silent));
     let plan: ClusterPlan;
     try {
       plan = planOperation(this.#cluster, goal, balancesLeft > 0 ? MOVES_MAX : 0);
@@ -227,7 +247,8 @@ class Machine {
       return { operation: { ...this.#enter('configuring').operation, ...planned }, changes: lowered };
     if (plan.moves.length === 0) {
       const step = this.#finish(plan);
-      return { ...step, operation: { ...step.operation, warnings: planned.warnings } };
+      const warnings = [...new Set([...planned.warnings, ...step.operation.warnings])];
+      return { ...step, operation: { ...step.operation, warnings } };
     }
     const isCrowded = hosts.some(({ acceptsReplicas, disk }) => acceptsReplicas && disk?.excessBytes);
     const isPartial = plan.moves.length >= MOVES_MAX;
@@ -242,8 +263,14 @@ class Machine {
   #finish(plan: ClusterPlan): Step {
     const { goal, awaited } = this.#operation;
     const cluster = this.#cluster;
+    const misdirected = this.#moving.filter((move) => this.#leadsToLeaving(move));
+    if (misdirected.length > 0)
+      return { operation: this.#operation, reassignments: misdirected.map(cancellationOf) };
     if (this.#moving.length > 0) return this.#enter('copying', nodeDown(this.#moving, cluster));
     if (plan.unplaced.length > 0) {
+      // A removal gives up no rack for lack of room, but the replacement of a dead node does.
+      const replaced = this.#replaceDead((cluster.dead ?? []).filter((id) => this.#leaving.includes(id)));
+      if (replaced) return replaced;
       const found = unplacedObstacle(plan.unplaced, goal, cluster);
       return {
         operation: { ...this.#settled, state: 'planning', obstacle: found, waiting: waitingFor(plan) },
@@ -269,6 +296,10 @@ class Machine {
       };
     const hidden = hiddenReplicas(this.#leaving, cluster);
     if (hidden) return this.#enter('planning', hidden);
+    // Only its own report shows the topics that a client which runs this machine may not describe.
+    const silent = cluster.hosts.filter(({ id, isSilent }) => isSilent && this.#leaving.includes(id));
+    if (silent.length > 0 && this.#operation.state !== 'stopping')
+      return this.#enter('planning', silentNodes(silent));
     if (goal.kind === 'remove') return this.#unregister();
     return this.#end(
       'done',
@@ -318,7 +349,7 @@ class Machine {
 
   /** Keeps the earlier warnings, because later plans cover only the rest. A replacement plans too often to add more. */
   #warningsWith(plan: ClusterPlan): readonly string[] {
-    const { warnings, goal } = this.#operation;
+    const { warnings, goal } = this.#settled;
     if (warnings.length >= (goal.kind === 'replace' ? 1 : WARNINGS_MAX)) return warnings;
     return [...new Set([...warnings, ...planWarnings(this.#cluster, plan, goal)])];
   }
@@ -350,6 +381,12 @@ class Machine {
     };
   }
 }
+
+const cancellationOf = ({ topic, partition }: PlacedPartition): Reassignment => ({
+  topic,
+  partition,
+  replicas: null,
+});
 
 const waitingFor = ({ unplaced }: ClusterPlan) =>
   plus(

@@ -1,7 +1,7 @@
 /** Finds and explains the reasons why an operation stands still. */
 
 import { type ClusterState, isHiddenTopic } from './cluster-state.ts';
-import type { PlacedPartition } from './layout.ts';
+import type { Host, PlacedPartition } from './layout.ts';
 import { DISK_PERCENT_MAX, type Goal, leavingOf } from './operation.ts';
 import { hiddenTopicsText, planOperation, topicsOf, withEndlessRoom } from './planner.ts';
 import type { ClusterOperationObstacle as Obstacle } from './types.ts';
@@ -31,6 +31,11 @@ export function nodeDown(moves: readonly PlacedPartition[], state: ClusterState)
 
 export const nodeDownText = (down: readonly number[]): string =>
   `the move is waiting for node ${down.join(', ')}, which is down: start it, or run "odradek cluster remove ${down.join(' ')}"`;
+
+export function silentNodes(hosts: readonly Host[]): Obstacle {
+  const ids = hosts.map(({ id }) => id);
+  return obstacle('node-down', `node ${ids.join(', ')} does not describe its disk`, ids);
+}
 
 export function noProgress(moves: readonly PlacedPartition[], { hosts }: ClusterState): Obstacle {
   const behind = hosts.filter(({ id }) =>

@@ -21,8 +21,7 @@ export function planOperation(
 ): ClusterPlan {
   const { kind, nodes } = goal;
   // Only dead replicas of hidden topics are replaced, because a restore relies on the leaders that it has found.
-  const isAutomatic = kind === 'replace' || kind === 'repair';
-  const partitions = whole.partitions.filter(({ topic }) => isAutomatic || !isHiddenTopic(topic));
+  const partitions = whole.partitions.filter(({ topic }) => kind === 'replace' || !isHiddenTopic(topic));
   const state = { ...whole, partitions };
   const { hosts, voters } = state;
   const only = (moves: Move[], emptied: readonly number[] = []): ClusterPlan => ({
@@ -113,6 +112,11 @@ export function planWarnings(state: ClusterState, plan: ClusterPlan, goal: Goal)
     if (narrowed.length > 0)
       warnings.push(`replicas of ${moved(narrowed)} will share a ${kind}, so its failure can stop writes`);
   }
+  const lowered = plan.minIsrs.filter(({ from, to }) => to < from);
+  if (lowered.length > 0)
+    warnings.push(
+      `${MIN_ISR} of ${topicsOf(lowered)} is lowered before the moves, and stays so if you cancel them`,
+    );
   const tolerated = ({ length }: readonly number[]) => Math.floor((length - 1) / 2);
   if (tolerated(plan.voters) < tolerated(state.voters))
     warnings.push(

@@ -4,7 +4,7 @@ import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { keyOf, MOVES_MAX } from './machine.ts';
 import { unplacedObstacle } from './obstacles.ts';
-import { type Goal, ifRunning, leavingOf, NOTHING, nameOf, type Operation } from './operation.ts';
+import { type Goal, goalOf, ifRunning, leavingOf, NOTHING, nameOf, type Operation } from './operation.ts';
 import { describeMove, planOperation, planWarnings, withEndlessRoom } from './planner.ts';
 import type { ClusterPlan } from './target.ts';
 import type { ClusterOperationPlan } from './types.ts';
@@ -37,7 +37,15 @@ export function startOperation(
       `the operation "${nameOf(running.goal)}" is still running: follow it with "odradek cluster status --wait", or run "odradek cluster cancel"`,
     );
   planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, goal, 0);
-  return newOperation(last, goal, state, wallMs);
+  if (!running) return newOperation(last, goal, state, wallMs);
+  // The nodes of an unfinished removal would otherwise stay registered.
+  const isMerged = goal.kind === 'remove' && running.goal.kind === 'remove' && running.state === 'stopping';
+  const whole = isMerged
+    ? { ...goal, nodes: goalOf({ kind: 'remove', nodes: [...goal.nodes, ...running.goal.nodes] }).nodes }
+    : goal;
+  const left = leavingOf(running.goal).filter((id) => !leavingOf(whole).includes(id));
+  const warning = `the operation "${nameOf(running.goal)}" is unfinished, and node ${left.join(', ')} stays closed to new replicas: repeat that command afterwards, or run "odradek cluster add ${left[0]}"`;
+  return { ...newOperation(last, whole, state, wallMs), warnings: left.length > 0 ? [warning] : [] };
 }
 
 /** Plans a goal without starting it. The new moves come first in the preview. @throws KafkaError if it is impossible */
@@ -96,9 +104,12 @@ export function newOperation(
   };
 }
 
-/** An option that the repetition omits keeps its value. */
+/** An option that the repetition omits keeps its value. A removal may have gained the nodes of an earlier one. */
 const repeats = (goal: Goal, running: Goal): boolean =>
-  nameOf(goal) === nameOf(running) &&
+  (nameOf(goal) === nameOf(running) ||
+    (goal.kind === 'remove' &&
+      running.kind === 'remove' &&
+      goal.nodes.every((id) => running.nodes.includes(id)))) &&
   (['replicationFactor', 'minInsyncReplicas', 'voters'] as const).every(
     (option) => goal[option] === null || goal[option] === running[option],
   );
@@ -108,6 +119,7 @@ const repeats = (goal: Goal, running: Goal): boolean =>
  * its remedy. Every operation replaces dead replicas, so `replace` loses nothing.
  */
 function yields({ goal: running, state, obstacle }: Operation, goal: Goal): boolean {
+  if (state === 'stopping') return goal.kind === 'remove';
   if (obstacle) return true;
   if (state === 'cancelling') return false;
   if (running.kind === 'drain') return running.nodes.every((id) => leavingOf(goal).includes(id));
