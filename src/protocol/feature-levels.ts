@@ -162,6 +162,12 @@ export const FEATURE_LEVEL = {
   strayNotes: 25,
   /** A consumer can ask for a longer time to reconnect. */
   disconnectGrace: 25, // An older coordinator would remove it while it still returns records.
+  /** The controller runs scaling, removals, drains and rebalances, and the metadata records their progress. */
+  operations: 26,
+  /** A node reports the impact of the failure of a node, machine or rack on all topics. */
+  redundancyReports: 26,
+  /** The cluster remembers which groups have missed tombstones, and their sinks stop. */
+  missedDeletions: 26,
 };
 
 /** The start of a message, such as "backups require". */

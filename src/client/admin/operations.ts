@@ -10,9 +10,16 @@ export { describeHealth } from './health/cluster-health.ts';
 export { countReplicas, describeLogDirs } from './log-dirs.ts';
 export { deleteRecords } from './logs.ts';
 export { describeMirrors } from './mirrors.ts';
+export { clearMissedDeletions, missedDeletionsOf } from './missed-deletions.ts';
 export { planOffsetReset } from './offset-reset.ts';
 export { alterQuotas, describeQuotas } from './quotas.ts';
 export { alterReassignments, listReassignments } from './reassignments.ts';
+export {
+  cancelOperation,
+  describeOperation,
+  planOperation,
+  startOperation,
+} from './rebalance/cluster-operations.ts';
 export { planDrain, planRebalance } from './rebalance/placement.ts';
 export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';
 export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';

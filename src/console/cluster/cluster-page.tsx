@@ -1,23 +1,26 @@
-import { useComputed } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
-import { logs, nodes, quorum, topics } from '../feeds.ts';
+import { moving, quorum, topics } from '../feeds.ts';
 import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { bytes, counted, rate, shortCount } from '../text/format.ts';
-import { Chart } from '../ui/chart.tsx';
+import { lazyPage } from '../ui/lazy-page.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { FailureImpacts } from './failure-impacts.tsx';
-import { nodeRate, rates, samples } from './history.ts';
+import { FailureImpacts, hasDomainAtRisk } from './failure-impacts.tsx';
+import { nodeRate } from './history.ts';
+import { knownCluster } from './known.ts';
 import { LastBackup } from './last-backup.tsx';
+import { MoveNotice } from './move-notice.tsx';
 import { disagreementProblems, erasureProblems, nodeConfigs, nodeVersion } from './node-configs.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
 import { queueCheck } from './queue-check.ts';
 import { SwitchNotices } from './switch-notices.tsx';
-import { totalOf } from './throughput.ts';
+
+/** The chart's library is an eighth of the first page, and has nothing to draw until the second poll. */
+const Throughput = lazyPage(() => import('./throughput-panel.tsx').then((all) => all.ThroughputPanel));
 
 /** The home page, which shows current problems, write throughput and the nodes. */
 export function ClusterPage() {
@@ -26,14 +29,8 @@ export function ClusterPage() {
   useEffect(() => (hasQueues ? queueCheck.watch() : undefined), [hasQueues]);
   const mayReadConfigs = may('describeConfigs');
   useEffect(() => (mayReadConfigs ? nodeConfigs.watch() : undefined), [mayReadConfigs]);
-  const cluster = nodes.value.value;
-  if (!cluster || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
-  const known = {
-    cluster,
-    quorum: quorum.value.value,
-    disks: logs.value.value?.brokers,
-    topics: topics.value.value ?? [],
-  };
+  const known = knownCluster();
+  if (!known || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
   const disagreements = disagreementProblems();
   const problems = [...problemsOf(known), ...disagreements, ...erasureProblems()];
   return (
@@ -46,8 +43,9 @@ export function ClusterPage() {
         problems={problems}
         ofQueues={hasQueues ? problemsOfQueues() : []}
         topics={known.topics}
-        nodes={cluster.brokers.length}
+        nodes={known.cluster.brokers.length}
       />
+      {may('describe') && <MoveNotice />}
       {may('describe') && <FailureImpacts nodesDisagree={disagreements.length > 0} />}
       {may('describe') && <Throughput />}
       <section class="panel">
@@ -80,13 +78,10 @@ interface HealthSummaryProps {
 
 function HealthSummary({ problems, ofQueues, topics, nodes }: HealthSummaryProps) {
   const all = [...problems, ...(ofQueues ?? [])];
-  const isHealthy = ofQueues?.length === 0;
+  const isHealthy = ofQueues?.length === 0 && !hasDomainAtRisk();
   // Count the topics that the topic list shows by default.
   const listed = topics.filter(({ isInternal }) => !isInternal);
-  const partitionsOf = (some: typeof topics) => some.reduce((sum, topic) => sum + topic.partitions.length, 0);
-  const partitions = partitionsOf(listed);
-  // The table of nodes counts these too.
-  const internal = partitionsOf(topics) - partitions;
+  const partitions = listed.reduce((sum, topic) => sum + topic.partitions.length, 0);
   const parts = [counted(nodes, 'node'), counted(listed.length, 'topic'), counted(partitions, 'partition')];
   return (
     <div role="status">
@@ -108,47 +103,11 @@ function HealthSummary({ problems, ofQueues, topics, nodes }: HealthSummaryProps
             {isHealthy && may('describe') ? 'The cluster is healthy.' : 'All nodes are up.'}
           </b>{' '}
           {may('describe')
-            ? `${parts.join(', ')}${internal > 0 ? ` (and ${counted(internal, 'internal partition')})` : ''}, every replica in sync.`
+            ? `${parts.join(', ')}, every replica in sync${moving.value.size > 0 ? ', except for the copies that moves are making' : ''}.`
             : 'More details require the describe permission on the cluster.'}
         </p>
       )}
     </div>
-  );
-}
-
-function Throughput() {
-  const ids = useComputed(() => (nodes.value.value?.brokers ?? []).map(({ id }) => id).sort((a, b) => a - b));
-  const data = useComputed(() => [
-    samples.value.map(({ seconds }) => seconds),
-    ...ids.value.map((id) => samples.value.map(({ byNode }) => byNode.get(id)?.records ?? 0)),
-  ]);
-  const total = rates.value && totalOf(rates.value.byNode.values());
-  return (
-    <section class="panel throughput" aria-label="Write throughput">
-      <dl class="figures">
-        <div>
-          <dt>Records written</dt>
-          <dd>
-            {rate(total?.records)}
-            {total && <small>/s</small>}
-          </dd>
-        </div>
-        <div>
-          <dt>Bytes written</dt>
-          <dd>
-            {total ? bytes(total.bytes) : '–'}
-            {total && <small>/s</small>}
-          </dd>
-        </div>
-      </dl>
-      <Chart
-        label="Records written per second in recent minutes, by leader"
-        lines={ids.value.map((node) => ({ node, label: `node ${node}` }))}
-        data={data.value}
-        format={shortCount}
-        height={150}
-      />
-    </section>
   );
 }
 
@@ -157,7 +116,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   {
     title: 'State',
     width: 1.5,
-    by: ({ isDown, isDegraded }) => Number(isDown || isDegraded),
+    by: ({ isDown, isDegraded, drain }) => (isDown || isDegraded ? 2 : Number(drain !== undefined)),
     cell: (node) => <NodeState {...node} />,
   },
   { title: 'Role', by: ({ role = '' }) => role, cell: ({ role = '–' }) => role, width: 1.3 },

@@ -75,6 +75,10 @@ export interface LogPolicy {
     log: Pick<PartitionLog, 'topicId' | 'partition' | 'overridesHolds'>,
     nowWallMs: number,
   ): number;
+  /** Returns the lowest offset that a group has committed. The cleaner asks at every survey of a compacted log. */
+  unreadOffset?(log: PartitionLog): number;
+  /** Is called before compaction removes tombstones below an offset. Resolves to false if they must stay for now. */
+  confirmPurge?(log: PartitionLog, endOffset: number): Promise<boolean>;
   /** Returns whether a topic's readers want only its newest state, so that it is compacted early. */
   holdsState?(topicId: string): boolean;
   /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
@@ -272,6 +276,8 @@ export class LogDirectory {
       confirm: (topicId) => policy.confirmCompaction(topicId),
       uncompactedSinceMs: (topicId, nowWallMs) => policy.uncompactedSinceMs?.(topicId, nowWallMs),
       uncompactedFromOffset: (log, nowWallMs) => policy.uncompactedFromOffset?.(log, nowWallMs),
+      unreadOffset: (log) => policy.unreadOffset?.(log),
+      confirmPurge: async (log, endOffset) => policy.confirmPurge?.(log, endOffset) ?? true,
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
     });
     this.#scrubber = new Scrubber({
@@ -420,6 +426,11 @@ export class LogDirectory {
     this.#add(name, state);
   }
 
+  /** The size of the removed logs that wait for their deletion. */
+  get trashBytes(): number {
+    return this.#trash.sizeBytes;
+  }
+
   /** Closes a partition's log and durably moves it to the trash, where its files are deleted later. */
   remove(topicId: string, partition: number): Promise<void> {
     const name = `${topicId}-${partition}`;
@@ -452,7 +463,7 @@ export class LogDirectory {
       // Rewrite the offsets checkpoint without this log before moving its directory. Otherwise a crash could
       // leave a checkpoint entry without a directory, which recovery treats as lost data.
       await this.#offsetsCheckpoint.run();
-      await this.#moveToTrash(name);
+      await this.#moveToTrash(name, log.sizeBytes);
       return true;
     } catch (error) {
       if (!isDiskFull(error)) {
@@ -464,13 +475,13 @@ export class LogDirectory {
     }
   }
 
-  async #moveToTrash(name: string): Promise<void> {
+  async #moveToTrash(name: string, sizeBytes = 0): Promise<void> {
     const path = `${this.#options.dir}/${name}`;
     const { journal } = this.#context;
     // The copy in the trash should be complete, but a removal must also work on a full disk.
     await journal.writeBack(name)?.catch(unlessFull);
     await journal.discard(name);
-    await this.#trash.take(path);
+    await this.#trash.take(path, sizeBytes);
     // Close the directory's cached file descriptors only after the move. If they were closed first, a
     // concurrent read could reopen an old file, and a new log with the same name would then write to the file
     // in the trash.

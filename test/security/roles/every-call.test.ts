@@ -91,12 +91,12 @@ const APIS: Expected = [
   [
     MEMBERS,
     `JoinGroup SyncGroup Heartbeat LeaveGroup OffsetCommit ConsumerGroupHeartbeat ShareGroupHeartbeat StreamsGroupHeartbeat
-     ShareFetch ShareAcknowledge AlterShareGroupOffsets DiscardShareRecords`,
+     ShareFetch ShareAcknowledge AlterMissedDeletions AlterShareGroupOffsets DiscardShareRecords`,
   ],
   [
     `${GROUP_VIEWERS} caller`,
     `FindCoordinator DescribeGroups ConsumerGroupDescribe ShareGroupDescribe StreamsGroupDescribe OffsetFetch
-     DescribeShareGroupOffsets DescribeSharePartition ListShareRecords`,
+     DescribeMissedDeletions DescribeShareGroupOffsets DescribeSharePartition ListShareRecords`,
   ],
   [GROUP_VIEWERS, 'ListShareKeys'],
   // End users get another error, before any part is authorized.
@@ -107,8 +107,8 @@ const APIS: Expected = [
   ['auditor', 'DescribeClientQuotas ListConfigResources'],
   [
     `${ADMINS} auditor backup standby-source standby-target`,
-    `DescribeAcls DescribeBackups DescribeFreezes DescribeLogDirs DescribeMirrors DescribeQuorum DescribeRestores
-     DescribeUserScramCredentials ListPartitionReassignments DescribeUser CheckAcls`,
+    `DescribeAcls DescribeBackups DescribeFreezes DescribeLogDirs DescribeMirrors DescribeQuorum DescribeRedundancy DescribeRestores
+     DescribeUserScramCredentials ListPartitionReassignments DescribeUser CheckAcls DescribeClusterOperation`,
   ],
   [`${ADMINS} backup`, 'BeginBackup RenewBackup EndBackup ReadBackupMetadata ReadBackupRecords'],
   [`${ADMINS} standby-source`, 'TakeStandbyCut ReadStandbyCut ReportStandbyCut'],
@@ -125,6 +125,8 @@ const APIS: Expected = [
      ConfirmFrozen DrainKeyedWrites PromoteMirror ReverseMirror RewindMirror SkipOffsets SealStandby RetireStandby RecoverTopic
      DescribeSessions EndSessions RotatePassword AlterReplicaLogDirs`,
   ],
+  // These also require `alterConfigs` on the cluster, which no role grants together with `alter`.
+  ['', 'StartClusterOperation CancelClusterOperation'],
 ];
 
 const STATUS = { topic: `${NAME}.status` };

@@ -11,8 +11,10 @@ import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
 import { keyUsage } from './key-usage.ts';
 import { mirrors } from './mirrors.ts';
+import { missedDeletions } from './missed-deletions.ts';
 import { nodeSettings } from './node-settings.ts';
 import { offsetTombstones } from './offset-tombstones.ts';
+import { operation } from './operation.ts';
 import { producerIds } from './producer-ids.ts';
 import { queueLimiters } from './queue-limiters.ts';
 import { remoteLogs } from './remote-logs.ts';
@@ -44,6 +46,7 @@ export const SECTIONS = [
   retiredJobTopics,
   producerIds,
   groups,
+  missedDeletions,
   transactions,
   acls,
   roles,
@@ -60,6 +63,7 @@ export const SECTIONS = [
   standbys,
   standbyCuts,
   rewinds,
+  operation,
 ] as const;
 
 type AnySection = (typeof SECTIONS)[number];
