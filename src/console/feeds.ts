@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import { fetchBrokerLogs, fetchReassignments } from '../client/admin/health/cluster-health.ts';
 import type { ReassignmentsByPartition } from '../client/admin/health/partition-health.ts';
-import { fetchMinIsrs } from '../client/admin/health/redundancy.ts';
+import { fetchMinIsrs } from '../client/admin/min-isrs.ts';
 import type { TopicDescription } from '../client/index.ts';
 import { hasReplicaOutOfSync, movesShownBy } from './cluster/partition-states.ts';
 import { Feed, pollIntervalFor } from './feed.ts';

@@ -1,8 +1,6 @@
 /** Reports what the failure of one node, machine or rack would affect, and what to do about it. */
 
-import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
 import { DescribeRedundancy } from '../../../protocol/messages/describe-redundancy.ts';
 import { failureAdvice } from '../../../protocol/recovery/failure-advice.ts';
 import {
@@ -18,13 +16,11 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { partitionName } from '../../topic-partition.ts';
 import type { Admin } from '../admin.ts';
 import { AdminCalls } from '../calls.ts';
-import { TOPIC_RESOURCE } from '../configs.ts';
+import { fetchMinIsrs } from '../min-isrs.ts';
 import { check } from '../retry.ts';
 import type { ClusterDescription, QuorumDescription } from '../types.ts';
 import { fetchBrokerLogs } from './cluster-health.ts';
 import { staleVotersConfigs } from './voters-config.ts';
-
-const TOPICS_PER_REQUEST = 500;
 
 export interface FailureReport {
   readonly impacts: readonly FailureImpact[] | null;
@@ -134,32 +130,4 @@ async function computeReport(
     ? ['The impact of a node failure is unknown for the topics that this principal may not describe.']
     : [];
   return { ...found, advice: [...caveats, ...failureAdvice(state, found)] };
-}
-
-/** Returns the `min.insync.replicas` of those topics that still exist. @throws KafkaError if one cannot be read */
-export async function fetchMinIsrs(
-  cluster: Cluster,
-  topics: readonly string[],
-): Promise<Map<string, number>> {
-  const found = new Map<string, number>();
-  for (let at = 0; at < topics.length; at += TOPICS_PER_REQUEST) {
-    const resources = topics.slice(at, at + TOPICS_PER_REQUEST).map((resourceName) => ({
-      resourceType: TOPIC_RESOURCE,
-      resourceName,
-      configurationKeys: ['min.insync.replicas'],
-    }));
-    const request = { resources, includeSynonyms: false, includeDocumentation: false };
-    const { results } = await new AdminCalls(cluster, {}).retry(() =>
-      cluster.sendHedged(DescribeConfigs, request),
-    );
-    for (const { resourceName, configs, errorCode, errorMessage } of results) {
-      if (errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION) continue;
-      check({
-        errorCode,
-        errorMessage: `cannot read the configs of topic ${resourceName}${errorMessage ? `: ${errorMessage}` : ''}`,
-      });
-      if (configs[0]) found.set(resourceName, Number(configs[0].value));
-    }
-  }
-  return found;
 }
