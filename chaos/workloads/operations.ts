@@ -69,7 +69,8 @@ class Operations implements Workload {
   }
 
   get #isAtRest(): boolean {
-    return this.#stopped === undefined && !ifRunning(this.#context.image().operation);
+    const { operation, removedBrokers } = this.#context.image();
+    return this.#stopped === undefined && removedBrokers.size === 0 && !ifRunning(operation);
   }
 
   async #prepare(): Promise<void> {
@@ -98,6 +99,9 @@ class Operations implements Workload {
       [this.#stopped] = last.nodes;
       return cluster.hold(cluster.member(this.#stopped ?? 0), 'process');
     }
+    // A node that a fault has killed is removed without waiting for the operator.
+    const [removed] = image().removedBrokers.keys();
+    if (removed !== undefined) return await this.#readmit(removed, last);
     if (this.#isStopped) return;
     if (last && !isFinal(last.state)) {
       if (random.chance(last.obstacle ? 0.2 : 0.05)) await this.#admin.cancelOperation(last.id);
@@ -122,7 +126,7 @@ class Operations implements Workload {
     const { cluster } = this.#context;
     if (last?.state === 'stopping') return;
     await this.#admin.admitBroker(id);
-    cluster.release(cluster.member(id));
+    if (id === this.#stopped) cluster.release(cluster.member(id));
     this.#stopped = undefined;
   }
 

@@ -105,3 +105,15 @@ test('an operation outlives its command, has a status, excludes others, and can 
       .toBe(false);
   }
 }, 60_000);
+
+test('a removal completes although the feature level is too low for its new defaults', async () => {
+  await using cluster = await startCluster({ nodes: 3, topics: ['t'], config: { catalogueVersion: 23 } });
+  vi.spyOn(interrupt, 'interruption').mockReturnValue(new AbortController().signal);
+  const admin = cluster.client().admin();
+  await cluster.node(3).stop();
+  expect(await odradek(cluster, 'cluster remove 3 --replication-factor 2')).toContain('Removed node 3');
+  expect((await admin.describeTopics(['t']))[0].partitions[0].replicas.toSorted()).toEqual([1, 2]);
+  expect(await odradek(cluster, 'cluster scale --replication-factor 1')).toContain(
+    'requires feature level 24',
+  );
+}, 60_000);
