@@ -4,7 +4,7 @@ import type {
   ClusterOperationGoal,
   ClusterOperationMove,
   ClusterOperationPlan,
-  PlannedReassignment,
+  NewReassignment,
 } from '../../client/index.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { DISK_PERCENT_MAX } from '../../protocol/scaling/operation.ts';
@@ -183,18 +183,10 @@ function summaryOf({ throttleBytesPerSec }: ClusterOperationGoal, { moves }: Clu
   return `${counted(moves.length, 'partition')} to move, ${bytes(total)} to copy${time}. The partitions stay available.`;
 }
 
-const toReassignment = ({
+const toReassignment = ({ topic, partition, to }: ClusterOperationMove): NewReassignment => ({
   topic,
   partition,
-  from,
-  to,
-  totalBytes,
-}: ClusterOperationMove): PlannedReassignment => ({
-  topic,
-  partition,
-  currentReplicas: from,
   replicas: to,
-  bytesToCopy: totalBytes,
 });
 
 async function startMoves(

@@ -1,10 +1,10 @@
-import type { PlannedReassignment } from '../operation-types.ts';
+import type { NewReassignment } from '../operation-types.ts';
 
 const NAMES_MAX = 5;
 
 /** Returns the warning of the CLI and the console about a rebalance that moves partitions with one replica. */
-export function singleCopyWarning(moves: readonly PlannedReassignment[]): string | undefined {
-  const topics = [...new Set(moves.flatMap(({ topic, replicas }) => (replicas.length === 1 ? topic : [])))];
+export function singleCopyWarning(moves: readonly NewReassignment[]): string | undefined {
+  const topics = [...new Set(moves.flatMap(({ topic, replicas }) => (replicas?.length === 1 ? topic : [])))];
   if (topics.length === 0) return undefined;
   const more = topics.length > NAMES_MAX ? ` and ${topics.length - NAMES_MAX} more` : '';
   return (
