@@ -1,4 +1,4 @@
-import type { NewReassignment } from '../operation-types.ts';
+import type { NewReassignment } from '../types.ts';
 
 const NAMES_MAX = 5;
 
