@@ -7,6 +7,8 @@
  *                  ^                   ^                |
  *                  +----- suspend -----+-- requeue -----+
  * ```
+ *
+ * `ticket-state.ts` lists the states of the job's ticket.
  */
 
 import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
@@ -14,6 +16,7 @@ import { assert } from '../../platform/assert.ts';
 import type { Trees } from '../../storage/trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { PriorityLine } from './priority-line.ts';
+import { assertTicket, hasTicket, ticketStateOf } from './ticket-state.ts';
 import { type FinalState, isFinal, type TicketPlace, type TrackedJob, WITH_FLOW } from './tracked-job.ts';
 import { type Cascade, TrackedStore } from './tracked-store.ts';
 
@@ -102,12 +105,8 @@ export class JobMachine {
   }
 
   save(job: TrackedJob): void {
+    assertTicket(job);
     this.store.save(job, this.nowMs);
-  }
-
-  /** True if the job is unfinished, and a ticket for it is in a topic or on its way there. */
-  hasTicket(job: TrackedJob): boolean {
-    return !job.isFinished && job.state !== 'waiting-children' && !job.isHeld && job.hasId;
   }
 
   /** Counts the children that a parent must wait for. A failed one can be redriven. */
@@ -196,6 +195,8 @@ export class JobMachine {
 
   /** Starts an attempt, or continues one whose lease had seemed lost. */
   run(job: TrackedJob, lease: string, attempt: number): void {
+    const ticket = ticketStateOf(job);
+    assert(ticket !== 'none' && ticket !== 'unsent' && ticket !== 'moved', 'only a placed ticket is leased');
     if (job.lease !== lease || !job.isLeaseOpen || job.attempts !== attempt) job.startedAt = this.nowMs;
     this.#leaveLine(job, true);
     job.state = 'running';
@@ -208,6 +209,7 @@ export class JobMachine {
 
   /** Ends an attempt after which the same ticket is delivered again. */
   requeue(job: TrackedJob, state: 'waiting' | 'delayed' | 'retrying', dueAt?: number): void {
+    assert(hasTicket(job) && !job.unsent, 'only a written ticket is delivered again');
     this.#leaveLine(job, true);
     job.state = state;
     job.dueAt = dueAt;
@@ -331,10 +333,11 @@ export class JobMachine {
 
   /** The former owner may have written a ticket that seems unsent. In the delay topic, its key suffices to remove it. */
   #canWithdraw(job: TrackedJob): boolean {
-    return this.hasTicket(job) && job.unsent?.destination !== job.topic;
+    return hasTicket(job) && job.unsent?.destination !== job.topic;
   }
 
   #issue(job: TrackedJob): void {
+    assert(job.offset < 0 && !job.isLeaseOpen, 'a ticket is revoked before the next one is issued');
     if (this.#rules.hasRecords()) job.turn++;
     job.isHeld = false;
     job.isUpdated = false;

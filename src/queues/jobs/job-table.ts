@@ -20,6 +20,7 @@ import { isAdding } from './command-checks.ts';
 import { type Effects, JobMachine, type JobRules } from './job-machine.ts';
 import { RecentMap } from './store/recent-map.ts';
 import { TicketCommands } from './ticket-commands.ts';
+import { hasTicket, ticketStateOf } from './ticket-state.ts';
 import type { Ticket, TicketPlace, TrackedJob } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 import { APPLIED } from './verdicts.ts';
@@ -180,8 +181,9 @@ export class JobTable {
   /** Replaces a ticket that has content from before an update, unless a worker may have it, or later jobs of its key would overtake the new one. Only then does it return false. */
   renewTicket(job: TrackedJob): boolean {
     const machine = this.#machine;
-    if (!job.isUpdated || !machine.hasTicket(job) || job.unsent) return true;
-    if (job.isLeaseOpen || job.state === 'running') return false;
+    const ticket = ticketStateOf(job);
+    if (!job.isUpdated || ticket === 'none' || ticket === 'unsent') return true;
+    if (ticket === 'leased') return false;
     const isAside = job.offset < 0 && (job.dueAt ?? 0) > this.#rules.nowMs();
     const isQueued = job.offset >= 0 && this.#rules.configOf(job.queue).orderBy !== 'key';
     if (isAside || isQueued) machine.step(() => machine.reissue(job));
@@ -214,8 +216,7 @@ export class JobTable {
    */
   jobOfCopy(id: string, { token, turn, topic, partition, offset }: TicketPlace): TrackedJob | undefined {
     const job = this.store.byToken(token);
-    if (job?.id !== id || job.turn !== turn || job.topic !== topic || !this.#machine.hasTicket(job))
-      return undefined;
+    if (job?.id !== id || job.turn !== turn || job.topic !== topic || !hasTicket(job)) return undefined;
     const isElsewhere = job.offset >= 0 && (job.partition !== partition || job.offset !== offset);
     return isElsewhere || job.unsent ? job : undefined;
   }

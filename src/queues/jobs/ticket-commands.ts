@@ -8,6 +8,7 @@ import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_COMMAND, type JobCommand, type JobResult } from '../../protocol/messages/update-jobs.ts';
 import { parseTracking } from '../../protocol/queues/job-tracking.ts';
 import { ERROR_CHARS_MAX, type JobMachine, type JobRules } from './job-machine.ts';
+import { hasTicket, isVacated, ticketStateOf } from './ticket-state.ts';
 import { copyOf, type JobState, type TicketPlace, TrackedJob } from './tracked-job.ts';
 import { APPLIED, BUSY, CANCELLED, IGNORED, LOST, SPENT, UNTRACKED, verdict } from './verdicts.ts';
 
@@ -166,7 +167,7 @@ export class TicketCommands {
   #isCurrent(job: TrackedJob, command: JobCommand): boolean {
     const { topic, partition, offset, tracking } = command;
     return (
-      this.#machine.hasTicket(job) &&
+      hasTicket(job) &&
       job.topic === topic &&
       (job.offset < 0 || (job.offset === offset && job.partition === partition)) &&
       // A report of an earlier release has no turn, but its start has made the position of its ticket durable.
@@ -188,7 +189,7 @@ export class TicketCommands {
   /** A ticket arrives early if its worker has reported a backoff or delay, but lost its lock before postponing it. */
   #postponeAgain(job: TrackedJob, { delayMs }: JobCommand): JobResult | undefined {
     const number = Math.min(delayMs, (job.dueAt ?? 0) - this.#machine.nowMs);
-    if (!isPostponed(job) || job.offset < 0 || number <= 0) return undefined;
+    if (ticketStateOf(job) !== 'postponed' || number <= 0) return undefined;
     this.#machine.save(job);
     return { ...verdict('early'), number };
   }
@@ -318,11 +319,11 @@ function holds(job: TrackedJob, { lease, attempt: deliveryCount }: JobCommand): 
 }
 
 /**
- * True for the late command of a worker that had the ticket before it moved to the delay topic. That position is
- * finished, so the job would seem to be acknowledged.
+ * Placing the job at a vacated position, which is finished, would make it seem acknowledged. A worker of an earlier
+ * release is exempt, because it cannot be told to return a ticket.
  */
-const hasMoved = ({ movedFrom }: TrackedJob, { lease, partition, offset }: JobCommand): boolean =>
-  lease !== '' && movedFrom?.partition === partition && offset <= movedFrom.offset;
+const hasMoved = (job: TrackedJob, command: JobCommand): boolean =>
+  command.lease !== '' && isVacated(job, command);
 
 const isPostponed = ({ state }: TrackedJob): boolean => state === 'retrying' || state === 'delayed';
 

@@ -86,7 +86,7 @@ export class TrackedJob implements Row {
   /** True while more children are expected. */
   isOpen = false;
 
-  /** Only a ticket with this turn may run. */
+  /** Only a ticket with this turn may run. `ticketStateOf` names the combinations of the fields from here to the lease. */
   turn = 0;
   /** The position of that ticket. It is -1 while it is unknown, and then any copy of it may run. */
   partition = -1;

@@ -20,6 +20,7 @@ import { contentRecord, jobIn, parseJson, parseOptions, statusRecord } from './j
 import { RecentMap } from './store/recent-map.ts';
 import { Rows } from './store/rows.ts';
 import { type Awaited, TRACKED_ROWS, type TrackedRows } from './store/tracked-rows.ts';
+import { normalizeTicket } from './ticket-state.ts';
 import { type JobState, NO_OPTIONS, parentTokenOf, type TrackedJob } from './tracked-job.ts';
 
 /** Below the feature level of job records, a failed job waits under this key until its dead letter is written. */
@@ -334,6 +335,7 @@ export class TrackedStore {
       job.options = parseOptions(this.#unowned.get([job.token]) ?? null) ?? NO_OPTIONS;
       job.isContentStored = this.#unowned.delete([job.token]);
     }
+    normalizeTicket(job);
     const { request } = job;
     if (request !== undefined && request !== previous?.request) this.requests.set(request, job.token);
     this.#number(job, job.finishedAt ?? timestamp);
@@ -348,6 +350,7 @@ export class TrackedStore {
     else return;
     if (key.startsWith(DEAD_KEY_PREFIX)) job.content = job.unsent = undefined;
     if (job.hasId || job.asideKey !== undefined) {
+      normalizeTicket(job);
       this.#number(job, job.listedAtMs);
       this.rows.put(job);
       return;

@@ -13,6 +13,7 @@ import {
 } from '../../../src/protocol/messages/update-jobs.ts';
 import { textBytes } from '../../../src/protocol/queues/job-tracking.ts';
 import { jobIn, parseOptions, statusRecord } from '../../../src/queues/jobs/job-format.ts';
+import { assertTicket } from '../../../src/queues/jobs/ticket-state.ts';
 import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import { CONTENT, type Copy, QUEUE, TableWorld } from './table-world.ts';
 
@@ -300,6 +301,27 @@ test('a status with any member replaced is ignored, or is read as a job that can
       expect(again).toEqual(job);
     }),
     { seed: 1, numRuns: 500 },
+  );
+});
+
+test('a status with contradictory ticket fields is loaded as a job that satisfies the assertions', () => {
+  const optional = <T>(value: T) => fc.constantFrom(value, undefined);
+  const tracking = fc.record({
+    offset: fc.constantFrom(-1, 3),
+    movedOffset: optional(2),
+    isUnsent: optional(true),
+    isHeld: optional(true),
+    isLeaseOpen: optional(true),
+  });
+  fc.assert(
+    fc.property(fc.constantFrom(...JOB_STATES), tracking, fc.boolean(), (state, fields, hasId) => {
+      const { store } = new TableWorld(true).table;
+      const stored = { token: 't', topic: QUEUE, partition: 0, movedPartition: 0, ...fields };
+      const value = textBytes(JSON.stringify({ id: 'a', queue: QUEUE, state, tracking: stored }));
+      store.load(hasId ? 'a' : 'odradek.status:t', { value, headers: [], timestamp: 0 });
+      expect(() => assertTicket(store.byToken('t') as TrackedJob)).not.toThrow();
+    }),
+    { seed: 1, numRuns: 300 },
   );
 });
 
