@@ -45,8 +45,8 @@ export const JOB_METRICS = {
     name: 'odradek_job_store_events_total',
     type: 'counter',
     labels: ['event'],
-    help: 'Events of job stores: checkpoint, checkpoint_failed (retried), or rebuild (the files were corrupt or stale, so the whole log is read)',
-    worry: 'checkpoint_failed or rebuild grows',
+    help: 'Events of job stores: checkpoint, checkpoint_failed (retried), rebuild (the files were corrupt or stale, so the whole log is read), or batch_skipped (a producer wrote a batch with over a million records or headers)',
+    worry: 'checkpoint_failed, rebuild or batch_skipped grows',
   },
   events: {
     name: 'odradek_tracked_job_events_total',

@@ -22,6 +22,7 @@ import type { Entry } from '../../storage/trees/tree.ts';
 import type { MovingTokens } from './inbox.ts';
 import type { JobRules } from './job-machine.ts';
 import type { JobTable } from './job-table.ts';
+import { ticketStateOf } from './ticket-state.ts';
 import type { TrackedJob } from './tracked-job.ts';
 
 /** The numbers of jobs that one tick examines, that it changes, and whose tickets it rejects. */
@@ -47,6 +48,8 @@ export class QueueWatch {
   /** For each queue, the last pass over the jobs in which it had other consumers than our workers, or no state. */
   readonly #unreportedInPass = new Map<string, number>();
   #queues: { readonly targets?: readonly string[]; readonly names: readonly string[] } = { names: [] };
+  /** The store's last order when this node became the owner. */
+  readonly #inheritedOrder: number;
   #pass = 0;
   #topics: MetadataImage['topics'] | undefined;
   #groups: MetadataImage['groups'] | undefined;
@@ -55,6 +58,7 @@ export class QueueWatch {
   constructor(table: JobTable, rules: JobRules) {
     this.#table = table;
     this.#rules = rules;
+    this.#inheritedOrder = table.store.lastOrder;
     const { running, placed, dead, rejected } = table.store.indexes;
     this.#scans = {
       running: new Scan(running),
@@ -166,8 +170,10 @@ export class QueueWatch {
   /** Our workers report before they acknowledge, except in a transaction. So without other consumers, nobody ran it. */
   #onTicketFinished(job: TrackedJob): void {
     const hasOthers = this.#pass <= (this.#unreportedInPass.get(job.queue) ?? 0) + 1;
-    if (hasOthers || job.attempts > job.earlierAttempts || job.lease !== undefined)
-      this.#table.onAcknowledged(job);
+    const hasStarted = job.attempts > job.earlierAttempts || job.lease !== undefined;
+    // This owner would know of a start after the last report. Its predecessor may have confirmed one without storing it.
+    const awaitsStart = ticketStateOf(job) === 'postponed' && job.savedOrder > this.#inheritedOrder;
+    if (hasOthers || (hasStarted && !awaitsStart)) this.#table.onAcknowledged(job);
     else this.#table.onRemoved(job, `retention or an offset reset has removed the job from ${job.topic}`);
   }
 

@@ -14,6 +14,8 @@ import { APPLIED, BUSY, CANCELLED, IGNORED, LOST, SPENT, UNTRACKED, verdict } fr
 
 /** The defaults of a job's own backoff, which are those of a queue. */
 const BACKOFF = { delayMsMax: 3_600_000, jitter: 0.2 };
+/** Postpones a record, which frees its worker. A share partition moves no delay of this length to the delay topic. */
+const UNTIL_PLACED: JobResult = { ...verdict('early'), number: 1_000 };
 
 export class TicketCommands {
   readonly #machine: JobMachine;
@@ -31,8 +33,8 @@ export class TicketCommands {
     const job = known && !known.isFinished ? known : this.#reopen(command);
     if (!(job instanceof TrackedJob)) return job === IGNORED && isRenewal ? LOST : job;
     if (!this.#isCurrent(job, command)) return isRenewal ? LOST : IGNORED;
-    // After a truncation, a due ticket can return to such a position. It is kept until the notice of that arrives.
-    if (hasMoved(job, command)) return isRenewal || (job.dueAt ?? 0) <= machine.nowMs ? LOST : IGNORED;
+    // Only the notice `placed` shows whether this is the returned ticket, because the scheduler has its own clock.
+    if (hasMoved(job, command)) return isRenewal || command.delayMs === 0 ? LOST : UNTIL_PLACED;
     // If the last worker lost its lock after its report, the share partition has counted that attempt too.
     if (isPostponed(job) && lease !== '' && lease !== job.lease && !isRenewal)
       job.earlierAttempts = Math.max(0, Math.min(job.earlierAttempts, job.attempts + 1 - command.attempt));

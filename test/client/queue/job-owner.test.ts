@@ -127,6 +127,19 @@ describe.each([17, 18])('at feature level %i', (catalogueVersion) => {
   });
 });
 
+test('a failed job whose record is deleted during its backoff is cancelled, not completed', async () => {
+  const { queue, client, run, work, wait, until } = await simulatedQueue();
+  const w = work(() => Promise.reject(new Error('no')), { backoff: { type: 'fixed', delayMs: 8_000 } });
+  await run(queue.add('a', { jobId: 'a', delayMs: 4_000 }));
+  await until(() => w.failed.length === 1);
+  await run(client.admin().deleteRecords([{ topic: 'jobs', partition: 0, offset: 1 }]));
+  await wait(12_000);
+  expect(await run(queue.getJob('a'))).toMatchObject({
+    state: 'cancelled',
+    error: expect.stringContaining('removed the job from jobs'),
+  });
+});
+
 describe('a redrive', () => {
   test('runs the dead letters of one id one at a time, oldest first, also across a failover', async () => {
     const { queue, client, cluster, run, work, sleep, wait, until, deadLetters } = await simulatedQueue(3);

@@ -1,6 +1,9 @@
 /** What a start, a failover and a handover read, and what happens without a valid checkpoint. */
 
 import { expect, test, vi } from 'vitest';
+import { RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { DEFAULT_DECODE_LIMITS } from '../../../src/protocol/records/record-decoder.ts';
 import { StatusReplica } from '../../../src/queues/jobs/store/status-replica.ts';
 import { TRACKED_ROWS } from '../../../src/queues/jobs/store/tracked-rows.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
@@ -106,4 +109,19 @@ test('the deletion of a topic reaches the jobs that are only on disk', async () 
   await t.run(t.client.admin().deleteTopics(['jobs']));
   await t.wait(2_000);
   expect(storeOf(t, 1, 'jobs').jobs.tracked.store.indexes.cancelled.size).toBe(2_500);
+});
+
+test("a batch beyond the decoder's limits is skipped with a warning, and a corrupt one is not skipped", async () => {
+  const t = await setUp(1, 1);
+  const { jobs } = storeOf(t, 1, 'jobs');
+  const batchOf = (headerCount: number) => {
+    const builder = new RecordBatchBuilder({ sizeBytesMax: Number.POSITIVE_INFINITY });
+    const headers = Array(headerCount).fill({ key: '', value: null });
+    builder.tryAppend({ timestamp: 0, key: Uint8Array.of(97), value: null, headers });
+    return builder.build({ producerId: -1, producerEpoch: -1, baseSequence: -1 });
+  };
+  expect([...jobs.apply(batchOf(DEFAULT_DECODE_LIMITS.batchHeadersMax + 1), 0, 0)]).toEqual([]);
+  expect(JSON.stringify(t.world.log)).toContain('Skipped a batch of a status topic');
+  const corrupt = batchOf(0).fill(0x7f, RECORD_BATCH_HEADER_BYTES);
+  expect(() => [...jobs.apply(corrupt, 0, 0)]).toThrow('the batch at offset 0 of jobs.status cannot be read');
 });

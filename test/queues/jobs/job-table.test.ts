@@ -192,3 +192,28 @@ test('a postponement after a retry costs no attempt if its lock is lost', () => 
   world.execute({ type: JOB_COMMAND.postpone, ...second, delayMs: 10 });
   expect(world.execute({ type: start, ...deliver() })?.grant).toMatchObject({ attempt: 2 });
 });
+
+test.each([
+  ['is behind', 59_950],
+  ['is right', 60_000],
+])(
+  'a retry that returns to its old offset is kept until its notice arrives, if the clock %s',
+  (_, passedMs) => {
+    const { world, deliver, verdictOf, job } = withJob();
+    const attempt = deliver();
+    const dueAt = world.nowMs + 60_000;
+    world.execute({ type: start, ...attempt });
+    world.execute({ type: JOB_COMMAND.retry, ...attempt, text: 'no' });
+    world.execute({ type: JOB_COMMAND.moved, ...attempt, dueAt }, true);
+    world.nowMs += passedMs;
+    const returned = { type: start, ...deliver() };
+    expect(verdictOf(returned)).toBe(JOB_VERDICT.lost);
+    expect(world.execute({ ...returned, delayMs: 3_600_000 })).toMatchObject({
+      verdict: JOB_VERDICT.early,
+      number: 1_000,
+    });
+    world.execute({ type: JOB_COMMAND.placed, ...attempt, dueAt }, true);
+    expect(job()).toMatchObject({ state: 'retrying', error: 'no' });
+    expect(world.execute(returned)?.grant).toMatchObject({ attempt: 2 });
+  },
+);

@@ -4,12 +4,12 @@ import { configuredShareOf, shareConfigOf } from '../../../cluster/metadata/grou
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
-import { ERROR_CODE, type KafkaError } from '../../../protocol/errors/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type { JobCommand, JobResult } from '../../../protocol/messages/update-jobs.ts';
 import { COMMAND_KEY_PREFIX, statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../../protocol/records/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../../protocol/records/record-decoder.ts';
+import { ATTRIBUTE, RecordBatchError, readBatchHeader } from '../../../protocol/records/record-batch.ts';
+import { BatchLimitError, decodeRecords, type RecordData } from '../../../protocol/records/record-decoder.ts';
 import { readMarker } from '../../../protocol/records/transaction-marker.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';
 import type { ClaimRules } from '../claims/claim-store.ts';
@@ -130,7 +130,7 @@ export class JobStore {
     const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
     let hasJobs = false;
     if (marker) this.inbox.onMarker(producerId, marker.isCommit);
-    for (const record of marker === null ? readable(batch) : []) {
+    for (const record of marker === null ? this.#recordsOf(batch) : []) {
       if (record.offset < commandsOffset || record.key === null) continue;
       if (++this.#appliedCount % RECORDS_PER_TURN === 0) yield;
       const key = readUtf8(record.key);
@@ -181,6 +181,31 @@ export class JobStore {
     if (!this.claimable.store.hasChanges) this.claimable.store.rows.trim(bytesMax, isRunning);
   }
 
+  /**
+   * A producer can write a batch that exceeds the decoder's limits. Every replica skips it, or it would stop the queue.
+   * @throws KafkaError for a corrupt batch, which may have had statuses
+   */
+  #recordsOf(batch: Uint8Array): RecordData[] {
+    try {
+      return decodeRecords(batch);
+    } catch (cause) {
+      const { name: topic } = this.topic;
+      if (cause instanceof RecordBatchError)
+        throw new KafkaError(
+          'KAFKA_STORAGE_ERROR',
+          `the batch at offset ${readBatchHeader(batch).baseOffset} of ${topic} cannot be read: ${cause.message}`,
+          { cause },
+        );
+      if (!(cause instanceof BatchLimitError)) throw cause;
+      this.#host.meter.counter(JOB_METRICS.storeEvents, 'batch_skipped').add();
+      this.#host.logger.warn(
+        { topic, reason: cause.message },
+        'Skipped a batch of a status topic that is too large to decode; find the producer that writes to this topic',
+      );
+      return [];
+    }
+  }
+
   #load(key: string, record: RecordData): void {
     if (this.strayNotes.load(key, record.value)) return;
     // The status of a claimable job may have replaced another one.
@@ -201,12 +226,3 @@ export class JobStore {
 }
 
 const TOMBSTONE = { value: null, headers: [], timestamp: 0 };
-
-/** A producer can write a batch that exceeds the decoder's limits. It holds no status, so it is skipped. */
-function readable(batch: Uint8Array): RecordData[] {
-  try {
-    return decodeRecords(batch);
-  } catch {
-    return [];
-  }
-}

@@ -8,6 +8,7 @@ import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { asError } from '../../../platform/as-error.ts';
 import { discardAfter, isIsolated } from '../../../platform/isolation.ts';
 import { DiskError } from '../../../platform/ports.ts';
+import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
 import { atMost } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { Partition } from '../../../storage/replication/partition.ts';
@@ -27,6 +28,7 @@ import {
   whyStale,
 } from './checkpointer.ts';
 import { JobStore, STORE_VERSION } from './job-store.ts';
+import { ageRecentMaps } from './recent-map.ts';
 import { StoreEraser } from './store-eraser.ts';
 
 /** A replica whose store lacks more committed records than this is not ready to become the owner. */
@@ -91,8 +93,7 @@ export class StatusReplica {
     this.#partition = partition;
     this.#follower = new LogFollower(host, log, (batch, fromOffset) => this.#apply(batch, fromOffset));
     this.#checkpoints = new Checkpointer(host, topic.name, log, this.trees);
-    this.#eraser =
-      host.erasure && new StoreEraser(host.erasure, clock, this.trees, this.jobs.tracked.recentMaps);
+    this.#eraser = host.erasure && new StoreEraser(host.erasure, clock, this.trees);
     this.#predecessor = previous?.closing;
     this.#distrust = previous ? previous.#distrust : undefined;
     this.#failedAssertions = previous ? previous.#failedAssertions : 0;
@@ -208,10 +209,14 @@ export class StatusReplica {
     return this.#partition.led !== undefined && this.jobs.tracked.hasOverdueTickets;
   }
 
-  /** Runs a step of the erasure, if one is due. Returns true if it has read pages. */
+  /** Deletes some expired requests, and runs a step of the erasure if one is due. Returns true if it has read pages. */
   erase(): boolean {
-    if (this.closing || !this.#isOpen || !this.#eraser) return false;
-    return this.#eraser.step(!this.jobs.hasChanges && !this.isBusy && !this.#checkpoints.hasFailed);
+    if (this.closing || !this.#isOpen) return false;
+    const { clock } = this.#host;
+    const mayChange = !this.jobs.hasChanges && !this.isBusy && !this.#checkpoints.hasFailed;
+    if (isTimeAgreed(clock)) ageRecentMaps(this.trees, Math.floor(clock.wallMs()));
+    const hasForgotten = mayChange && this.jobs.tracked.recentMaps.some((map) => map.forgetExpired());
+    return this.#eraser?.step(mayChange) === true || hasForgotten;
   }
 
   /** Returns a promise if the caller must wait for a checkpoint before it causes more changes. */

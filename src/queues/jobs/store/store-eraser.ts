@@ -4,28 +4,17 @@ import type { ErasureSchedule } from '../../../platform/erasure.ts';
 import type { Clock } from '../../../platform/ports.ts';
 import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
 import type { TreeStore } from '../../../storage/trees/tree-store.ts';
-import type { RecentMap } from './recent-map.ts';
-
-/** A retry must be recognized for this long, however short the deadline is. */
-const RETRIES_MS = 600_000;
 
 export class StoreEraser {
   readonly #schedule: ErasureSchedule;
   readonly #clock: Clock;
   readonly #trees: TreeStore<unknown>;
-  readonly #recent: readonly RecentMap<unknown>[];
   #pass: { readonly steps: Iterator<undefined>; readonly startedMs: number } | undefined;
 
-  constructor(
-    schedule: ErasureSchedule,
-    clock: Clock,
-    trees: TreeStore<unknown>,
-    recent: readonly RecentMap<unknown>[],
-  ) {
+  constructor(schedule: ErasureSchedule, clock: Clock, trees: TreeStore<unknown>) {
     this.#schedule = schedule;
     this.#clock = clock;
     this.#trees = trees;
-    this.#recent = recent;
   }
 
   get isOverdue(): boolean {
@@ -50,13 +39,7 @@ export class StoreEraser {
   }
 
   *#erase(nowMs: number): Generator<undefined> {
-    const { totals } = this.#trees;
-    if (Math.abs(nowMs - (totals.agedAtMs ?? 0)) >= RETRIES_MS) {
-      const { sequence, agedSequence = 0 } = totals;
-      for (const map of this.#recent) while (map.forgetUpTo(agedSequence)) yield;
-      Object.assign(totals, { agedAtMs: nowMs, agedSequence: sequence });
-    }
     yield* this.#trees.erase();
-    totals.erasedAtMs = nowMs;
+    this.#trees.totals.erasedAtMs = nowMs;
   }
 }
