@@ -251,8 +251,11 @@ export class Attempt<V, R> {
   }
 
   announceLost(error: Error): void {
-    if (!this.#host.events.emit('lost', { job: this.reporter.job, error }))
-      this.#host.warn('A job lost its lock', error);
+    if (this.#host.events.emit('lost', { job: this.reporter.job, error })) return;
+    // The error's stack and its advice about expired locks do not apply to a shutdown.
+    if (Object(error.cause).code === 'CLOSED')
+      this.#host.warn('The worker closed before a job had finished, so the job runs again');
+    else this.#host.warn('A job lost its lock', error);
   }
 
   async #sendProgress(): Promise<void> {
