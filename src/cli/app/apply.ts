@@ -13,15 +13,19 @@ import { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { type CommonOptions, expandHome, ONE_ADDRESS_ENV } from '../options.ts';
+import { expandHome, ONE_ADDRESS_ENV } from '../options.ts';
 import { note, say, sayJson } from '../output.ts';
 import { MultilineError, UsageError } from '../run.ts';
+import { loadTarget, targetText } from './environment.ts';
 import { loadApp } from './load.ts';
 
 /** Status 1 is a failure, and 2 a usage error. */
 const EXIT_DRIFT = 3;
 
-interface Options extends CommonOptions, ApplyOptions {
+interface Options extends ApplyOptions {
+  /** Undefined unless the command line names a cluster. */
+  readonly bootstrap: string | undefined;
+  readonly json: boolean;
   readonly file: string;
   readonly check?: boolean | undefined;
   readonly sql?: boolean | undefined;
@@ -30,10 +34,14 @@ interface Options extends CommonOptions, ApplyOptions {
 
 export async function runApply(options: Options): Promise<void> {
   const { json, check, credentials } = options;
-  const app = await loadApp(options.file);
+  const target = await loadTarget(() => loadApp(options.file), options.bootstrap);
+  const { app, bootstrap } = target;
   const model = await app.describe();
   const sql = sqlOf(model);
   if (options.sql) return json ? sayJson({ sql }) : say(sql || '-- This application needs no SQL.');
+  if (target.conflict) throw target.conflict;
+  note(targetText(target));
+  const header = { application: model.name, bootstrap, database: target.database ?? null };
   const print = (...lines: string[]) => json || lines.length === 0 || say(lines.join('\n'));
   const source = app.sourceConfig();
   const signal = interruption();
@@ -44,18 +52,18 @@ export async function runApply(options: Options): Promise<void> {
     signal,
     onPlan({ steps, problems, notes }) {
       print(...planLines({ steps, problems, notes }));
-      if (json && problems.length > 0) sayJson({ application: model.name, steps, problems, notes, sql });
+      if (json && problems.length > 0) sayJson({ ...header, steps, problems, notes, sql });
     },
     onProgress: note,
   };
-  const plan = await withConnection(options.bootstrap, async ({ client }): Promise<Plan> => {
+  const plan = await withConnection(bootstrap, async ({ client }): Promise<Plan> => {
     if (check) return planApp(client, model, settings);
     const applied = await applyApp(client, model, settings);
     if (credentials !== undefined)
       print(
         ...(await ensureUser(
           client,
-          options.bootstrap,
+          bootstrap,
           applied.claim.principal ?? '',
           expandHome(credentials),
           signal,
@@ -79,8 +87,7 @@ export async function runApply(options: Options): Promise<void> {
       'The database was not checked, because DATABASE_URL is not set.',
       ...(sql && differs ? ['It needs this SQL, which --sql prints alone:', sql] : []),
     );
-  if (json)
-    sayJson({ application: model.name, steps, problems, notes, sql, databaseProblem: database ?? null });
+  if (json) sayJson({ ...header, steps, problems, notes, sql, databaseProblem: database ?? null });
   if (check && (differs || database)) process.exitCode = EXIT_DRIFT;
 }
 

@@ -5,22 +5,28 @@ import { applyApp } from '../../app/apply/apply.ts';
 import { prepareDatabase } from '../../app/apply/database.ts';
 import { planLines } from '../../app/apply/plan-text.ts';
 import type { Plan } from '../../app/apply/types.ts';
+import { AppError } from '../../app/errors.ts';
 import type { AppModel } from '../../app/model.ts';
 import type { AnyApp } from '../../app/types.ts';
 import type { Odradek } from '../../client/node.ts';
+import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { createLogger, prettyStream } from '../../platform/logging/logger.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
 import { withConnection } from '../connection.ts';
 import { credentialsOf } from '../credentials.ts';
 import { DEFAULT_BOOTSTRAP as bootstrap } from '../options.ts';
 import { note, say } from '../output.ts';
 import { MultilineError, run, UsageError } from '../run.ts';
 import { onStopSignal } from '../stop-requests.ts';
+import { loadTarget, targetText } from './environment.ts';
 import { loadApp } from './load.ts';
 import { type DevReport, STOP_TIMEOUT_MS } from './reloader.ts';
 import { remoteStores } from './remote-stores.ts';
 import { explained } from './serve.ts';
 
 const SHUTDOWN = { timeoutMs: STOP_TIMEOUT_MS - 1_000 };
+const TABLE_POLL_MS = 1_000;
 /** The failures of a part that its stored state or a stored record causes. */
 const STALE_STATE =
   /^(POSITION_LOST|STATE_LOST|INCOMPATIBLE_CHANGE|INCORRECT_PARTITIONS|DESERIALIZATION_FAILED)$/;
@@ -34,10 +40,20 @@ export async function develop([, file = '', ...flags]: readonly string[]): Promi
   const signal = stopSignal();
   const stopping = once(signal, 'abort');
   await run('odradek', async () => {
-    const app = await loadApp(file);
+    const target = await loadTarget(() => loadApp(file), bootstrap);
+    const { app, database, conflict } = target;
     try {
       signal.throwIfAborted();
+      if (conflict) throw conflict;
+      const source = app.sourceConfig();
+      if (source && !database)
+        throw new AppError(
+          'INVALID_CONFIG',
+          `${app.name} has tables or an outbox, but no database; set DATABASE_URL in the shell or in .env`,
+        );
+      note(targetText(target));
       await withConnection(bootstrap, ({ client }) => prepare(client, app, flags, signal));
+      if (source?.tables) await untilTablesExist(source, signal);
       const logger = createLogger({ level: 'warn', stream: await prettyStream() });
       const client = { bootstrap, logger, ...credentialsOf(process.env) };
       const running = await app.run({ client, signal });
@@ -115,6 +131,19 @@ async function prepare(
   // This node creates topics on use, so a page may have created one before it was declared.
   await applyApp(client, model, { ...options, database, adopt: true });
   await prepareDatabase(model, database);
+}
+
+/** A developer often declares a table before running its migration. The start reports any other problem. */
+async function untilTablesExist(source: SourceConfig, signal: AbortSignal): Promise<void> {
+  const { checkSource } = await import('../../connectors/sources/index.ts');
+  for (let reported = ''; ; await sleep(nodeTimers, TABLE_POLL_MS, signal)) {
+    signal.throwIfAborted();
+    const problems = await checkSource(source).then(() => '', String);
+    const missing = problems.match(/(?<=The table )\S+(?= does not exist)/g)?.join(', ');
+    if (!missing) return;
+    if (missing !== reported) note(`waiting until a migration creates ${missing}`);
+    reported = missing;
+  }
 }
 
 function emptied({ name, edition }: AppModel): AppModel {

@@ -4,11 +4,13 @@
  */
 
 import { readFileSync, realpathSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import type * as Esbuild from 'esbuild';
 import { sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
+import { ENV_FILE } from './environment.ts';
 import { fileAbove } from './load.ts';
+import { configsFrom } from './tsconfig.ts';
 
 const POLL_MS = 200;
 /** Only another scan notices that a missing file or package has appeared. */
@@ -40,7 +42,10 @@ export async function watchImports(
 }
 
 async function scan(esbuild: typeof Esbuild, path: string): Promise<Imports> {
-  const configs = ['package.json', 'tsconfig.json'].flatMap((name) => fileAbove(dirname(path), name) ?? []);
+  const [manifest, tsconfig] = ['package.json', 'tsconfig.json'].map((name) =>
+    fileAbove(dirname(path), name),
+  );
+  const configs = [resolve(ENV_FILE), manifest ?? [], tsconfig ? configsFrom(tsconfig) : []].flat();
   const stamps = new Map([path, ...configs].map((file) => [file, stampOf(file)]));
   const onLoad = ({ path: file }: Esbuild.OnLoadArgs): Esbuild.OnLoadResult => {
     stamps.set(file, stampOf(file));

@@ -17,8 +17,17 @@ const NO_TEST = 'echo "Error: no test specified" && exit 1';
 /** The name appears in scripts and in an import, so it must need no quoting. */
 const PLAIN_PATH = /^\w[\w./-]*\.ts$/;
 const NAME_LENGTH_MAX = 40;
+/** The lock file of each package manager, and its command that runs an installed program without downloading one. */
+const MANAGERS = {
+  pnpm: { lock: 'pnpm-lock.yaml', exec: 'pnpm exec' },
+  yarn: { lock: 'yarn.lock', exec: 'yarn run' },
+  bun: { lock: 'bun.lock', exec: 'bun run' },
+  npm: { lock: 'package-lock.json', exec: 'npx --no' },
+};
 
-type Manifest = { type?: string } & Partial<
+type Manager = keyof typeof MANAGERS;
+
+type Manifest = { type?: string; packageManager?: string } & Partial<
   Record<(typeof DEPENDENCIES)[number] | 'scripts', Record<string, string | undefined>>
 >;
 
@@ -47,10 +56,14 @@ export function initApp(directory: string, path: string): Initialized {
   if (readdirSync(directory).every((name) => /^\.git|^node_modules$|\.(json|lock|md|tgz|yaml)$/.test(name)))
     manifest.type ??= 'module';
   const warnings = addDependencies(manifest, directory);
+  const manager = managerOf(manifest, directory);
+  const { exec } = MANAGERS[manager];
   const next = [
-    'npm install',
-    addScript(manifest, 'test', `tsc --noEmit && tsx --test ${testFile}`) ?? `npx tsx --test ${testFile}`,
-    addScript(manifest, 'dev', `odradek dev ${file}`) ?? `npx --no odradek dev ${file}`,
+    `${manager} install`,
+    addScript(manifest, 'test', `tsc --noEmit && tsx --test ${testFile}`)
+      ? `${manager} run test`
+      : `${manager === 'npm' ? 'npx' : exec} tsx --test ${testFile}`,
+    addScript(manifest, 'dev', `odradek dev ${file}`) ? `${manager} run dev` : `${exec} odradek dev ${file}`,
   ];
   const files = Object.entries({
     [file]: declaration(nameOf(directory)),
@@ -101,11 +114,21 @@ function addDependencies(manifest: Manifest, directory: string): string[] {
   return [`the project links to ${packageRoot}; ${remedy}`];
 }
 
-/** Returns the command that runs the new script, or undefined if the project has its own. */
-function addScript(manifest: Manifest, name: string, command: string): string | undefined {
-  if ((manifest.scripts?.[name] ?? NO_TEST) !== NO_TEST) return undefined;
+/** The nearest lock file decides, which in a workspace is that of its root. */
+function managerOf({ packageManager }: Manifest, directory: string): Manager {
+  const names = Object.keys(MANAGERS) as Manager[];
+  const found = names.find(
+    (name) =>
+      String(packageManager).startsWith(`${name}@`) || existsSync(join(directory, MANAGERS[name].lock)),
+  );
+  return found ?? (dirname(directory) === directory ? 'npm' : managerOf({}, dirname(directory)));
+}
+
+/** Returns false if the project has its own script of that name. */
+function addScript(manifest: Manifest, name: string, command: string): boolean {
+  if ((manifest.scripts?.[name] ?? NO_TEST) !== NO_TEST) return false;
   manifest.scripts = { ...manifest.scripts, [name]: command };
-  return `npm run ${name}`;
+  return true;
 }
 
 function nameOf(directory: string): string {

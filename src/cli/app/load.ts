@@ -10,7 +10,9 @@ import { asError } from '../../platform/as-error.ts';
 import { packageRoot } from '../../platform/process/package.ts';
 import { checkPeer } from '../../platform/process/peers.ts';
 import { expandHome } from '../options.ts';
+import { note } from '../output.ts';
 import { UsageError } from '../run.ts';
+import { wantsDecoratorMetadata } from './tsconfig.ts';
 
 const OWN_MANIFEST = join(packageRoot, 'package.json');
 const TYPESCRIPT = /\.([cm]?ts|[jt]sx)$/;
@@ -43,6 +45,10 @@ export const appFile = <Options>(command: Argv<Options>) =>
     describe: 'TypeScript or JavaScript file whose default export is the application',
   });
 
+/** Returns `--bootstrap` if the command line has it. Its default must yield to the project's `.env`. */
+export const namedBootstrap = ({ parsed }: Pick<Argv, 'parsed'>, bootstrap: string): string | undefined =>
+  Object(parsed).defaulted?.bootstrap ? undefined : bootstrap;
+
 /**
  * Returns the default export of `file`. It belongs to the project's copy of `odradek/app`, so use only its methods.
  * @throws LoadError
@@ -60,9 +66,16 @@ export async function loadApp(file: string): Promise<AnyApp> {
       // By default, tsx searches from the working directory, which in a monorepo is not the file's project.
       const tsconfig = fileAbove(dirname(path), 'tsconfig.json');
       if (tsconfig) process.env.TSX_TSCONFIG_PATH ??= tsconfig;
+      if (tsconfig && TYPESCRIPT.test(path) && wantsDecoratorMetadata(tsconfig))
+        note(
+          `tsx ignores emitDecoratorMetadata. If ${file} imports classes that need it, compile it with tsc, and name the JavaScript file`,
+        );
       await importModule(pathToFileURL(tsx).href);
     }
-    exported = defaultOf(await importModule(pathToFileURL(path).href));
+    // Node.js 20 cannot import a CommonJS module whose source a loader supplies.
+    exported = path.endsWith('.cts')
+      ? createRequire(path)(path)
+      : defaultOf(await importModule(pathToFileURL(path).href));
   } catch (error) {
     throw new LoadError('LOAD_FAILED', `cannot load ${file}: ${withOwnFrames(asError(error))}`);
   }

@@ -1,4 +1,4 @@
-/** Finds the stores that may belong to production. A development node would drain their outbox, or overwrite them. */
+/** Names stores, and finds those that may belong to production. A development node would drain or overwrite them. */
 
 import { isLoopback } from '../../platform/text/address.ts';
 
@@ -29,4 +29,12 @@ function hostsOf(url: string, env: NodeJS.ProcessEnv): string[] {
   const [, authority = '?', query] = /^\w+:\/\/(?:[^/?#]*@)?([^/?#]*)[^?]*(.*)$/s.exec(url) ?? [];
   const inQuery = url.startsWith('postgres') && new URLSearchParams(query).getAll('host').at(-1);
   return (inQuery || authority.replace(/:\d*(?=,|$)/g, '') || env.PGHOST || 'localhost').split(',');
+}
+
+/** Names a PostgreSQL database without its credentials, such as `shop at db.example.org:5432`. */
+export function databaseName(url: string, env: NodeJS.ProcessEnv): string {
+  // An unescaped password can contain any character, so nothing before the last @ is shown.
+  const [, authority, name] = /^\w+:\/\/(?:.*@)?([\w.:,[\]%-]*)(?:\/([\w.%-]*))?(?:\?.*)?$/s.exec(url) ?? [];
+  if (authority === undefined) return 'of an invalid URL';
+  return `${name ? `${name} ` : ''}at ${authority || hostsOf(url, env).join(',')}`;
 }

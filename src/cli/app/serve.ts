@@ -11,15 +11,17 @@ import { connectionProblem } from '../connection.ts';
 import { type EndpointOptions, withHealthCheck } from '../connector.ts';
 import { credentialsOf } from '../credentials.ts';
 import { interruption } from '../interrupt.ts';
-import { BOOTSTRAP_ENV, type CommonOptions } from '../options.ts';
 import { MultilineError, UsageError } from '../run.ts';
+import { loadTarget } from './environment.ts';
 import { exitSoon, loadApp } from './load.ts';
 
 const HEALTH_POLL_MS = 1_000;
 const POLLS_PER_REMINDER = 60;
 const STARTING: AppHealth = { ok: false, connection: 'connecting', parts: [] };
 
-interface ServeOptions extends CommonOptions, EndpointOptions {
+interface ServeOptions extends EndpointOptions {
+  /** Undefined unless the command line names a cluster. */
+  readonly bootstrap: string | undefined;
   readonly file: string;
   readonly only: readonly string[] | undefined;
   readonly shutdownTimeoutMs: number | undefined;
@@ -27,18 +29,20 @@ interface ServeOptions extends CommonOptions, EndpointOptions {
 
 /** Runs the command. */
 export async function serve(options: ServeOptions): Promise<void> {
-  const { file, only, bootstrap, shutdownTimeoutMs, metricsPort, metricsHost = '127.0.0.1' } = options;
+  const { file, only, shutdownTimeoutMs, metricsPort, metricsHost = '127.0.0.1' } = options;
   const signal = interruption();
-  // The application's own calls of `connect()` must reach the same cluster.
-  process.env[BOOTSTRAP_ENV] = bootstrap;
+  let bootstrap = '';
   try {
-    const app = await loadApp(file);
+    const target = await loadTarget(() => loadApp(file), options.bootstrap);
+    if (target.conflict) throw target.conflict;
+    const { app, database } = target;
+    ({ bootstrap } = target);
     const logger = createLogger({ level: 'info', fields: { application: app.name } });
     const meter = ownMeter();
     const client = { bootstrap, logger, ...credentialsOf(process.env) };
     let health = () => STARTING;
     const endpoint = await serveEndpoint(meter, { metricsPort, metricsHost }, () => health());
-    logger.info({}, 'The application is starting');
+    logger.info({ bootstrap, database }, 'The application is starting');
     await withHealthCheck(logger, async () => {
       const running = await app.run({ only, signal, client, meter });
       health = () => running.health();

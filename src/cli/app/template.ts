@@ -9,11 +9,11 @@ const Visit = typed<{ name: string }>();
 
 export default defineApp({ name: '${name}', edition: ${EDITION} })
   .topic('visits', { value: Visit })
-  .queue('greetings', { value: Visit, result: typed<string>() })
+  .queue('welcomes', { value: Visit, result: typed<string>() })
   .view('visitors', ({ visits }, { count }) =>
     visits.groupBy((visit) => visit.name).aggregate('totals', { visits: count() }),
   )
-  .worker('greetings', async ({ value }, { app }) => {
+  .worker('welcomes', async ({ value }, { app }) => {
     await app.topics.visits.send({ key: value.name, value });
     return \`Hello, \${value.name}!\`;
   });
@@ -30,11 +30,11 @@ import app from '${specifier}';
 test('a visitor is greeted and counted', { timeout: 60_000 }, async (context) => {
   const running = await startApp(app);
   context.after(() => running.stop());
-  const { greetings } = running.queues;
+  const { welcomes } = running.queues;
 
-  await greetings.add({ name: 'Ada' }, { jobId: 'first' });
+  await welcomes.add({ name: 'Ada' }, { jobId: 'first' });
 
-  strictEqual(await greetings.waitForJob('first'), 'Hello, Ada!');
+  strictEqual(await welcomes.waitForJob('first'), 'Hello, Ada!');
   // A view follows its input asynchronously.
   while (!(await running.views.visitors.get('Ada'))) await setTimeout(50);
   deepStrictEqual((await running.views.visitors.get('Ada'))?.value, { visits: 1 });

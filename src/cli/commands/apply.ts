@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { appFile, exitSoon } from '../app/load.ts';
+import { appFile, exitSoon, namedBootstrap } from '../app/load.ts';
 import { type CommonOptions, example } from '../options.ts';
 
 /** Defines the command `odradek apply FILE`. */
@@ -46,6 +46,9 @@ export function applyCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         .option('move-keys', { type: 'boolean', describe: 'Permit more partitions, which moves keys' })
         .example(example('$0 apply app.ts --check', 'Show what would change'))
         .example(example('$0 apply app.ts --prune --delete-data', 'Delete what is no longer declared')),
-    async (options) => (await import('../app/apply.ts')).runApply(options).finally(exitSoon),
+    async (options) => {
+      const bootstrap = namedBootstrap(cli, options.bootstrap);
+      await (await import('../app/apply.ts')).runApply({ ...options, bootstrap }).finally(exitSoon);
+    },
   );
 }

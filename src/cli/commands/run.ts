@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { appFile } from '../app/load.ts';
+import { appFile, namedBootstrap } from '../app/load.ts';
 import { endpointOptions } from '../connector.ts';
 import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
 
@@ -27,6 +27,9 @@ export function runCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         })
         .example(example('$0 run app.ts --metrics-port 9400', 'Run all parts, with a health check'))
         .example(example('$0 run app.ts --only workers', 'Run more workers in another process')),
-    async (options) => (await import('../app/serve.ts')).serve(options),
+    async (options) => {
+      const bootstrap = namedBootstrap(cli, options.bootstrap);
+      await (await import('../app/serve.ts')).serve({ ...options, bootstrap });
+    },
   );
 }

@@ -58,6 +58,65 @@ test.each([
   expect(ended).toEqual({ status: 2, output: expect.stringMatching(message) });
 });
 
+test('a .cts file loads, and decorator metadata that tsx omits is reported', SLOW, async () => {
+  const project = new Project({
+    'base.json': '{ "compilerOptions": { "emitDecoratorMetadata": true } }',
+    'tsconfig.json': '{ "extends": "./base" }',
+    'app.cts': declaration(".topic('orders', { value }).outbox({ topics: ['orders'] })"),
+  }).link();
+  expect(await project.start(['apply', 'app.cts', '--sql']).ended).toEqual({
+    status: 0,
+    output: expect.stringMatching(/ignores emitDecoratorMetadata.*shop_outbox/s),
+  });
+});
+
+test('apply and run use the cluster of .env, and name it', SLOW, async () => {
+  const [first, second] = await Promise.all([startDev(), startDev()]);
+  const project = new Project({
+    '.env': `ODRADEK_BOOTSTRAP=${first.bootstrap}\nQUEUE=jobs`,
+    'app.ts': declaration(
+      '.queue(name, { value }).worker(name, () => {})',
+      "const name = process.env.QUEUE ?? 'unset';",
+    ),
+  }).link();
+  const { output } = await project.start(['apply', 'app.ts']).ended;
+  expect(output).toContain(`shop uses the cluster ${first.bootstrap}`);
+  expect(output).toContain('create queue jobs');
+  expect(await project.start(['run', 'app.ts']).printed(/"bootstrap":"(.*?)".*is running/s)).toBe(
+    first.bootstrap,
+  );
+  const other = await project.start(['apply', 'app.ts', '--check', '--bootstrap', second.bootstrap]).ended;
+  expect(other.output).toMatch(/\.env is ignored.*create queue unset/s);
+});
+
+test.skipIf(!hasPostgres)(
+  'dev follows .env and an extended tsconfig, and waits for a table',
+  SLOW,
+  async () => {
+    const postgres = await Postgres.start();
+    onTestFinished(() => postgres.stop());
+    const project = new Project({
+      'base.json': '{}',
+      'tsconfig.json': '{ "extends": ["./base.json"] }',
+      'app.ts': declaration(
+        `.table('people', { value }).queue('jobs', { value }).outbox({ queues: ['jobs'] })
+       .worker('jobs', () => new Promise(() => console.log('working')))`,
+      ),
+    }).link();
+    const dev = project.start(DEV);
+    const client = connect(await dev.printed(/bootstrap: (\S+)/));
+    await dev.printed(/set DATABASE_URL in the shell or in \.env/);
+    project.save('.env', `DATABASE_URL=${postgres.url}`);
+    await dev.printed(/the database postgres at 127\.0\.0\.1.*until a migration creates public\.people/s);
+    await postgres.sql('CREATE TABLE people (id text PRIMARY KEY)');
+    await dev.printed(RUNNING);
+    await client.queue('jobs').add(1);
+    await dev.printed(/working/);
+    project.save('base.json', '{ "compilerOptions": {} }');
+    expect(await dev.printed(/Reloading(.*)shop is running/s)).not.toContain('LOCK_LOST');
+  },
+);
+
 test('without tsx, TypeScript fails with the remedy, and JavaScript loads', SLOW, async () => {
   const project = new Project({ 'app.ts': '', 'app.mjs': declaration('') }).link('@node-rs');
   const home = join(project.directory, 'copy');

@@ -1,4 +1,5 @@
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { initApp } from '../../../src/cli/app/init.ts';
 import { root } from '../support/bin.ts';
@@ -32,6 +33,24 @@ test('an existing project keeps its files, module type, versions, scripts and fo
     dependencies: { tsx: expect.any(String) },
     devDependencies: { ...manifest.devDependencies, '@types/node': expect.any(String) },
   });
+});
+
+test.each([
+  [{}, 'npm'],
+  [{ 'pnpm-lock.yaml': '' }, 'pnpm'],
+  [{ 'package.json': '{ "packageManager": "yarn@4.9.0" }' }, 'yarn'],
+])('beside %j, the next commands are those of %s', (files, manager) => {
+  expect(initApp(new Project(files).directory, 'app.ts').next).toEqual(
+    ['install', 'run test', 'run dev'].map((command) => `${manager} ${command}`),
+  );
+});
+
+test("the new application uses no name of the README's first program, which may have run on the node", () => {
+  const project = new Project();
+  initApp(project.directory, 'app.ts');
+  const [, name] = /createTopic\(\{ name: ('\w+')/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+  expect(name).toBeDefined();
+  expect(project.read('app.ts')).not.toContain(name);
 });
 
 test.each([

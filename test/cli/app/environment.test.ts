@@ -1,0 +1,107 @@
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { AnyApp } from '../../../src/app/index.ts';
+import { loadTarget, readEnvFile, targetText } from '../../../src/cli/app/environment.ts';
+import { databaseName } from '../../../src/cli/app/remote-stores.ts';
+import { configsFrom, wantsDecoratorMetadata } from '../../../src/cli/app/tsconfig.ts';
+import { Project } from './project.ts';
+
+const STAGING = {
+  ODRADEK_BOOTSTRAP: 'ws://staging.invalid:7001',
+  DATABASE_URL: 'postgres://me:secret@staging.invalid/shop',
+  ODRADEK_USER: 'shop',
+  ODRADEK_PASSWORD: 'a password',
+};
+const LOCAL = 'ws://127.0.0.1:22001';
+
+type Variables = Record<string, string>;
+
+/** `loaded` are the variables that the application's file loads itself, as dotenv does. */
+async function start({
+  file = STAGING as Variables,
+  shell = {} as Variables,
+  loaded = {} as Variables,
+  named = undefined as string | undefined,
+}) {
+  const env: NodeJS.ProcessEnv = { ...shell };
+  let seen: string | undefined;
+  const load = async () => {
+    for (const [name, value] of Object.entries(loaded)) if (!Object.hasOwn(env, name)) env[name] = value;
+    seen = env.DATABASE_URL;
+    return { name: 'shop', sourceConfig: () => ({ url: env.DATABASE_URL ?? '' }) } as AnyApp;
+  };
+  const target = await loadTarget(load, named, file, env);
+  return { ...target, env, seen, text: targetText(target, env) };
+}
+
+test('the application and the command both use .env, and no password is shown', async () => {
+  expect(await start({})).toMatchObject({
+    env: STAGING,
+    seen: STAGING.DATABASE_URL,
+    text: 'shop uses the cluster ws://staging.invalid:7001 as shop, and the database shop at staging.invalid',
+  });
+});
+
+test('the cluster that the application loads itself is used, and nothing of another', async () => {
+  expect((await start({ file: {}, loaded: STAGING })).bootstrap).toBe(STAGING.ODRADEK_BOOTSTRAP);
+  const loaded = { ODRADEK_BOOTSTRAP: LOCAL, DATABASE_URL: 'postgres://localhost/own' };
+  expect((await start({ loaded })).env).toEqual(loaded);
+});
+
+test.each([{ named: LOCAL }, { shell: { ODRADEK_BOOTSTRAP: LOCAL } }])(
+  'with %j, the database of another cluster is not used',
+  async (given) => {
+    expect((await start(given)).env).toEqual({ ODRADEK_BOOTSTRAP: LOCAL });
+    expect((await start({ ...given, loaded: STAGING })).conflict?.message).toContain(
+      'pairs the database shop',
+    );
+    const shell = { ...given.shell, DATABASE_URL: STAGING.DATABASE_URL };
+    expect((await start({ ...given, shell, loaded: STAGING })).conflict).toBeUndefined();
+  },
+);
+
+test('another spelling of a node is the same cluster', async () => {
+  const file = { ...STAGING, ODRADEK_BOOTSTRAP: 'ws://a.invalid:1, ws://localhost:22001' };
+  expect((await start({ file, named: LOCAL })).env).toEqual({ ...STAGING, ODRADEK_BOOTSTRAP: LOCAL });
+});
+
+test('credentials in the shell are not mixed with those of .env', async () => {
+  for (const shell of [{ ODRADEK_TOKEN: 'a' }, { ODRADEK_USER: 'admin' }] as Variables[])
+    expect((await start({ shell })).env).not.toHaveProperty('ODRADEK_PASSWORD');
+  expect((await start({ shell: { ODRADEK_USER: 'shop' } })).env).toEqual(STAGING);
+});
+
+test('.env may be missing, or a directory', () => {
+  const { directory } = new Project({
+    '.env/bin': '',
+    'a.env': '\uFEFFA="1 2" # A comment\r\nexport B=3\r\n',
+  });
+  expect(['.env', 'b.env', 'a.env'].map((name) => readEnvFile(join(directory, name)))).toEqual([
+    {},
+    {},
+    { A: '1 2', B: '3' },
+  ]);
+});
+
+test.each([
+  ['postgres://me:a/b?c@d@db.invalid:5433/shop?password=secret', 'shop at db.invalid:5433'],
+  ['postgres:///shop?host=/run/postgresql', 'shop at /run/postgresql'],
+  ['host=db password=secret', 'of an invalid URL'],
+])('%s is named without its password', (url, name) => expect(databaseName(url, {})).toBe(name));
+
+test('a tsconfig includes all that it extends, and the nearest setting applies', () => {
+  const project = new Project({
+    'api/tsconfig.json': '{ // "extends": "./no"\n "extends": ["../base", "@acme/config"] }',
+    'base.json': '{ "extends": "./api/tsconfig.json", "compilerOptions": { "emitDecoratorMetadata": true } }',
+    'node_modules/@acme/config/tsconfig.json': '{}',
+  });
+  const config = join(project.directory, 'api/tsconfig.json');
+  expect(configsFrom(config).map((path) => path.split(/[\\/]/).at(-2))).toEqual([
+    'api',
+    'config',
+    expect.stringContaining('odradek app-'),
+  ]);
+  expect(wantsDecoratorMetadata(config)).toBe(true);
+  project.save('node_modules/@acme/config/tsconfig.json', '{ "emitDecoratorMetadata": false }');
+  expect(wantsDecoratorMetadata(config)).toBe(false);
+});
