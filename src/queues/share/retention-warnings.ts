@@ -55,10 +55,11 @@ export class RetentionWarnings {
     this.#isStopped = true;
   }
 
-  /** Warns once per log that a queue uses an ordinary topic, whose retention ignores the state of its jobs. */
+  /** Warns once per log that a queue uses an ordinary topic, if its retention ignores the state of the jobs. */
   warnUnadopted(log: PartitionLog, { name, config }: TopicImage): void {
     const { retentionMs, retentionBytes } = config;
     if ((retentionMs < 0 && retentionBytes < 0) || this.#unadopted.has(log)) return;
+    if (log.retention.neededOffset !== undefined) return;
     this.#unadopted.add(log);
     this.#options.logger.warn(
       {
@@ -94,7 +95,8 @@ export class RetentionWarnings {
     groups: readonly string[],
   ): Promise<void> {
     const { clock, image } = this.#options;
-    const endOffset = await log.retention.expiringOffset(clock.wallMs(), WARNING_FRACTION);
+    const expiringOffset = await log.retention.expiringOffset(clock.wallMs(), WARNING_FRACTION);
+    const endOffset = Math.min(expiringOffset, log.retention.neededOffset ?? expiringOffset);
     for (const group of groups) {
       const state = sharePartitionOf(image(), group, topic.id, log.partition) ?? {
         startOffset: 0,

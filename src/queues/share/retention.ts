@@ -201,7 +201,7 @@ export function groupsByTopic({ shareStates }: MetadataImage): Map<string, strin
 }
 
 /** Returns the offset below which all of the groups have finished every record, or -1 if one has not started. */
-function finishedOffset(image: MetadataImage, log: PartitionLog, groups: readonly string[]): number {
+export function finishedOffset(image: MetadataImage, log: PartitionLog, groups: readonly string[]): number {
   let offset = log.lastStableOffset;
   for (const group of groups) {
     const state = sharePartitionOf(image, group, log.topicId, log.partition);

@@ -16,6 +16,7 @@ import type { AgreedSettings } from '../membership/agreed-settings.ts';
 import type { ControllerLink } from '../peers/controller-link.ts';
 import { backupHolds } from './backup-holds.ts';
 import { erasureOf } from './erasure.ts';
+import { unfinishedJobsOffset } from './job-holds.ts';
 import { laggingGroups } from './lagging-groups.ts';
 
 /**
@@ -58,6 +59,7 @@ function policyOf(
     maySalvage: () => image().featureLevel >= FEATURE_LEVEL.corruptRanges,
     remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
     holdsState: (topicId) => isStateTopic(image(), topicId),
+    neededOffset: (log) => unfinishedJobsOffset(image(), settings().config.topicPolicy, log),
     ...holds,
     ...laggingGroups(image, link, platform),
     uncompactedFromOffset: (log, nowWallMs) =>

@@ -44,6 +44,8 @@ export interface LogContext {
   mayShift(): boolean;
   /** Returns whether a running backup needs a topic's records. */
   isHeld(topicId: string): boolean;
+  /** See `LogPolicy.neededOffset`. */
+  neededOffset(topicId: string, partition: number): number | undefined;
   /** See `LogPolicy.holdsState`. */
   holdsState(topicId: string): boolean;
   /** Returns the remote tier of a tiered partition. */

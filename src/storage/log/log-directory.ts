@@ -91,6 +91,8 @@ export interface LogPolicy {
   mayJournal(): boolean;
   /** Returns whether a running backup needs a topic's records. Retention then waits, unless the disk is low. */
   isHeld(topicId: string): boolean;
+  /** Returns the offset from which retention must keep a log's records even on a full disk, if there is one. */
+  neededOffset?(log: PartitionLog): number | undefined;
   /** Returns whether a corrupt log that no other replica can replace may be salvaged. Defaults to false. */
   maySalvage?(): boolean;
   /** Returns the remote tier of a tiered partition. */
@@ -259,6 +261,10 @@ export class LogDirectory {
       mayPad: () => policy.mayPad(),
       holdsState: (topicId) => policy.holdsState?.(topicId) ?? false,
       isHeld: (topicId) => policy.isHeld(topicId),
+      neededOffset: (topicId, partition) => {
+        const log = this.get(topicId, partition);
+        return log && policy.neededOffset?.(log);
+      },
       remoteOf: (topicId, partition) => policy.remoteOf(topicId, partition),
       persistOffsets: () => this.#offsetsCheckpoint.run(),
       moveToTrash: (name) => this.#moveToTrash(name),

@@ -109,7 +109,11 @@ export class PartitionUploader {
     const { state } = remote;
     if (state.entries.length === 0 || !remote.isLedIn(leaderEpoch) || !log.tiers.continuesRemote) return;
     try {
-      const offset = await this.#retainedOffset(state);
+      const expiredOffset = await this.#retainedOffset(state);
+      const offset = Math.min(
+        expiredOffset,
+        Math.max(state.startOffset, log.retention.neededOffset ?? expiredOffset),
+      );
       const [first] = await withoutDeleted(state.entries, offset, remote.childrenOf);
       await remote.commit(leaderEpoch, (current) => {
         if (isHeldForBackup(host.image(), topicId) || log.config !== config) return undefined;

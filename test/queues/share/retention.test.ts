@@ -1,5 +1,6 @@
 import '../../../src/client/queue/engine.ts';
 import { expect, test, vi } from 'vitest';
+import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { never, range } from '../../client/queue/simulated-queue.ts';
 import { simulated } from '../../client/support/simulated.ts';
 
@@ -151,6 +152,44 @@ test('a share consumer that reads an ordinary topic is warned of its retention t
   await run(client.producer().send({ topic: 'events', value: '1' }));
   await wait(35_000);
   expect(warnings()).toMatchObject([{ group: 'readers', topic: 'events', records: 1 }]);
+});
+
+/** Writes 20 jobs to a topic with the default retention of one minute, and only then configures the queue. */
+async function withAutoCreatedTopic(config: Partial<NodeConfigInput> = {}) {
+  const sim = await simulated(1, 1, { limits: { retentionCheckMs: CHECK_MS }, ...config });
+  const { client } = sim.program('app');
+  const admin = client.admin();
+  await sim.run(admin.alterConfigs({ broker: 'all' }, { 'log.retention.ms': 60_000, 'log.roll.ms': 1_000 }));
+  await sim.run(admin.createTopic({ name: 'jobs', partitions: 1, replicationFactor: 1 }));
+  for (const value of range(20)) {
+    await sim.run(client.producer().send({ topic: 'jobs', value: `${value}` }));
+    await sim.wait(1_100);
+  }
+  const queue = client.queue<number>('jobs');
+  await sim.run(queue.configure());
+  const startOffsetAfter = async (ms: number) => {
+    await sim.wait(ms);
+    return [...(sim.cluster.member(1).node?.logs.all() ?? [])].find(({ logEndOffset }) => logEndOffset === 20)
+      ?.logStartOffset;
+  };
+  return { ...sim, queue, startOffsetAfter };
+}
+
+test('the default retention of an auto-created topic deletes only finished jobs', async () => {
+  const { queue, world, startOffsetAfter } = await withAutoCreatedTopic();
+  expect(await startOffsetAfter(90_000)).toBe(0);
+  queue.work(({ value }) => (value === 12 ? never() : undefined), { concurrency: 2 });
+  expect(await startOffsetAfter(10_000)).toBe(12);
+  expect(world.log.filter(({ level, message }) => level === 'warn' && /retention/i.test(message))).toEqual(
+    [],
+  );
+});
+
+test("an auto-created topic does not keep jobs beyond the topic policy's retention", async () => {
+  const { startOffsetAfter } = await withAutoCreatedTopic({
+    topicPolicy: { retentionMsMax: 8 * 24 * 3_600_000, retentionExemptTopics: ['dlq.jobs'] },
+  });
+  expect(await startOffsetAfter(90_000)).toBe(20);
 });
 
 test('jobs in a topic that a producer created cause a warning before the first worker starts', async () => {

@@ -60,6 +60,12 @@ const isListed = (patterns: readonly string[] = [], name: string): boolean =>
 const isExempt = (policy: TopicPolicy, name: string): boolean =>
   NODE_TOPICS.includes(name) || isListed(policy.exemptTopics, name);
 
+/** True if the policy forbids a topic to keep its records without a limit. */
+export const limitsRetention = (policy: TopicPolicy, name: string): boolean =>
+  (policy.retentionMsMax ?? policy.retentionBytesMax) !== undefined &&
+  !isExempt(policy, name) &&
+  !isListed(policy.retentionExemptTopics, name);
+
 const exemption = (name: string, list: keyof TopicPolicy = 'exemptTopics'): string =>
   `or have an operator add ${queueNameOf(name)} to topicPolicy.${list}`;
 

@@ -30,6 +30,7 @@ import { SegmentTrimmer } from './segment-trimmer.ts';
 /** The part of `PartitionLog` that retention uses. */
 interface RetainedLog {
   readonly topicId: string;
+  readonly partition: number;
   readonly name: string;
   readonly writer: LogWriter;
   readonly flusher: LogFlusher;
@@ -119,6 +120,11 @@ export class LogRetention {
       await this.deleteDropped();
     }
     if (gaps.affectsReads) await gaps.dropExpired(state.logStartOffset);
+  }
+
+  /** The offset from which retention keeps the records, whatever their age and size. */
+  get neededOffset(): number | undefined {
+    return this.#context.neededOffset(this.#log.topicId, this.#log.partition);
   }
 
   /** Returns the offset below which records would be deleted if retention were `fraction` of its configured value. */
@@ -222,7 +228,7 @@ export class LogRetention {
   #localRetention(): ReturnType<LogTiers['localRetention']> {
     if (!this.#log.decidesRetention()) return this.#log.tiers.localRetention(this.#state.logStartOffset);
     return this.#log.tiers.localRetention(
-      !this.#log.overridesHolds && this.#context.isHeld(this.#log.topicId) ? 0 : undefined,
+      !this.#log.overridesHolds && this.#context.isHeld(this.#log.topicId) ? 0 : this.neededOffset,
     );
   }
 
