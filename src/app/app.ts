@@ -16,6 +16,8 @@ import { AppError } from './errors.ts';
 import { clientOf, handlesOf, outboxOf } from './handles.ts';
 import type { AppModel, EndUsers } from './model.ts';
 import type * as O from './options.ts';
+import { ownerGuards } from './owner-check.ts';
+import { prefixed } from './prefix.ts';
 import type {
   AppOutbox,
   AppRunOptions,
@@ -45,7 +47,7 @@ export function defineApp(options: O.AppOptions): App<never> {
 
 /** A declared application. Each step returns a new one, whose type has the resources `D` that are declared so far. */
 export class App<in out D extends Declared> {
-  /** The name of the application. */
+  /** The name of the application, with its prefix. */
   readonly name: string;
   /** Carries the types of the resources. It is never set. */
   declare readonly declared: D;
@@ -208,12 +210,15 @@ export class App<in out D extends Declared> {
     return outboxOf(this.#current(), transaction);
   }
 
-  /** Returns the handles on a new client, which connects on its first request. Call it once, and reuse the result. */
+  /**
+   * Returns the handles on a new client, which connects on its first request. Call it once, and reuse the result.
+   * A write rejects with `NOT_APPLIED` if its topic or queue belongs to another application.
+   */
   connect(options?: O.ConnectOptions): ConnectedApp<D> {
     const declaration = this.#current();
     const client = this.#clientOf(declaration, options);
     return {
-      ...handlesOf<D>(declaration, client),
+      ...handlesOf<D>(declaration, client, declaration.testId ? undefined : ownerGuards(declaration, client)),
       close: ({ timeoutMs, signal } = {}) =>
         client.close({ signal, ...(timeoutMs !== undefined && { timeoutMs }) }),
       [Symbol.asyncDispose]: () => client.close(),
@@ -242,7 +247,7 @@ export class App<in out D extends Declared> {
 
   #with<Next extends Declared>(kind: Step['kind'], name: string, options: object): App<Next> {
     return new App(
-      withStep(this.declaration, { kind, name, options: { ...options } } as Step),
+      withStep(this.declaration, prefixed(this.declaration, { kind, name, options: { ...options } } as Step)),
       this.tests,
       this.connections,
     );

@@ -8,6 +8,7 @@ import { crc32cJs } from '../protocol/bytes/crc32c.ts';
 import { CAPTURE, type Declaration, isKeyed, picked, type Step, stepsOf, storesOf } from './declaration.ts';
 import type { OutboxModel } from './model.ts';
 import type { DatabaseOptions } from './options.ts';
+import { declaredName } from './prefix.ts';
 
 function databaseOf({ options: { database } }: Declaration): DatabaseOptions & { url: string } {
   const given = typeof database === 'string' ? { url: database } : database;
@@ -74,7 +75,9 @@ export const sinksWithOwnStore = (declaration: Declaration): string[] =>
   );
 
 /** A store gets the history of a topic, but the current rows of a table or view. */
-function sinkDefaults(declaration: Declaration, { name, options }: Step<'sink'>): object {
+function sinkDefaults(declaration: Declaration, step: Step<'sink'>): object {
+  const { options } = step;
+  const name = declaredName(declaration, step.name);
   const [input] = stepsOf(declaration, 'topic', 'table', 'view').filter((step) => step.name === options.from);
   const mode = isKeyed(input) ? 'upsert' : 'insert';
   const { postgres } = options;

@@ -17,6 +17,7 @@ import type { Job } from '../client/queue/types.ts';
 import { didYouMean } from '../platform/text/nearest.ts';
 import { AppError } from './errors.ts';
 import type * as O from './options.ts';
+import { declaredName, prefixedOptions } from './prefix.ts';
 import { storable } from './schema.ts';
 
 interface StepOptions {
@@ -36,6 +37,7 @@ export type Step<K extends Kind = Kind> = {
 }[K];
 
 export interface Declaration {
+  /** The names in the options and in the steps include the prefix. */
   readonly options: O.AppOptions;
   readonly steps: readonly Step[];
   /** In a test, a unique name for the source and the outbox table, so that tests can share a database. */
@@ -141,6 +143,7 @@ const DATABASE: Rules<O.DatabaseOptions> = {
 };
 const APP: Rules<O.AppOptions> = {
   name: identifier,
+  prefix: (value, path) => (value === '' ? undefined : identifier(value, path)),
   edition: editionRule,
   database: (value, path) => (typeof value === 'string' ? undefined : object(DATABASE)(value, path)),
   // Otherwise `apply`, `run`, `dev` and a test could each reach another cluster.
@@ -165,9 +168,12 @@ export const storesOf = (options: O.SinkDeclaration): (keyof O.SinkStores)[] =>
   Object.keys(picked(options, STORES)) as (keyof O.SinkStores)[];
 
 export function newDeclaration(options: O.AppOptions): Declaration {
-  const problem = object(APP, { required: ['name', 'edition'] })(options, '');
-  if (problem) throw new AppError('INVALID_CONFIG', `defineApp: ${problem}`);
-  return { options: { ...options }, steps: [] };
+  const checked = (given: O.AppOptions, context = ''): O.AppOptions => {
+    const problem = object(APP, { required: ['name', 'edition'] })(given, '');
+    if (problem) throw new AppError('INVALID_CONFIG', `defineApp: ${context}${problem}`);
+    return { ...given };
+  };
+  return { options: checked(prefixedOptions(checked(options)), 'with the prefix, '), steps: [] };
 }
 
 /** @throws AppError if the step is invalid, or does not fit the earlier ones */
@@ -189,16 +195,19 @@ function namesUsedBy({ kind, name }: Step): string[] {
   return kind === 'worker' || kind === 'schedule' || kind === 'outbox' ? [`${kind} ${name}`] : [name];
 }
 
-function nameProblem({ steps }: Declaration, step: Step): string | undefined {
+function nameProblem(declaration: Declaration, step: Step): string | undefined {
   // Each file of a declaration may add targets to the one outbox.
   if (step.kind === 'outbox') return undefined;
   if (typeof step.name !== 'string' || !/^[a-zA-Z0-9][\w.-]{0,99}$/.test(step.name))
     return 'the name must have up to 100 letters, digits, dots, underscores and hyphens, and start with a letter or digit';
-  if (['worker', 'view', 'sink'].includes(step.kind) && Object.values(SELECTORS).includes(step.name))
+  if (
+    ['worker', 'view', 'sink'].includes(step.kind) &&
+    Object.values(SELECTORS).includes(declaredName(declaration, step.name))
+  )
     return 'the name is reserved for the option only';
   if (step.kind === 'queue') checkQueueName(step.name);
   const used = namesUsedBy(step);
-  const rival = steps.find((each) => namesUsedBy(each).some((name) => used.includes(name)));
+  const rival = declaration.steps.find((each) => namesUsedBy(each).some((name) => used.includes(name)));
   return rival && `the name conflicts with the ${rival.kind} ${shown(rival.name)}`;
 }
 

@@ -2,8 +2,10 @@
 
 import type { Declared } from '../client/declared.ts';
 import { clientOptionsOf } from '../client/environment.ts';
-import { ClientError, Odradek, type Producer, string } from '../client/node.ts';
+import { bytes, ClientError, Odradek, type Producer, string } from '../client/node.ts';
 import { shown } from '../client/option-rules.ts';
+import type { Guard } from '../client/queue/guard.ts';
+import type { TextOrBytes } from '../client/serde.ts';
 import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
 import { asError } from '../platform/as-error.ts';
 import { environment } from '../platform/process/environment.ts';
@@ -12,6 +14,7 @@ import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 import type { ConnectOptions } from './options.ts';
+import { clusterName, declaredName } from './prefix.ts';
 import { serdeOf, storable, UNCHECKED } from './schema.ts';
 import type { Handles, Reader, TopicHandle } from './types.ts';
 
@@ -33,14 +36,21 @@ export function clientOf({ options, testId }: Declaration, overrides?: ConnectOp
   });
 }
 
-export function handlesOf<D extends Declared>(declaration: Declaration, client: Odradek<2027>): Handles<D> {
-  const producer = client.producer();
+/** `run` passes no guards, because it has checked that its application is applied. */
+export function handlesOf<D extends Declared>(
+  declaration: Declaration,
+  client: Odradek<2027>,
+  guardOf?: (topic: string) => Guard,
+): Handles<D> {
+  const guards = new Map(stepsOf(declaration, 'topic').map(({ name }) => [name, guardOf?.(name)]));
+  // The producer keeps the order and the limits of the records that wait for their serializer.
+  const producer = client.producer({ value: { ...bytes, prepare: (topic) => guards.get(topic)?.() } });
   const byName = <S extends Step>(steps: S[], handleOf: (step: S) => unknown) =>
-    Object.fromEntries(steps.map((step) => [step.name, handleOf(step)])) as never;
+    Object.fromEntries(steps.map((step) => [declaredName(declaration, step.name), handleOf(step)])) as never;
   return {
     client,
     topics: byName(stepsOf(declaration, 'topic'), (step) => ({
-      ...readerOf(client, step),
+      ...readerOf(declaration, client, step),
       // A test stands in for the owner of an external topic.
       send:
         step.options.external && !declaration.testId
@@ -48,22 +58,24 @@ export function handlesOf<D extends Declared>(declaration: Declaration, client: 
               Promise.reject(
                 new AppError('INVALID_CONFIG', `the external topic ${step.name} can only be read`),
               )
-          : senderOf(producer, step),
+          : senderOf(producer, step, guards.get(step.name)),
     })),
     // Results have no serde, because pages could then not read them. The worker checks them.
     queues: byName(stepsOf(declaration, 'queue'), ({ name, options }) =>
       client.queue(name, {
         ...picked(options, { track: true, partitions: true, replicationFactor: true }),
+        guard: guardOf?.(name),
         ...(options.value !== UNCHECKED && { value: serdeOf(options.value, `a job of ${name}`) }),
       }),
     ),
-    tables: byName(stepsOf(declaration, 'table'), (step) => readerOf(client, step)),
-    views: byName(stepsOf(declaration, 'view'), (step) => readerOf(client, step)),
+    tables: byName(stepsOf(declaration, 'table'), (step) => readerOf(declaration, client, step)),
+    views: byName(stepsOf(declaration, 'view'), (step) => readerOf(declaration, client, step)),
     outboxOf: (transaction) => outboxOf(declaration, transaction),
   };
 }
 
 function readerOf(
+  declaration: Declaration,
   client: Odradek<2027>,
   { kind, name, options }: Step<'topic' | 'table' | 'view'>,
 ): Reader<unknown> {
@@ -73,14 +85,23 @@ function readerOf(
     table: (given) => client.table(name, { ...given, value }),
     subscribe: (given) => client.subscribe(name, { ...given, value }),
     consumer(given) {
-      const consumer = client.consumer({ ...given, key: string, value });
+      const consumer = client.consumer({
+        ...given,
+        group: clusterName(declaration, given?.group),
+        key: string,
+        value,
+      });
       consumer.subscribe(name);
       return consumer;
     },
   };
 }
 
-function senderOf(producer: Producer, { name: topic, options }: Step<'topic'>): TopicHandle<unknown>['send'] {
+function senderOf(
+  producer: Producer<TextOrBytes, Uint8Array>,
+  { name: topic, options }: Step<'topic'>,
+  guard: Guard | undefined,
+): TopicHandle<unknown>['send'] {
   const serde = serdeOf(options.value, `a record of ${topic}`);
   const encoded = (value: unknown): Uint8Array | null => {
     try {
@@ -89,8 +110,14 @@ function senderOf(producer: Producer, { name: topic, options }: Step<'topic'>): 
       throw new ClientError('SERIALIZATION_FAILED', asError(cause).message, { cause });
     }
   };
-  return async (record, { transaction, ...limits } = {}) =>
-    (transaction ?? producer).send({ ...record, topic, value: encoded(record.value) }, limits);
+  return async (record, { transaction, ...limits } = {}) => {
+    const sent = (transaction ?? producer).send({ ...record, topic, value: encoded(record.value) }, limits);
+    // A transaction has a producer of its own, and is aborted by the rejection.
+    if (transaction) return (await Promise.all([sent, guard?.()]))[0];
+    return sent.catch((error: Error) =>
+      Promise.reject(error.cause instanceof AppError ? error.cause : error),
+    );
+  };
 }
 
 export function outboxOf(
@@ -109,10 +136,14 @@ export function outboxOf(
     table: model.table,
     ...(client?.tracing && { tracing: client.tracing }),
   });
-  const target = <K extends 'topic' | 'queue'>(kind: K, name: string): Step<K> => {
+  const target = <K extends 'topic' | 'queue'>(kind: K, declared: string): Step<K> => {
+    const name = clusterName(declaration, declared);
     const step = stepsOf(declaration, kind).find((each) => each.name === name);
     if (step && model[`${kind}s`].includes(name)) return step;
-    throw new AppError('INVALID_CONFIG', `outbox: the ${kind} ${shown(name)} is not in outbox({ ${kind}s })`);
+    throw new AppError(
+      'INVALID_CONFIG',
+      `outbox: the ${kind} ${shown(declared)} is not in outbox({ ${kind}s })`,
+    );
   };
   const job = (queue: string, value: unknown) =>
     storable(target('queue', queue).options.value, value, `a job of ${queue}`);
@@ -125,15 +156,16 @@ export function outboxOf(
         throw new AppError('INVALID_VALUE', `the compacted topic ${topic} requires a key`);
       await messages.send({
         ...record,
+        topic: step.name,
         value: value === null ? null : storable(step.options.value, value, `a record of ${topic}`),
       });
     },
     async add(queue, value, options) {
       const hasId = (options?.jobId ?? options?.deduplication ?? options?.id) !== undefined;
-      const mustTrack = target('queue', queue).options.track && !hasId;
-      await messages[mustTrack ? 'addWithReceipt' : 'add'](queue, job(queue, value), options);
+      const { name, options: declared } = target('queue', queue);
+      await messages[declared.track && !hasId ? 'addWithReceipt' : 'add'](name, job(queue, value), options);
     },
     addWithReceipt: async (queue, value, options) =>
-      messages.addWithReceipt(queue, job(queue, value), options),
+      messages.addWithReceipt(target('queue', queue).name, job(queue, value), options),
   };
 }

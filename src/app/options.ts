@@ -36,6 +36,11 @@ export type DatabaseOptions = Partial<
 export interface AppOptions {
   /** Up to 40 lowercase letters, digits and underscores. It names the application's groups and its source. */
   readonly name: string;
+  /**
+   * Starts the name of the application and of each of its parts in the cluster, such as `preview_`, so that environments
+   * can share a cluster. The program keeps using the declared names. By default, there is none.
+   */
+  readonly prefix?: string | undefined;
   /** The edition of all of its parts. */
   readonly edition: 2027;
   /** The PostgreSQL database of its tables and its outbox. The URL defaults to `DATABASE_URL`. */

@@ -6,6 +6,7 @@ import * as operators from '../streams/dsl/index.ts';
 import type { Operator } from '../streams/topology/node.ts';
 import { type Declaration, isKeyed, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
+import { declaredName } from './prefix.ts';
 import { parsed, serdeOf, UNCHECKED } from './schema.ts';
 
 type Input = Step<'topic' | 'table' | 'view'>;
@@ -36,7 +37,7 @@ export function buildView(
   const used = new Map<Input, unknown>();
   const inputs = {};
   for (const input of readable.slice(0, readable.indexOf(view)))
-    Object.defineProperty(inputs, input.name, {
+    Object.defineProperty(inputs, declaredName(declaration, input.name), {
       get: () => used.get(input) ?? used.set(input, read(builder, input)).get(input),
     });
   const invalid = (problem: string, options?: ErrorOptions) =>

@@ -68,7 +68,7 @@ export class ClaimIndex {
   #conflicts(subject: string, claims: readonly string[]): string[] {
     return claims.flatMap((claim) => {
       if (this.#owners.has(claim))
-        return `${subject} needs the ${claim}, which belongs to ${this.#owners.get(claim)}. Choose another name.`;
+        return `${subject} needs the ${claim}, which belongs to ${this.#owners.get(claim)}. Choose another name, or give this environment a prefix in defineApp.`;
       const other =
         this.#prefixes.find((prefix) => covers(prefix, claim)) ??
         (claim.endsWith('*') ? this.#all.find((each) => covers(claim, each)) : undefined);

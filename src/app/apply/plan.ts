@@ -111,7 +111,7 @@ class Planner {
       return part;
     }
     const unowned = this.#unownedOf(part, earlier);
-    if (unowned && this.#consent.adopt) steps.push({ type: 'adopt', part });
+    if (unowned && (this.#consent.adopt || this.#isUnserved(part))) steps.push({ type: 'adopt', part });
     else if (unowned) problems.push(`${unowned}. Choose another name, or take it over with --adopt.`);
     const inheritsRecords = unowned !== undefined && topic !== undefined && !topic.isUnused;
     if (inheritsRecords && (part.kind === 'view' || part.kind === 'table') && !this.#consent.deleteData)
@@ -131,6 +131,18 @@ class Planner {
     const readers = this.#readersOf(part);
     changesOf({ declared, earlier, readers }, this.#observed, this.#consent, this.#found);
     return { ...part, columns, topicId: topic?.topicId };
+  }
+
+  /**
+   * True for a queue that has had neither a worker nor settings. A new version creates such a queue by
+   * adding a job before `apply` has run, and no other program can be relying on it to run that job.
+   */
+  #isUnserved({ kind, name }: MarkedPart): boolean {
+    const { topics, groups, settings } = this.#observed;
+    const hasSettings = [...(settings.get(name)?.values() ?? [])].some(
+      ({ fallback }) => fallback !== undefined,
+    );
+    return kind === 'queue' && topics.get(name)?.queue === name && !groups.has(name) && !hasSettings;
   }
 
   /** A grant opens the whole history of a topic, and whatever old instances still write to it. */

@@ -11,6 +11,7 @@ import { sinkConfigOf, sinksWithOwnStore, sourceConfigOf } from '../connector-co
 import { type Declaration, SELECTORS, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 import { handlesOf } from '../handles.ts';
+import { declaredName } from '../prefix.ts';
 import type { AppRunOptions, PartHealth, RunningApp } from '../types.ts';
 import { checkApplied } from './applied.ts';
 import { runSink, runSource } from './connectors.ts';
@@ -49,7 +50,7 @@ export function partsOf(declaration: Declaration, options: AppRunOptions): Part[
       },
     }),
   );
-  const known = [...Object.values(SELECTORS), ...parts.map(({ name }) => name)];
+  const known = [...Object.values(SELECTORS), ...parts.map(({ name }) => declaredName(declaration, name))];
   const { only = known } = options;
   const unknown = only.find((name) => !known.includes(name));
   if (unknown !== undefined)
@@ -58,8 +59,8 @@ export function partsOf(declaration: Declaration, options: AppRunOptions): Part[
   const optional = declaration.testId ? sinksWithOwnStore(declaration) : [];
   const selected = parts.filter(({ kind, name }) =>
     optional.includes(name)
-      ? options.only?.includes(name)
-      : only.includes(SELECTORS[kind]) || only.includes(name),
+      ? options.only?.includes(declaredName(declaration, name))
+      : only.includes(SELECTORS[kind]) || only.includes(declaredName(declaration, name)),
   );
   if (source && only.includes('source'))
     selected.push({

@@ -12,6 +12,7 @@ import { Producer } from '../producer/producer.ts';
 import { idCheckOf } from '../producer/record-serializer.ts';
 import { withGrantCommand } from '../role-advice.ts';
 import { forClient, json, type Serde } from '../serde.ts';
+import type { Guard } from './guard.ts';
 import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from './names.ts';
 import { foreignTopics, isForeign } from './ownership.ts';
 import type { QueueOptions } from './types.ts';
@@ -64,6 +65,7 @@ export class QueueContext<V = unknown, R = unknown> {
   readonly tracksAll: boolean;
   /** Sends serialized jobs and replies. It does not linger, so that a job on an idle queue starts at once. */
   readonly producer: Producer;
+  readonly guard: Guard | undefined;
   readonly #options: QueueOptions<V, R>;
   readonly #stopListening: () => void;
   readonly #used = new Set<TopicRole>();
@@ -81,6 +83,7 @@ export class QueueContext<V = unknown, R = unknown> {
     this.hasResultSerde = options.result !== undefined;
     this.tracksAll = options.track ?? false;
     this.producer = new Producer(cluster, { lingerMs: 0 }, () => idCheckOf(this.value, this.result));
+    this.guard = options.guard;
     this.#options = options;
     // A write to a topic that was deleted since `ensure` last saw it would otherwise wait until it times out.
     this.#stopListening = onMissingTopic(cluster, (topic) => {
@@ -100,6 +103,8 @@ export class QueueContext<V = unknown, R = unknown> {
    * @throws ForeignTopicError if an unrelated topic has its name
    */
   ensure(role: TopicRole): Promise<void> | undefined {
+    const checking = this.guard?.();
+    if (checking) return checking.then(() => this.ensure(role));
     this.#used.add(role);
     const known = this.cluster.metadata.topic(this.topics[role]);
     const isUsable = known && (!isForeign(this.name, known.queue) || (role === 'normal' && this.#hasWarned));

@@ -59,6 +59,7 @@ const QUEUE: Rules<QueueOptions> = {
   track: ofType('boolean'),
   partitions: integer(1, INT_MAX),
   replicationFactor: integer(1, 32_767),
+  guard: checkedLater,
 };
 const REQUEST: Rules<RequestOptions> = {
   timeoutMs: integer(1, INT_MAX),

@@ -23,6 +23,7 @@ import type {
 import type { DelayPages } from './adding/delayed-jobs.ts';
 import { DeadLetters } from './dead-letters/dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
+import { guarded } from './guard.ts';
 import { heldJobs } from './held-jobs.ts';
 import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
@@ -97,7 +98,7 @@ export class Queue<V = unknown, R = unknown> {
     const admin = new Admin(cluster);
     this.name = name;
     const value = forClient(options.value ?? json<V>(), cluster.runtime);
-    this.deadLetters = new DeadLetters({ cluster, admin, name, value });
+    this.deadLetters = new DeadLetters({ cluster, admin, name, value, guard: options.guard });
     this.#valueSerde = value;
     this.#cluster = cluster;
     this.#admin = admin;
@@ -407,7 +408,9 @@ export class Queue<V = unknown, R = unknown> {
     call: (engine: QueueEngine<V, R>, signal: AbortSignal | undefined, input: I) => Promise<T>,
   ): Promise<T> {
     return bounded(this.#cluster, options, ({ signal }) =>
-      this.#call(input, (engine, kept) => call(engine, signal, kept)),
+      this.#call(input, (engine, kept) =>
+        guarded(this.#options.guard, this.#cluster, { signal }, () => call(engine, signal, kept)),
+      ),
     );
   }
 

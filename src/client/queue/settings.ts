@@ -28,6 +28,7 @@ export async function configureQueue(
   warnsOfUnnamed = false,
   signal?: AbortSignal,
 ): Promise<number> {
+  if (queue.guard) await queue.guard();
   const resource = { group: queue.name };
   const { statusRetentionMs, deadLetterRetentionMs } = settings;
   // Only a queue that tracks jobs needs the name of the status topic.

@@ -6,6 +6,7 @@ import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
 import type { Abortable, CallOptions } from '../waiting.ts';
+import type { Guard } from './guard.ts';
 import type { JobStatus } from './tracking/job-status.ts';
 import type { Omissible } from './unchecked-types.ts';
 
@@ -27,6 +28,8 @@ export interface QueueOptions<V = unknown, R = unknown> {
   readonly partitions?: number;
   /** The replication factor, if the queue has to be created. Defaults to that of the cluster. */
   readonly replicationFactor?: number;
+  /** @internal */
+  readonly guard?: Guard | undefined;
 }
 
 export type { Backoff };

@@ -38,9 +38,14 @@ export interface AppHooks<D extends Declared> {
  * import type app from './app.ts';
  * const { useTable, useJob } = hooksOf<typeof app>();
  * ```
+ * @param prefix the `prefix` of the application, if it has one
  */
-export function hooksOf<A extends Record<'declared', Declared>>(): AppHooks<
-  Exclude<A['declared'], Record<'endUsers', undefined>>
-> {
-  return { useTable, useSubscription, useJob };
+export function hooksOf<A extends Record<'declared', Declared>>(
+  prefix = '',
+): AppHooks<Exclude<A['declared'], Record<'endUsers', undefined>>> {
+  return {
+    useTable: (name, options) => useTable(name && prefix + name, options),
+    useSubscription: (name, options) => useSubscription(name && prefix + name, options),
+    useJob: (queue, id) => useJob(prefix + queue, id),
+  };
 }

@@ -12,6 +12,7 @@ import type {
 } from '../../admin/queues/types.ts';
 import type { Deserializer } from '../../serde.ts';
 import { bounded, type Caller } from '../../waiting.ts';
+import { type Guard, guarded } from '../guard.ts';
 
 /** A dead letter with a deserialized key and value. */
 export interface DeadJob<V> extends Omit<DeadLetter, 'key' | 'value'> {
@@ -29,6 +30,7 @@ export class DeadLetters<V> {
   readonly #admin: Admin;
   readonly #name: string;
   readonly #value: Deserializer<V>;
+  readonly #guard: Guard | undefined;
 
   /** @internal */
   constructor(queue: {
@@ -36,11 +38,13 @@ export class DeadLetters<V> {
     readonly admin: Admin;
     readonly name: string;
     readonly value: Deserializer<V>;
+    readonly guard?: Guard | undefined;
   }) {
     this.#cluster = queue.cluster;
     this.#admin = queue.admin;
     this.#name = queue.name;
     this.#value = queue.value;
+    this.#guard = queue.guard;
   }
 
   /** Returns one page of dead letters, oldest first. */
@@ -63,12 +67,16 @@ export class DeadLetters<V> {
 
   /** Moves dead letters back into the queue, each exactly once. See `Admin.redriveDeadLetters`. */
   redrive(selection: DeadLetterSelection, options?: RemoveDeadLettersOptions): Promise<RemovedDeadLetters> {
-    return this.#admin.redriveDeadLetters(this.#name, selection, options);
+    return guarded(this.#guard, this.#cluster, options, () =>
+      this.#admin.redriveDeadLetters(this.#name, selection, options),
+    );
   }
 
   /** Permanently discards dead letters. See `Admin.purgeDeadLetters`. */
   purge(selection: DeadLetterSelection, options?: RemoveDeadLettersOptions): Promise<RemovedDeadLetters> {
-    return this.#admin.purgeDeadLetters(this.#name, selection, options);
+    return guarded(this.#guard, this.#cluster, options, () =>
+      this.#admin.purgeDeadLetters(this.#name, selection, options),
+    );
   }
 
   async #deserialize({ value, headers }: DeadLetter): Promise<V | undefined> {
