@@ -109,6 +109,7 @@ const RULES: { [K in Kind]: Rules<StepOptions[K]> } = {
     result: schema,
     progress: schema,
     track: ofType('boolean'),
+    operator: ofType('boolean'),
   },
   schedule: forwarded(
     'queue',

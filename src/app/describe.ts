@@ -11,11 +11,12 @@ import {
   type Step,
   stepsOf,
 } from './declaration.ts';
-import type { AppModel, ScheduleModel, SinkModel, TopicModel, ViewModel } from './model.ts';
+import type { AppModel, ResourceModel, ScheduleModel, SinkModel, TopicModel, ViewModel } from './model.ts';
 import { parsed, throughJson } from './schema.ts';
 
 /** The limit that a source gives the topics that it creates itself. */
 const ROW_BYTES_MAX = 32 * 2 ** 20;
+const MIN_ISR = 'min.insync.replicas';
 
 export async function modelOf(declaration: Declaration): Promise<AppModel> {
   const outbox = outboxModelOf(declaration);
@@ -38,6 +39,7 @@ export async function modelOf(declaration: Declaration): Promise<AppModel> {
       ...picked(options, RESOURCE),
       settings: picked(options, SETTINGS),
       track: options.track ?? false,
+      ...(options.operator && { operator: true }),
       hasWorker: workers.includes(name),
     })),
     schedules: stepsOf(declaration, 'schedule').map((step) => scheduleOf(declaration, step)),
@@ -96,5 +98,23 @@ function sinkOf(declaration: Declaration, step: Step<'sink'>): SinkModel {
     from: step.options.from,
     group,
     ...(deadLetterTopic && { deadLetterTopic }),
+  };
+}
+
+/** Lowers the replication that a declaration asks for in production to what a development or test cluster can give. */
+export function fittedTo(model: AppModel, nodes: number): AppModel {
+  const lowered = <R extends ResourceModel>(resource: R): R =>
+    (resource.replicationFactor ?? 0) > nodes ? { ...resource, replicationFactor: nodes } : resource;
+  const loweredTopic = <T extends TopicModel>(topic: T): T =>
+    Number(topic.configs[MIN_ISR]) > nodes
+      ? lowered({ ...topic, configs: { ...topic.configs, [MIN_ISR]: `${nodes}` } })
+      : lowered(topic);
+  const { topics, queues, tables, views } = model;
+  return {
+    ...model,
+    topics: topics.map(loweredTopic),
+    queues: queues.map(lowered),
+    tables: tables.map(loweredTopic),
+    views: views.map(loweredTopic),
   };
 }

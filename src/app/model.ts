@@ -31,6 +31,8 @@ export interface QueueModel extends ResourceModel {
   readonly settings: QueueSettings;
   /** Whether jobs without a `jobId` are tracked too. */
   readonly track: boolean;
+  /** Whether the application may also retry, redrive and delete jobs. */
+  readonly operator?: boolean;
   /** Whether the application declares a worker for the queue. */
   readonly hasWorker: boolean;
 }

@@ -89,6 +89,11 @@ export interface QueueDeclaration<V = unknown, R = unknown, P = unknown, Users =
   readonly progress?: Schema<P>;
   /** Also tracks the jobs without a `jobId`, including those of the outbox and of schedules. Default false. */
   readonly track?: boolean;
+  /**
+   * Makes `apply` also grant the role `operator`. With ACLs, the application requires it to retry a failed job, to redrive
+   * or purge dead letters, and for `clean`. The role also permits deleting the queue. Default false.
+   */
+  readonly operator?: boolean;
 }
 
 /** The options of `app.schedule`. It requires either `cron` or `everyMs`. */

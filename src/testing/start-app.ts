@@ -56,7 +56,7 @@ export async function startApp<D extends Declared>(
     ...clusterOptions
   }: TestAppOptions<NameOf<D, 'queue' | 'view' | 'sink'>> = {},
 ): Promise<TestApp<D>> {
-  const [{ partsOf, runApp }, { modelOf, topicOf }, { applyApp }] = await Promise.all([
+  const [{ partsOf, runApp }, { fittedTo, modelOf, topicOf }, { applyApp }] = await Promise.all([
     import('../app/run/run.ts'),
     import('../app/describe.ts'),
     import('../app/apply/apply.ts'),
@@ -101,7 +101,7 @@ export async function startApp<D extends Declared>(
   };
   try {
     app.tests.add(declaration);
-    const model = await modelOf(declaration);
+    const model = fittedTo(await modelOf(declaration), cluster.nodes.length);
     const own = cluster.client(client);
     for (const step of stepsOf(declaration, 'topic').filter(isExternal))
       await own.admin().createTopic({ name: step.name, configs: topicOf(step).configs, ifNotExists: true });

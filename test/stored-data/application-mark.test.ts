@@ -7,6 +7,7 @@ import type { AclEntry } from '../../src/client/admin/types.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { appOf, topic } from '../app/apply/models.ts';
 import stored from './application-mark-1.json' with { type: 'json' };
+import raised from './application-mark-raised.json' with { type: 'json' };
 
 test('a mark of version 1 still owns its topics and its grants', async () => {
   await using cluster = await startCluster({
@@ -19,7 +20,7 @@ test('a mark of version 1 still owns its topics and its grants', async () => {
     stored.mark.parts.find((part) => part.topic === name)?.topicId ?? expect.unreachable();
   const value = JSON.stringify(stored.mark).replace(
     idOf('orders'),
-    await admin.createTopic({ name: 'orders', partitions: 2 }),
+    await admin.createTopic({ name: 'orders', partitions: 2, configs: stored.model.topics[0].configs }),
   );
   await client.producer().send({ topic: '_applications', key: 'shop', value });
   await admin.createAcls(
@@ -52,4 +53,19 @@ test('a mark with wasViewed still keeps the records of its topic', async () => {
   const { steps, notes } = await applyApp(client, appOf('shop', { topics: [topic('orders')] }));
   expect(steps).toEqual([]);
   expect(notes.join()).toContain('orders keeps all records');
+});
+
+test('a mark with raisedFrom still lets a rollback keep the raised retention', async () => {
+  await using cluster = await startCluster({
+    topics: [{ name: '_applications', partitions: 1, configs: { 'cleanup.policy': 'compact' } }],
+  });
+  const client = cluster.client();
+  const value = JSON.stringify(raised).replace(
+    raised.parts[0].topicId,
+    await client.admin().createTopic({ name: 'orders', configs: { 'retention.ms': '2592000000' } }),
+  );
+  await client.producer().send({ topic: '_applications', key: 'shop', value });
+  const { steps, notes } = await applyApp(client, appOf('shop', { topics: [topic('orders')] }));
+  expect(steps).toEqual([]);
+  expect(notes.join()).toContain('keeps retention.ms at 2592000000');
 });

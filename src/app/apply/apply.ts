@@ -3,10 +3,9 @@
 import { isUnknownTopic } from '../../client/admin/retry.ts';
 import type { Admin, Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
-import { asError } from '../../platform/as-error.ts';
-import { loadCron, nextTick } from '../../queues/scheduler/cron.ts';
 import type { AppModel } from '../model.ts';
 import { firstTruncated } from '../truncated.ts';
+import { withCounts } from './counts.ts';
 import { slotConfigOf, slotNote } from './database.ts';
 import { declaredOf } from './declared.ts';
 import { execute } from './execute.ts';
@@ -15,6 +14,7 @@ import { catchUp, observe } from './observe.ts';
 import { perform } from './perform.ts';
 import { planOf } from './plan.ts';
 import { ApplyError, type Consent, type Observed, type Plan, type Step } from './types.ts';
+import { rejectionsOf } from './validate.ts';
 
 const STEPS_PER_REPORT = 100;
 const PLAN_ATTEMPTS = 10;
@@ -52,8 +52,9 @@ async function planOnce(client: Odradek, model: AppModel, options: ApplyOptions)
   const observed = await observe(client, model, options.signal);
   const last = observed.marks.find(({ name }) => name === model.name);
   const { principal = last?.principal ?? `User:${model.name}`, issuer = last?.issuer } = options;
-  const plan = planOf(declaredOf(model, principal, issuer), observed, options);
-  plan.problems.push(...(await cronProblems(model, client.internalCluster().runtime.clock.wallMs())));
+  const draft = planOf(declaredOf(model, principal, issuer), observed, options);
+  const plan = { ...draft, steps: await withCounts(client, draft.steps, observed, options.signal) };
+  plan.problems.push(...(await rejectionsOf(client, plan.steps, options.signal)));
   plan.problems.push(...(await renameProblems(client, model, observed, options.signal)));
   plan.notes.push(...(await rebuildWarnings(client.admin({ signal: options.signal }), model, observed)));
   const drop = plan.steps.find((step) => step.type === 'dropSlot');
@@ -92,19 +93,6 @@ async function rebuildWarnings(admin: Admin, { views }: AppModel, { topics }: Ob
       );
   }
   return warnings;
-}
-
-/** The cluster would reject these schedules only after the earlier steps. */
-async function cronProblems({ schedules }: AppModel, nowMs: number): Promise<string[]> {
-  if (schedules.length > 0) await loadCron();
-  return schedules.flatMap(({ name, options: { cron: expression, timeZone = 'UTC' } }) => {
-    try {
-      const isDue = expression === undefined || nextTick({ expression, timeZone }, nowMs) !== undefined;
-      return isDue ? [] : `The schedule ${name} would never be due. Correct its cron expression.`;
-    } catch (error) {
-      return `The schedule ${name} cannot be applied: ${asError(error).message}`;
-    }
-  });
 }
 
 /** @throws ApplyError `BLOCKED` if the plan has problems */

@@ -9,7 +9,15 @@ import {
 } from '../../cluster/metadata/topic-config.ts';
 import type { QueueModel, ScheduleTiming } from '../model.ts';
 import type { MarkedPart } from './mark.ts';
-import type { Change, Consent, DeclaredPart, Findings, Observed, ObservedConfigs } from './types.ts';
+import type {
+  Affected,
+  Change,
+  Consent,
+  DeclaredPart,
+  Findings,
+  Observed,
+  ObservedConfigs,
+} from './types.ts';
 
 /** The cluster and the tools for reassignments set these, so they stay although they are not declared. */
 const OPERATIONAL = /^keep\.tombstones$|\.throttled\.replicas$/;
@@ -70,8 +78,14 @@ export function changesOf(subject: Subject, observed: Observed, consent: Consent
       canonicalTopicConfig(name, value),
     ]);
     const changes = differences(configs, Object.fromEntries([...unset, ...set]));
-    if (changes.length > 0) steps.push({ type: 'alter', part, changes });
     losses.push(...lossesOf(configs, changes));
+    const retention = changes.find(({ name }) => name === 'retention.ms');
+    const isByAge = retention && losses.every((loss) => loss.startsWith(`${retention.name} `));
+    const affects =
+      losses.length > 0
+        ? [{ topic: part.name, olderThanMs: isByAge ? Number(retention.to) : undefined }]
+        : [];
+    if (changes.length > 0) steps.push({ type: 'alter', part, changes, affects });
     const { from } = changes.find(({ name, isReset }) => name === 'min.insync.replicas' && isReset) ?? {};
     if (Number(from) > (existing.replicationFactor >= 3 ? 2 : 1))
       problems.push(
@@ -140,29 +154,47 @@ function planLayout(
   }
 }
 
+/** A setting of a queue that is stored as a config of one of its topics. */
+interface QueueRetention {
+  readonly name: keyof QueueModel['settings'];
+  readonly role: 'status' | 'dead';
+  readonly config: string;
+  readonly value: number;
+}
+
+export function queueRetentionsOf({ settings }: QueueModel): [status: QueueRetention, dead: QueueRetention] {
+  const { statusRetentionMs = Number(TOPIC_CONFIGS.get(STATUS_RETENTION)?.default) } = settings;
+  return [
+    { name: 'statusRetentionMs', role: 'status', config: STATUS_RETENTION, value: statusRetentionMs },
+    {
+      name: 'deadLetterRetentionMs',
+      role: 'dead',
+      config: 'retention.ms',
+      value: settings.deadLetterRetentionMs ?? -1,
+    },
+  ];
+}
+
 /** Returns the losses. */
 function planQueue(part: MarkedPart, queue: QueueModel, observed: Observed, { steps }: Findings): string[] {
-  const { normal, delayed, dead, status } = queueTopicNames(queue.name);
-  const {
-    statusRetentionMs = Number(TOPIC_CONFIGS.get(STATUS_RETENTION)?.default),
-    deadLetterRetentionMs = null,
-  } = queue.settings;
+  const names = queueTopicNames(queue.name);
+  const { normal, delayed, dead, status } = names;
+  const wanted = queueRetentionsOf(queue);
   const stored = observed.settings.get(queue.name) ?? NONE;
-  const retention = (name: string, topic: string, config: string, value: number): Change[] => {
-    const configs = observed.topics.get(topic)?.configs;
-    return configs ? differences(configs, { [config]: value }).map((change) => ({ ...change, name })) : [];
-  };
-  const retentions = [
-    ...retention('statusRetentionMs', status, STATUS_RETENTION, statusRetentionMs),
-    ...retention('deadLetterRetentionMs', dead, 'retention.ms', deadLetterRetentionMs ?? -1),
-  ];
+  const affects: Affected[] = [];
+  const retentions = wanted.flatMap(({ name, role, config, value }): Change[] => {
+    const configs = observed.topics.get(names[role])?.configs;
+    const [change] = configs ? differences(configs, { [config]: value }) : [];
+    if (change && isLower(change.to, change.from)) affects.push({ topic: names[role], olderThanMs: value });
+    return change ? [{ ...change, name }] : [];
+  });
   const changes = [...differences(stored, configsOf(queue.settings)), ...retentions];
   const isPrepared =
     [normal, delayed, dead, status].every((topic) => observed.topics.has(topic)) &&
     stored.get('errors.deadletterqueue.topic.name')?.fallback !== undefined;
-  const settings = { ...queue.settings, statusRetentionMs, deadLetterRetentionMs };
+  const settings = { deadLetterRetentionMs: null, ...queue.settings, statusRetentionMs: wanted[0].value };
   if (changes.length > 0 || !isPrepared)
-    steps.push({ type: 'configure', part, queue: { ...queue, settings }, changes });
+    steps.push({ type: 'configure', part, queue: { ...queue, settings }, changes, affects });
   return retentions.flatMap(({ name, from, to }) => fall(name, from, to));
 }
 
@@ -180,10 +212,13 @@ function differences(
   });
 }
 
-/** Describes a limit that becomes lower. A negative one is no limit. */
+/** Compares two limits. A negative one is no limit. */
+export const isLower = (limit: string, than = '-1'): boolean =>
+  Number(limit) >= 0 && (Number(than) < 0 || Number(limit) < Number(than));
+
+/** Describes a limit that becomes lower. */
 function fall(name: string, from = '-1', to = '-1'): string[] {
-  const isLower = Number(to) >= 0 && (Number(from) < 0 || Number(to) < Number(from));
-  return isLower ? [`${name} falls from ${Number(from) < 0 ? 'unlimited' : from} to ${to}`] : [];
+  return isLower(to, from) ? [`${name} falls from ${Number(from) < 0 ? 'unlimited' : from} to ${to}`] : [];
 }
 
 function lossesOf(configs: ObservedConfigs, changes: readonly Change[]): string[] {

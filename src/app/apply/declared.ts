@@ -95,6 +95,7 @@ function* rolesOf(model: AppModel): Generator<Role> {
   // With the option `queue`, a caller may let its status topic deliver the jobs of a flow to other queues.
   for (const { name, hasWorker } of model.queues)
     yield hasWorker ? { role: 'worker', name } : { role: 'caller', name, queue: [name] };
+  for (const { name, operator } of model.queues) if (operator) yield { role: 'operator', name };
   for (const { name } of model.tables) yield { role: 'source', name: source, write: [name] };
   for (const name of outbox?.topics ?? []) yield { role: 'outbox', name: source, write: [name] };
   for (const name of outbox?.queues ?? []) yield { role: 'outbox', name: source, queue: [name] };

@@ -48,6 +48,8 @@ export interface MarkedPart {
   readonly columns?: readonly string[] | undefined;
   /** Set while a topic keeps all records only because a view once read it. */
   readonly wasViewed?: true | undefined;
+  /** The values from which retentions were raised, each as `NAME=VALUE`. A rollback declares one of them again. */
+  readonly raisedFrom?: readonly string[] | undefined;
   /** The queue of a schedule. */
   readonly queue?: string | undefined;
   /** A schedule's options as JSON. Absent while the stored schedule may differ from them. */

@@ -16,7 +16,11 @@ import type { Change, Step } from './types.ts';
 
 const ACLS_PER_REQUEST = 500;
 
-const configsOf = (changes: readonly Change[]) =>
+/** The other changes of a queue are configs of its topics. */
+export const groupChangesOf = (changes: readonly Change[]): Change[] =>
+  changes.filter(({ name }) => name.startsWith('share.'));
+
+export const configsOf = (changes: readonly Change[]): Record<string, string | null> =>
   Object.fromEntries(changes.map(({ name, to, isReset }) => [name, isReset ? null : to]));
 
 /** Returns the id of a created topic. */
@@ -48,7 +52,7 @@ export async function perform(
     case 'configure': {
       const { name, settings } = step.queue;
       // Settings can depend on each other, so those that go and those that change share a request.
-      const ofGroup = step.changes.filter((change) => change.name.startsWith('share.'));
+      const ofGroup = groupChangesOf(step.changes);
       if (ofGroup.some(({ isReset }) => isReset))
         await admin.alterConfigs({ group: name }, configsOf(ofGroup));
       await withQueue(name, (queue) => queue.configure(settings, { signal }));

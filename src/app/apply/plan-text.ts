@@ -3,7 +3,7 @@
 import { optionsOf } from '../../client/admin/roles.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { MARKS_TOPIC, type MarkedGrant } from './mark.ts';
-import type { Change, Findings, Step } from './types.ts';
+import type { Change, Count, Findings, Step } from './types.ts';
 
 const changeLine = ({ name, from, to, isReset }: Change): string =>
   `    ${name}: ${from || 'none'} -> ${to || 'none'}${isReset ? ' (default)' : ''}`;
@@ -24,6 +24,8 @@ export function stepLines(step: Step): string[] {
     case 'adopt':
     case 'create':
       return [`+ ${step.type} ${part}`];
+    case 'copy':
+      return [`~ fill the new destination of ${part}`];
     case 'alter':
     case 'configure':
       return [`~ configure ${part}`, ...step.changes.map(changeLine)];
@@ -54,6 +56,27 @@ export function stepLines(step: Step): string[] {
   }
 }
 
+function countLine(step: Step, { of, count, isExact }: Count): string {
+  const amount =
+    count === null
+      ? 'an unknown number of'
+      : `${isExact || count === 0 ? '' : 'up to '}${count.toLocaleString('en')}`;
+  return `    ${step.type === 'copy' ? 'copies' : 'deletes'} ${amount} ${of}`;
+}
+
+const countLines = (step: Step): string[] =>
+  ('part' in step ? (step.counts ?? []) : []).map((count) => countLine(step, count));
+
+/** Counts the steps by their sign, and the problems. */
+export function planSummary({ steps, problems }: Findings): string {
+  const [added, changed, removed] = ['+', '~', '-'].map(
+    (sign) => steps.filter((step) => stepLines(step)[0].startsWith(sign)).length,
+  );
+  return `Plan: ${added} to add, ${changed} to change, ${removed} to remove, ${problems.length} rejected.`;
+}
+
 /** Returns the steps and the notes. The problems are in the message of the error `BLOCKED`. */
 export const planLines = ({ steps, notes }: Findings): string[] =>
-  [...steps.flatMap(stepLines), ...notes].map((line) => printable(line));
+  [...steps.flatMap((step) => [...stepLines(step), ...countLines(step)]), ...notes].map((line) =>
+    printable(line),
+  );

@@ -3,8 +3,10 @@
 import { progressTopicOf } from '../../protocol/reading/progress.ts';
 import { changesOf } from './changes.ts';
 import { ClaimIndex, topicsOf } from './claims.ts';
+import { checkExposure } from './exposure.ts';
 import { planGrants } from './grants.ts';
 import { idOf, MARKS_TOPIC, type Mark, type MarkedPart } from './mark.ts';
+import { withRaisedLimits } from './rollback.ts';
 import type { Consent, Declared, DeclaredPart, Findings, Observed, Plan, Step } from './types.ts';
 
 /** A part that moves to another group, queue or table leaves the former one behind, as if it had been removed. */
@@ -51,7 +53,12 @@ class Planner {
       former.delete(identityOf(each.part));
       const conflict = claims.conflictOf(each.part);
       if (conflict) problems.push(conflict);
-      return conflict ? each.part : this.#declare(this.#withRetention(each, earlier), earlier);
+      if (conflict) return each.part;
+      const viewed = this.#withRetention(each, earlier);
+      return this.#declare(
+        withRaisedLimits(viewed, earlier, this.#observed, this.#consent, this.#found.notes),
+        earlier,
+      );
     });
     const retired = [...former.values()].map((part): MarkedPart => ({ ...part, retired: true }));
     const kept = retired.filter((part) => this.#retire(part));
@@ -111,26 +118,37 @@ class Planner {
       return part;
     }
     const unowned = this.#unownedOf(part, earlier);
-    if (unowned && (this.#consent.adopt || this.#isUnserved(part))) steps.push({ type: 'adopt', part });
-    else if (unowned) problems.push(`${unowned}. Choose another name, or take it over with --adopt.`);
     const inheritsRecords = unowned !== undefined && topic !== undefined && !topic.isUnused;
-    if (inheritsRecords && (part.kind === 'view' || part.kind === 'table') && !this.#consent.deleteData)
+    const replacesRows = inheritsRecords && (part.kind === 'view' || part.kind === 'table');
+    if (unowned && (this.#consent.adopt || this.#isUnserved(part)))
+      steps.push({ type: 'adopt', part, affects: replacesRows ? [{ topic: part.name }] : [] });
+    else if (unowned) problems.push(`${unowned}. Choose another name, or take it over with --adopt.`);
+    if (replacesRows && !this.#consent.deleteData)
       problems.push(
         `The ${part.kind} ${part.name} would delete or overwrite the rows of the existing topic. Choose another name, or use --delete-data.`,
       );
-    const isRedirected = (each: MarkedPart) =>
-      idOf(each) === idOf(part) && each.inputs[0]?.split(':')[1] !== part.inputs[0].split(':')[1];
-    if (part.kind === 'sink' && this.#before?.parts.some(isRedirected))
-      problems.push(
-        `The sink ${part.name} would mix two inputs in its destination. Rename the sink, and give it another destination.`,
-      );
-    const had = inheritsRecords ? undefined : topic && earlier ? earlier.columns : [];
+    if (part.kind === 'sink') this.#planSink(part, earlier);
+    // A table that was renamed in the database takes over the topic of its former name.
+    const writer = inheritsRecords
+      ? this.#before?.parts.find((each) => each.topicId === topic.topicId && !each.retired)
+      : topic && earlier;
+    const had = writer || inheritsRecords ? writer?.columns : [];
     const columns = had && part.columns && [...new Set([...had, ...part.columns])];
-    if (part.endUsers)
-      this.#checkExposure(part, columns, inheritsRecords || (earlier !== undefined && !earlier.endUsers));
+    if (part.endUsers) checkExposure({ part, writer, had }, this.#declared, this.#observed, this.#found);
     const readers = this.#readersOf(part);
     changesOf({ declared, earlier, readers }, this.#observed, this.#consent, this.#found);
     return { ...part, columns, topicId: topic?.topicId };
+  }
+
+  #planSink(part: MarkedPart, earlier: MarkedPart | undefined): void {
+    const inputOf = ({ inputs }: MarkedPart) => inputs[0]?.split(':')[1];
+    const versions = this.#before?.parts.filter((each) => idOf(each) === idOf(part)) ?? [];
+    if (versions.some((each) => inputOf(each) !== inputOf(part)))
+      this.#found.problems.push(
+        `The sink ${part.name} would mix two inputs in its destination. Rename the sink, and give it another destination.`,
+      );
+    else if (versions.length > 0 && !earlier)
+      this.#found.steps.push({ type: 'copy', part, affects: [{ topic: inputOf(part) }] });
   }
 
   /**
@@ -143,24 +161,6 @@ class Planner {
       ({ fallback }) => fallback !== undefined,
     );
     return kind === 'queue' && topics.get(name)?.queue === name && !groups.has(name) && !hasSettings;
-  }
-
-  /** A grant opens the whole history of a topic, and whatever old instances still write to it. */
-  #checkExposure(part: MarkedPart, columns: MarkedPart['columns'], wasPrivate: boolean): void {
-    const { problems, notes } = this.#found;
-    const { kind, name } = part;
-    if (kind === 'queue' && part.endUsers === 'all')
-      problems.push(
-        `endUsers: 'all' would expose the values of the jobs of ${name}. Use 'own', or a pattern of job ids such as ['public/*'].`,
-      );
-    else if (part.columns && !columns?.every((column) => part.columns?.includes(column)))
-      problems.push(
-        `End users could read undeclared columns in the earlier records of the table ${name}. Declare it under a new name, with table: ${JSON.stringify(part.table)}.`,
-      );
-    else if (wasPrivate)
-      notes.push(
-        `Warning: end users can also read the earlier records of the ${kind} ${name}, and what old instances write.`,
-      );
   }
 
   /** Describes an existing resource that a part would use, but that the mark does not cover. */
@@ -277,6 +277,10 @@ class Planner {
       type: 'delete',
       part,
       group: hasGroup ? part.group : undefined,
+      // A queue is counted in jobs, and the other topics of a view only repeat its state.
+      affects: names.flatMap((topic) =>
+        part.kind !== 'queue' && (topic === part.topic || topic.endsWith('.dead-letters')) ? { topic } : [],
+      ),
       topics: names.flatMap((name) => {
         const topic = topics.get(name);
         return topic ? { name, topicId: topic.topicId } : [];

@@ -72,8 +72,24 @@ export interface Change {
   readonly isReset: boolean;
 }
 
+/** Records that a step deletes or copies. */
+export interface Affected {
+  readonly topic: string;
+  /** Set if the newer records stay. */
+  readonly olderThanMs?: number | undefined;
+}
+
+export interface Count {
+  /** What is counted, such as `dead letters`. */
+  readonly of: string;
+  /** Null if the cluster did not respond in time. */
+  readonly count: number | null;
+  /** False for an upper bound. */
+  readonly isExact: boolean;
+}
+
 type PartStep =
-  | { readonly type: 'adopt' }
+  | { readonly type: 'adopt' | 'copy' }
   | { readonly type: 'create'; readonly topic: NewTopic }
   | { readonly type: 'alter'; readonly changes: readonly Change[] }
   | { readonly type: 'configure'; readonly queue: QueueModel; readonly changes: readonly Change[] }
@@ -87,9 +103,13 @@ type PartStep =
       readonly topics: readonly { readonly name: string; readonly topicId: string }[];
     };
 
-/** `adopt` and `record` change only the mark. */
+/** `copy`, `adopt` and `record` change only the mark. */
 export type Step =
-  | (PartStep & { readonly part: MarkedPart })
+  | (PartStep & {
+      readonly part: MarkedPart;
+      readonly affects?: readonly Affected[];
+      readonly counts?: readonly Count[];
+    })
   | {
       readonly type: 'grant' | 'revoke';
       readonly grants: readonly MarkedGrant[];

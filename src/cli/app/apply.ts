@@ -7,7 +7,7 @@ import { type ApplyOptions, applyApp, planApp } from '../../app/apply/apply.ts';
 import { sqlOf } from '../../app/apply/database.ts';
 import { MarkLock } from '../../app/apply/mark-store.ts';
 import { catchUp } from '../../app/apply/observe.ts';
-import { planLines } from '../../app/apply/plan-text.ts';
+import { planLines, planSummary } from '../../app/apply/plan-text.ts';
 import { ApplyError, type Plan } from '../../app/apply/types.ts';
 import { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
@@ -52,6 +52,7 @@ export async function runApply(options: Options): Promise<void> {
     signal,
     onPlan({ steps, problems, notes }) {
       print(...planLines({ steps, problems, notes }));
+      if (steps.length + problems.length > 0) print(planSummary({ steps, problems, notes }));
       if (json && problems.length > 0) sayJson({ ...header, steps, problems, notes, sql });
     },
     onProgress: note,
@@ -78,6 +79,7 @@ export async function runApply(options: Options): Promise<void> {
   const { steps, problems, notes } = plan;
   const differs = steps.length + problems.length > 0;
   if (check) print(...planLines(plan), ...problems.map((problem) => `! ${problem}`));
+  if (check && differs) print(planSummary(plan));
   if (!differs) print(`The cluster matches the declaration of ${model.name}.`);
   else print(check ? `The cluster differs from the declaration of ${model.name}.` : `Applied ${model.name}.`);
   const database = source?.url ? await databaseProblem(source, check) : undefined;

@@ -5,6 +5,7 @@ import { applyApp } from '../../app/apply/apply.ts';
 import { prepareDatabase } from '../../app/apply/database.ts';
 import { planLines } from '../../app/apply/plan-text.ts';
 import type { Plan } from '../../app/apply/types.ts';
+import { fittedTo } from '../../app/describe.ts';
 import { AppError } from '../../app/errors.ts';
 import type { AppModel } from '../../app/model.ts';
 import type { AnyApp } from '../../app/types.ts';
@@ -100,7 +101,7 @@ async function prepare(
   flags: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  const model = await app.describe();
+  const model = fittedTo(await app.describe(), 1);
   const database = app.sourceConfig();
   const options = { signal, onPlan: printPlan, onProgress: note };
   const mustReset = flags.includes('--reset');

@@ -51,12 +51,12 @@ export async function createTopic(
   }
 }
 
-function create(
-  calls: AdminCalls,
+/** Returns a topic as an element of a CreateTopics request. */
+export function creationOf(
   { name, partitions = -1, replicationFactor = -1, configs = {}, allowsOffline }: NewTopic,
   replicas: readonly (readonly number[])[],
-): Promise<string> {
-  const topic = {
+) {
+  return {
     name,
     numPartitions: partitions,
     replicationFactor,
@@ -64,6 +64,14 @@ function create(
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: configText(value) })),
     ...(allowsOffline && { allowsOffline }),
   };
+}
+
+function create(
+  calls: AdminCalls,
+  wanted: NewTopic,
+  replicas: readonly (readonly number[])[],
+): Promise<string> {
+  const topic = creationOf(wanted, replicas);
   const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
   return calls.change('TOPIC_ALREADY_EXISTS', async (attempt, maybeDone) => {
     const result = only((await calls.cluster.sendAny(CreateTopics, request, attempt)).topics);
@@ -71,7 +79,7 @@ function create(
     // as success.
     if (!maybeDone || result.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) check(result);
     // The response lacks the configs if the principal may not describe them.
-    warnIfNoSpare(calls.cluster, name, result.replicationFactor, [
+    warnIfNoSpare(calls.cluster, topic.name, result.replicationFactor, [
       ...(result.configs ?? []),
       ...topic.configs,
     ]);

@@ -293,7 +293,7 @@ test('end users get neither columns that were once captured nor the values of jo
   const OPEN = { endUsers: 'own' };
   await apply(users(['id']));
   expect(await apply(users(['id', 'mail'], OPEN))).toContain('can also read the earlier records');
-  await expect(apply(users(['id'], OPEN))).rejects.toThrow('undeclared columns');
+  await expect(apply(users(['id'], { endUsers: 'all' }))).rejects.toThrow('undeclared columns');
   await apply(users(undefined));
   await apply(users(['id', 'mail']));
   await expect(apply(users(['id', 'mail'], OPEN))).rejects.toThrow('undeclared columns');

@@ -1,0 +1,160 @@
+/** A plan is validated as a whole, counts what it deletes, and permits a rollback. */
+
+import { expect, test } from 'vitest';
+import { type ApplyOptions, applyApp, planApp } from '../../../src/app/apply/apply.ts';
+import { planLines } from '../../../src/app/apply/plan-text.ts';
+import { type AppModel, defineApp, typed } from '../../../src/app/index.ts';
+import { UnrecoverableError } from '../../../src/client/node.ts';
+import { startApp } from '../../../src/testing/index.ts';
+import { securedCluster } from '../support.ts';
+import { appOf, NIGHTLY, queue, topic } from './models.ts';
+
+const DAY_MS = 86_400_000;
+
+async function setUp() {
+  const { root: client } = await securedCluster();
+  return {
+    client,
+    admin: client.admin(),
+    /** Also checks that a second run would change nothing. */
+    async apply(model: AppModel, options: ApplyOptions = {}) {
+      const plan = await applyApp(client, model, { issuer: 'customers', ...options });
+      expect(await planApp(client, model)).toMatchObject({ steps: [], problems: [] });
+      return planLines(plan).join('\n');
+    },
+    shown: async (model: AppModel, options: ApplyOptions = {}) =>
+      planLines(await planApp(client, model, options)).join('\n'),
+  };
+}
+
+test('the plan names every step that the cluster would reject, and nothing changes', async () => {
+  const { client, admin, apply } = await setUp();
+  await apply(appOf('a', { topics: [topic('altered'), topic('grown', { partitions: 1 })] }));
+  const before = await admin.listTopics();
+  const model = appOf('a', {
+    topics: [
+      topic('valid'),
+      topic('wide', { replicationFactor: 3 }),
+      topic('altered', { configs: { 'remote.storage.enable': 'true' } }),
+      topic('grown', { partitions: 2_000_000 }),
+    ],
+    queues: [queue('invoices', { settings: { attempts: 0 } })],
+    schedules: [
+      { ...NIGHTLY, name: 'often', options: { everyMs: 1 } },
+      { ...NIGHTLY, name: 'zoned', options: { everyMs: 60_000, timeZone: 'UTC' } },
+    ],
+  });
+  const { problems } = await planApp(client, model, { moveKeys: true });
+  expect(problems.map((problem) => problem.split(' ')[2]).sort()).toEqual([
+    'altered',
+    'grown',
+    'invoices',
+    'often',
+    'wide',
+    'zoned',
+  ]);
+  await expect(apply(model, { moveKeys: true })).rejects.toMatchObject({ code: 'BLOCKED' });
+  expect(await admin.listTopics()).toEqual(before);
+});
+
+test('a test runs a declaration that is sized for three nodes on one', async () => {
+  const value = typed<number>();
+  const app = defineApp({ name: 'shop', edition: 2027 })
+    .topic('orders', { value, replicationFactor: 3, configs: { 'min.insync.replicas': 2 } })
+    .queue('mails', { value, replicationFactor: 3 })
+    .worker('mails', async (job, { app }) => (await app.topics.orders.send({ value: job.value })).offset);
+  await using shop = await startApp(app);
+  expect(await shop.queues.mails.request(1, { priority: 'high' })).toBe(0);
+});
+
+test('the plan counts the records and jobs that it would delete or copy', async () => {
+  const { client, apply, shown } = await setUp();
+  const sink = { name: 'copy', kind: 'postgres', from: 'orders', group: 'a.copy.1.sink' } as const;
+  const model = (days: number, group: string = sink.group) =>
+    appOf('a', {
+      topics: [topic('orders', { partitions: 2, configs: { 'retention.ms': `${days * DAY_MS}` } })],
+      queues: [queue('mails')],
+      sinks: [{ ...sink, group }],
+    });
+  await apply(model(30));
+  const producer = client.producer();
+  for (const [partition, days] of [
+    [0, 9],
+    [0, 8],
+    [0, 1],
+    [1, 9],
+  ])
+    await producer.send({ topic: 'orders', partition, value: '1', timestamp: Date.now() - days * DAY_MS });
+  await client.queue('mails').addMany([{ value: 1 }, { value: 2 }, { value: 3, delayMs: DAY_MS }]);
+
+  expect(await shown(model(5))).toContain('deletes up to 3 records of orders');
+  expect(await shown(model(30, 'a.copy.2.sink'))).toContain('copies up to 4 records of orders');
+  const deletion = await shown(appOf('a'), { prune: true, deleteData: true });
+  expect(deletion).toContain('deletes up to 4 records of orders');
+  expect(deletion).toContain('deletes 3 unfinished jobs');
+});
+
+test('a rollback keeps a retention that the later version has raised, until --delete-data', async () => {
+  const { admin, apply } = await setUp();
+  const model = (days?: number) =>
+    appOf('a', {
+      topics: [topic('t', { configs: days ? { 'retention.ms': `${days * DAY_MS}` } : {} })],
+      queues: [
+        queue('q', {
+          settings: {
+            deadLetterRetentionMs: (days ?? 1) * DAY_MS,
+            ...(days && { statusRetentionMs: days * DAY_MS }),
+          },
+        }),
+      ],
+    });
+  const retention = async () =>
+    (await admin.describeConfigs({ topic: 'q.status' })).find(
+      ({ name }) => name === 'job.status.retention.ms',
+    )?.value;
+  await apply(model());
+  await apply(model(30));
+  await apply(model(60));
+  for (const days of [30, undefined])
+    expect((await apply(model(days))).match(/keeps \S+ at 5184000000/g)).toHaveLength(3);
+  expect(await retention()).toBe(`${60 * DAY_MS}`);
+  await expect(apply(model(20))).rejects.toThrow('would lose data');
+  await apply(model(30), { deleteData: true });
+  expect(await retention()).toBe(`${30 * DAY_MS}`);
+});
+
+test('a table may lose or rename a column or its source, unless more users could then read the old records', async () => {
+  const { client, apply } = await setUp();
+  const users = (columns: string[], endUsers: 'own' | 'all' | string[] = 'own', table = 'users') =>
+    appOf('a', { source: 'a', tables: [{ ...topic('users', { endUsers }), table, columns }] });
+  await apply(users(['id']));
+  await client.producer().send({ topic: 'users', key: '1', value: '{}' });
+  expect(await apply(users(['id', 'mail']))).toMatch(/new columns .* mail\. A rollback/);
+  expect(await apply(users(['id']))).toMatch(/can still read .* mail/);
+  await apply(users(['id', 'email']));
+  await apply(users(['id', 'email'], 'own', 'people'), { adopt: true, deleteData: true });
+  for (const wider of ['all', ['{team}/*']] as const)
+    await expect(apply(users(['id'], wider as 'all', 'people'))).rejects.toThrow('undeclared columns');
+  await expect(apply(users(['id'], 'own', 'people'), { issuer: 'staff' })).rejects.toThrow(
+    'undeclared columns',
+  );
+  await apply(users(['id', 'mail', 'email'], 'all', 'people'));
+  await apply(users(['id'], 'own', 'people'));
+});
+
+test('the principal can retry, redrive and clean the jobs of a queue that declares operator', async () => {
+  const { deploy } = await securedCluster();
+  const app = defineApp({ name: 'shop', edition: 2027 })
+    .queue('mails', { value: typed<number>(), operator: true })
+    .worker('mails', () => Promise.reject(new UnrecoverableError('no such address')));
+  const { mails } = (await deploy(app)).queues;
+  const untilDead = () => expect.poll(async () => (await mails.deadLetters.list()).letters).toHaveLength(1);
+  const { id } = await mails.add(1);
+  await untilDead();
+  expect(await mails.retry(id)).toBe(true);
+  await untilDead();
+  expect(await mails.deadLetters.redrive('all')).toMatchObject({ count: 1 });
+  await untilDead();
+  await mails.clean({ state: 'failed' });
+  expect((await mails.deadLetters.list()).letters).toEqual([]);
+});
