@@ -24,7 +24,7 @@ export interface SchemaResult {
 export interface Schema<T = unknown, Input = unknown> {
   /** The properties of the standard. */
   readonly '~standard': {
-    /** Validates a value. An application rejects a schema that returns a promise. */
+    /** Validates a value. An application rejects a schema that returns a promise, except for one of Yup. */
     readonly validate: (value: unknown) => SchemaResult | Promise<SchemaResult>;
     /** Carries the types of the input and the output. */
     readonly types?: Readonly<Record<'output', T> & Partial<Record<'input', Input>>> | undefined;
@@ -42,10 +42,29 @@ export function typed<T>(): Schema<Json<T>> {
   return UNCHECKED;
 }
 
+interface YupSchema extends Schema {
+  validateSync(value: unknown, options: { abortEarly: boolean }): unknown;
+}
+
+const isYup = (schema: Schema): schema is YupSchema =>
+  'validateSync' in schema && Object(schema['~standard']).vendor === 'yup';
+
+/** Yup's standard method always returns a promise. Returns undefined if a test is asynchronous or has thrown. */
+function validateWithYup(schema: YupSchema, value: unknown): SchemaResult | undefined {
+  try {
+    return { value: schema.validateSync(value, { abortEarly: false }) };
+  } catch (error) {
+    const { name, inner } = Object(error);
+    if (name !== 'ValidationError') return undefined;
+    const all: { path?: string; message: string }[] = inner?.length > 0 ? inner : [error];
+    return { issues: all.map(({ path, message }) => ({ message, path: path ? [path] : [] })) };
+  }
+}
+
 function validate(schema: Schema, value: unknown, what: string): SchemaResult {
-  const result = schema['~standard'].validate(value);
-  if (!('then' in result)) return result;
-  result.catch(() => {});
+  const result = isYup(schema) ? validateWithYup(schema, value) : schema['~standard'].validate(value);
+  if (result && !('then' in result)) return result;
+  result?.catch(() => {});
   throw new AppError(
     'INVALID_SCHEMA',
     `the schema for ${what} is asynchronous, or one of its functions has thrown. Records are checked as they are decoded, so make such checks in your own code`,
@@ -63,10 +82,36 @@ function textOf(issues: readonly SchemaIssue[]): string {
   );
 }
 
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/** Returns the value itself if it has no dates. An invalid value can be circular. */
+function withDatesAsText(value: unknown, above = new Set<object>()): unknown {
+  if (value instanceof Date) return value.toJSON() ?? value;
+  if (!isObject(value) || above.has(value)) return value;
+  above.add(value);
+  const entries = Object.entries(value).map(([key, field]) => [key, withDatesAsText(field, above)] as const);
+  above.delete(value);
+  if (entries.every(([key, field]) => Object.is(field, Reflect.get(value, key)))) return value;
+  return Array.isArray(value) ? entries.map(([, field]) => field) : Object.fromEntries(entries);
+}
+
+/** True if `output` has a date wherever `text` has replaced one of `given`. A stripped key is reported later. */
+function revivesDates(given: unknown, text: unknown, output: unknown): boolean {
+  if (Object.is(given, text) || output === undefined) return true;
+  if (given instanceof Date) return output instanceof Date;
+  return Object.entries(Object(given)).every(([key, field]) =>
+    revivesDates(field, Object(text)[key], Object(output)[key]),
+  );
+}
+
 /** Returns the schema's output. `what` is worded like "a job of invoices". @throws AppError */
 export function parsed(schema: Schema, value: unknown, what: string): unknown {
   const { issues, value: output } = validate(schema, value, what);
   if (!issues) return output;
+  // A codec accepts only text, but a write has the type of its output, such as a `Date`.
+  const text = withDatesAsText(value);
+  const decoded = Object.is(text, value) ? undefined : validate(schema, text, what);
+  if (decoded && !decoded.issues && revivesDates(value, text, decoded.value)) return decoded.value;
   throw new AppError('INVALID_VALUE', `${what} does not match its schema: ${textOf(issues)}`, {
     cause: issues,
   });

@@ -11,6 +11,10 @@ import type { OutboxTransaction } from '../../src/connectors/outbox/index.ts';
 import { hooksOf } from '../../src/integrations/react/index.ts';
 
 const Order = z.object({ customer: z.string(), cents: z.int(), at: z.coerce.date() });
+const DateText = z.codec(z.iso.datetime(), z.date(), {
+  decode: (text) => new Date(text),
+  encode: (date) => date.toISOString(),
+});
 const order = { customer: 'ada', cents: 5, at: new Date(0) };
 const value = typed<{ id: number; seen: Date }>();
 const base = defineApp({ name: 'shop', edition: 2027, database: 'postgres://me:secret@db.invalid/shop' })
@@ -162,6 +166,35 @@ describe('a schema', () => {
     expect(() => written(schema, given)).toThrow(message);
   });
 
+  test('that decodes text into a date accepts both, but a schema of text accepts no date', async () => {
+    const Event = z.object({ at: z.array(DateText) });
+    const json = '{"at":["1970-01-01T00:00:00.000Z"]}';
+    expect(written(Event, { at: [new Date(0)] })).toBe(json);
+    expect(written(Event, JSON.parse(json))).toBe(json);
+    expect(() => written(z.object({ at: z.array(z.string()) }), { at: [new Date(0)] })).toThrow('at.0: ');
+    expect(() => written(Event, { at: [new Date(0)], extra: 1 })).toThrow('extra: unknown key');
+    const { schedules } = await base
+      .queue('events', { value: Event })
+      .schedule('epoch', { queue: 'events', everyMs: 1_000, value: { at: [new Date(0)] } })
+      .describe();
+    expect(schedules[0].value).toEqual(JSON.parse(json));
+  });
+
+  test('of Yup, whose standard method always returns a promise, is checked synchronously', () => {
+    const schema = {
+      '~standard': { vendor: 'yup', validate: async () => ({}) },
+      validateSync(given: unknown) {
+        if (given === 'slow') throw new Error('a test returned a Promise during a synchronous validate');
+        if (typeof given === 'number') return given;
+        const inner = [{ path: 'a[0].b', message: 'it must be a number' }];
+        throw Object.assign(new Error('1 error'), { name: 'ValidationError', inner });
+      },
+    };
+    expect(written(schema, 1)).toBe('1');
+    expect(() => read(schema, '"1"')).toThrow('a[0].b: it must be a number');
+    expect(() => written(schema, 'slow')).toThrow(expect.objectContaining({ code: 'INVALID_SCHEMA' }));
+  });
+
   test('has a short message for any value', () => {
     const huge = Array(1_000).fill('\n'.repeat(1_000));
     expect(() => written(v.array(v.number()), huge)).toThrow(/^.{1,1100}; and 995 more$/);
@@ -235,6 +268,12 @@ async function _types(): Promise<void> {
   await notes.queues.drafts.add({ at: true, tags: [] });
   // @ts-expect-error
   await notes.queues.drafts.add({ at: new Date() });
+
+  const { events } = base.queue('events', { value: z.object({ at: DateText }) }).connect().queues;
+  await events.add({ at: new Date() });
+  await events.add({ at: '2027-01-01T00:00:00Z' });
+  // @ts-expect-error
+  await events.add({ at: 5 });
 
   const hooks = hooksOf<typeof shop>();
   expectTypeOf(hooks.useJob('invoices', 'a').job?.result).toEqualTypeOf<{ at: string } | undefined>();
