@@ -32,6 +32,8 @@ export class CatchUp {
   readonly #inbox: Inbox;
   readonly #beforeCommands: () => void;
   #stepping: Promise<void> | undefined;
+  /** Slices of cascades alternate with committed commands, so that neither starves the other. */
+  #isSliceDue = false;
 
   /** `beforeCommands` is called whenever the log is read to its end, and again after the commands. Its first call must take the jobs over. */
   constructor(host: JobHost, replica: StatusReplica, writer: StatusWriter, beforeCommands: () => void) {
@@ -44,8 +46,13 @@ export class CatchUp {
 
   /** True if the store reflects the whole log, with its committed commands and its cascades. */
   get isCurrent(): boolean {
+    return this.isCaughtUp && !this.#replica.jobs.hasCascade;
+  }
+
+  /** Like `isCurrent`, but a cascade may be incomplete. */
+  get isCaughtUp(): boolean {
     const { jobs, isAtEnd } = this.#replica;
-    return jobs.isOwned && isAtEnd && !this.#inbox.hasCommitted && !jobs.hasCascade;
+    return jobs.isOwned && isAtEnd && !this.#inbox.hasCommitted;
   }
 
   /** Catches up in the background. */
@@ -61,6 +68,12 @@ export class CatchUp {
   /** @throws KafkaError if this node no longer leads */
   async untilCurrent(): Promise<void> {
     while (!this.isCurrent) await this.#step();
+    this.#writer.checkLeading();
+  }
+
+  /** @throws KafkaError if this node no longer leads */
+  async untilCaughtUp(): Promise<void> {
+    while (!this.isCaughtUp) await this.#step();
     this.#writer.checkLeading();
   }
 
@@ -81,10 +94,11 @@ export class CatchUp {
   /**
    * Reads the log, and waits for the markers of the transactions that are committed and concern the same jobs as the
    * commands. A producer learns of its commit before those are written, and its next call must not overtake them.
+   * @param first need not wait for a cascade if it may overtake that
    */
-  async untilCommitted(commands?: readonly JobCommand[]): Promise<void> {
+  async untilCommitted(commands?: readonly JobCommand[], first?: JobCommand): Promise<void> {
     const { clock, confirmImage, image } = this.#host;
-    while (!this.isCurrent) await this.#step();
+    while (!this.#isReadyFor(first)) await this.#step();
     const isAboutAll = !commands || commands.some(({ id }) => id === '');
     const producers = this.#inbox.producers(isAboutAll ? undefined : commands.map(({ id }) => id));
     if (producers.length === 0) return;
@@ -93,16 +107,19 @@ export class CatchUp {
     const committing = [...image().openTransactions.values()].flatMap(({ state, marker }) =>
       state === 'PrepareCommit' && marker && open.has(marker.producerId) ? marker.producerId : [],
     );
-    await this.#until(clock.monotonicMs() + COMMIT_WAIT_MS.max, () =>
-      committing.every((id) => this.#inbox.transactionOf(id) !== open.get(id)),
-    );
+    const haveMarkers = () => committing.every((id) => this.#inbox.transactionOf(id) !== open.get(id));
+    await this.#until(clock.monotonicMs() + COMMIT_WAIT_MS.max, haveMarkers, first);
   }
 
-  /** Follows the log until the store is current and the condition holds. */
-  async #until(deadlineMs: number, isDone: () => boolean): Promise<void> {
+  #isReadyFor(command: JobCommand | undefined): boolean {
+    return command ? this.isCaughtUp && this.#replica.jobs.mayOvertake(command) : this.isCurrent;
+  }
+
+  /** Follows the log until the store is ready and the condition holds. */
+  async #until(deadlineMs: number, isDone: () => boolean, first?: JobCommand): Promise<void> {
     const { clock, timers } = this.#host;
     for (;;) {
-      while (!this.isCurrent) await this.#step();
+      while (!this.#isReadyFor(first)) await this.#step();
       this.#writer.checkLeading();
       if (isDone()) return;
       if (clock.monotonicMs() >= deadlineMs)
@@ -128,7 +145,8 @@ export class CatchUp {
     if (replica.closing) this.#writer.checkLeading();
     if (!replica.isAtEnd) return;
     this.#beforeCommands();
-    if (replica.jobs.hasCascade) return await this.#continueCascade();
+    this.#isSliceDue = replica.jobs.hasCascade && !this.#isSliceDue;
+    if (this.#isSliceDue) return await this.#continueCascade();
     // The records of a large transaction must not pile up in memory while they cannot be appended.
     if (this.#inbox.hasCommitted && replica.jobs.tracked.store.unwrittenSteps > UNWRITTEN_STEPS_MAX)
       this.#writer.checkWritable();
@@ -165,7 +183,7 @@ export class CatchUp {
     const { store } = jobs.tracked;
     const steps = store.takeGroups();
     const duplicates: string[] = [];
-    for (const [key, command] of this.#inbox.take()) {
+    for (const [key, command] of this.#inbox.take((each) => jobs.mayOvertake(each))) {
       const receipts: RecordContent[] = [];
       if (command) {
         const problem =
@@ -182,7 +200,6 @@ export class CatchUp {
       // One batch holds the effects and the deletion, or the next owner could run the command again.
       steps.push([...store.takeGroups().flat(), ...receipts]);
       this.#writer.committedOffset = Number.POSITIVE_INFINITY;
-      if (jobs.hasCascade) break;
     }
     for (const step of steps) store.writeGroup(step);
     if (duplicates.length > 0) this.#reportDuplicates(duplicates);

@@ -104,15 +104,17 @@ export class Inbox {
     return transaction === undefined ? undefined : Number(transaction);
   }
 
-  /** Removes and yields the first committed commands, in the order of their commits. */
-  *take(): Generator<Entry> {
+  /** Removes and yields the first committed commands, in the order of their commits, while they may run. */
+  *take(mayRun: (command: JobCommand) => boolean): Generator<Entry> {
     for (let count = 0, bytes = 0; this.hasCommitted && count < SLICE.count && bytes < SLICE.bytes; count++) {
       const transaction = this.#committed.at(0)?.key.slice(1) as Key;
       const [key, value] = this.#recordAt(
         this.#commands.at(this.#commands.rank(transaction), 'keys')?.key as Key,
       );
+      const command = commandOf(value);
+      if (command && !mayRun(command)) return;
       this.#deleteCommitted(key);
-      yield [key, commandOf(value)];
+      yield [key, command];
       bytes += value.length;
     }
   }

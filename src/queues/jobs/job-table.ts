@@ -25,6 +25,19 @@ import type { Ticket, TicketPlace, TrackedJob } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 import { APPLIED } from './verdicts.ts';
 
+const WORKER_COMMANDS: ReadonlySet<number> = new Set([
+  JOB_COMMAND.start,
+  JOB_COMMAND.progress,
+  JOB_COMMAND.update,
+  JOB_COMMAND.complete,
+  JOB_COMMAND.completeWithoutResult,
+  JOB_COMMAND.retry,
+  JOB_COMMAND.fail,
+  JOB_COMMAND.postpone,
+  JOB_COMMAND.release,
+  JOB_COMMAND.suspend,
+]);
+
 export class JobTable {
   readonly store: TrackedStore;
   readonly #machine: JobMachine;
@@ -71,7 +84,27 @@ export class JobTable {
     return this.#machine.takeEffects();
   }
 
-  /** Runs the next slice of the stored cascades. No command may run while there is one. */
+  /**
+   * True if a command may run although a cascade is stored. One that touches no job of that flow has the same effect
+   * before and after it. The workers of cancelled jobs get their response at once, because they also run other jobs.
+   */
+  mayOvertake({ type, id, token, lease, jobs }: JobCommand): boolean {
+    const { store } = this;
+    if (!store.hasCascade || type === JOB_COMMAND.moved || type === JOB_COMMAND.placed) return true;
+    if (type === JOB_COMMAND.clean || type === JOB_COMMAND.flush) return false;
+    const job = store.byToken(token);
+    const isOver = job && (job.isFinished ? job.state !== 'failed' : store.isBeingCancelled(job));
+    if (isOver && job.id === id && lease !== '' && WORKER_COMMANDS.has(type)) return true;
+    const touched = [
+      job,
+      store.byId(id),
+      ...store.behind(id),
+      ...jobs.map((each) => store.byId(each.id ?? id)),
+    ];
+    return !touched.some((each) => each && store.hasCascadeInFlow(each));
+  }
+
+  /** Runs the next slice of the stored cascades. Until they end, a command requires `mayOvertake`. */
   continueCascade(): void {
     this.#machine.step(() => this.#machine.continueCascade());
   }

@@ -135,7 +135,8 @@ export class QueueOwner {
     const { writer, catchUp } = this;
     const placements = this.#placements;
     const { inbox, tracked } = this.#jobs;
-    if (inbox.hasOpen || !catchUp.isCurrent) await catchUp.untilCommitted(commands.filter(isFromClient));
+    if (inbox.hasOpen || !catchUp.isCurrent)
+      await catchUp.untilCommitted(commands.filter(isFromClient), commands[0]);
     writer.checkWritable();
     this.onImage();
     const { clock } = this.#host;
@@ -147,6 +148,7 @@ export class QueueOwner {
       ({ type, token }) => (type === JOB_COMMAND.start && tracked.store.byToken(token)) || [],
     );
     const unplaced = placements.unstored(starting);
+    const { cascadeSaves } = this.#jobs;
     const results = this.#run(commands, authorize);
     const updated = { results, offset, hasPlaced: unplaced.length > 0 };
     if (results.length === 0 && commands.length > 0) {
@@ -167,7 +169,7 @@ export class QueueOwner {
       if (placements.areDurable(starting) && writer.isLeading) return updated;
     }
     this.claims.wake();
-    const { hasCascade } = this.#jobs;
+    const hasCascade = this.#jobs.cascadeSaves > cascadeSaves;
     await writer.append(true);
     if (hasCascade) await this.#untilCascaded();
     await this.#untilRelayed(commands.slice(0, results.length));
@@ -212,8 +214,11 @@ export class QueueOwner {
     const full = commands.some(isAdding) ? this.#host.shortageOf(topic.id)?.error : undefined;
     const results: JobResult[] = [];
     const endMs = this.#host.clock.monotonicMs() + TURN_MS;
+    const { cascadeSaves } = jobs;
     for (const command of commands) {
-      if (jobs.hasCascade || (results.length > 0 && this.#host.clock.monotonicMs() >= endMs)) break;
+      // The later commands of a caller must see the whole effect of its cancellation.
+      if (jobs.cascadeSaves > cascadeSaves || !jobs.mayOvertake(command)) break;
+      if (results.length > 0 && this.#host.clock.monotonicMs() >= endMs) break;
       const { type, token } = command;
       const problem =
         checkCommand(command, jobs.queue, jobs.rules.hasRecords()) ??

@@ -30,6 +30,7 @@ export class TicketCommands {
     const machine = this.#machine;
     const { lease, isRenewal } = command;
     const known = this.#jobOf(command);
+    if (known && this.#isDoomed(known)) return CANCELLED;
     const job = known && !known.isFinished ? known : this.#reopen(command);
     if (!(job instanceof TrackedJob)) return job === IGNORED && isRenewal ? LOST : job;
     if (!this.#isCurrent(job, command)) return isRenewal ? LOST : IGNORED;
@@ -72,7 +73,7 @@ export class TicketCommands {
     const { type, lease, text } = command;
     const job = this.#jobOf(command) ?? machine.store.removed(command.token);
     if (!job) return IGNORED;
-    if (job.state === 'cancelled') return CANCELLED;
+    if (job.state === 'cancelled' || this.#isDoomed(job)) return CANCELLED;
     if (lease !== '' && job.lease === lease && !job.isLeaseOpen) return this.#repeated(job, command);
     if (job.lease === undefined && showsOutcome(job, command)) return APPLIED;
     if (hasMoved(job, command)) return LOST;
@@ -163,6 +164,11 @@ export class TicketCommands {
   #jobOf({ id, token }: JobCommand): TrackedJob | undefined {
     const job = this.#machine.store.byToken(token);
     return job?.id === id ? job : undefined;
+  }
+
+  /** True if a stored cascade has yet to cancel the job. */
+  #isDoomed(job: TrackedJob): boolean {
+    return !job.isFinished && this.#machine.store.isBeingCancelled(job);
   }
 
   /** A failover can write a ticket twice. Only the copy at the job's position counts. */

@@ -43,6 +43,8 @@ export class TrackedStore {
   readonly requests: RecentMap<string>;
   /** Called for each job that is read from its row. */
   onRead: (job: TrackedJob) => void = () => {};
+  /** Grows whenever a cascade is stored, which shows whether a command has left one. */
+  cascadeSaves = 0;
   readonly #trees: Trees;
   readonly #hasRecords: () => boolean;
   readonly #removed: RecentMap<Uint8Array>;
@@ -168,7 +170,14 @@ export class TrackedStore {
     return false;
   }
 
+  /** True if a cascade is stored for any job of the same flow. */
+  hasCascadeInFlow({ token }: TrackedJob): boolean {
+    const [root] = token.split('.', 1) as [string];
+    return this.#cascades.has([root]) || !this.#cascades.walk([`${root}.`], [`${root}/`]).next().done;
+  }
+
   saveCascade(token: string, cascade: Cascade): void {
+    this.cascadeSaves++;
     if (this.#cascades.get([token]) === cascade) return;
     this.#cascades.set([token], cascade);
     this.#write({ key: textBytes(CASCADE_KEY_PREFIX + token), value: textBytes(JSON.stringify(cascade)) });

@@ -149,7 +149,7 @@ export class JobTracker {
   async claims(topicId: string, changedJobs = 0, isRenewal = false): Promise<ClaimService> {
     const { catchUp, claims, replica } = await this.#ownerOf(topicId, changedJobs);
     if (isRenewal && replica.jobs.isOwned && replica.jobs.hasCascade) return claims;
-    await this.isolated(topicId, () => catchUp.untilCurrent());
+    await this.isolated(topicId, () => catchUp.untilCaughtUp());
     return claims;
   }
 

@@ -1,8 +1,9 @@
-/** A change of a whole flow runs in slices, survives a failover, and looks atomic to callers. */
+/** A change of a whole flow runs in slices, survives a failover, and holds up only the calls on that flow. */
 
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ClaimStore } from '../../../src/queues/jobs/claims/claim-store.ts';
 import { StoredMap } from '../../../src/queues/jobs/claims/stored-maps.ts';
+import { StatusWriter } from '../../../src/queues/jobs/status-writer.ts';
 import { JobStore } from '../../../src/queues/jobs/store/job-store.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
 import { never, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
@@ -118,6 +119,90 @@ test('removing a claimable flow reaches all its queues despite a failover, and n
   );
   expect([results, await other.claim()]).toEqual([[true, {}], undefined]);
   expectSliced(deletions);
+});
+
+/** Starts a call, and returns once its cascade is under way. Each slice then takes a second. */
+async function duringCascade(t: Awaited<ReturnType<typeof setUp>>, call: () => Promise<unknown>) {
+  const { untilDurable } = StatusWriter.prototype;
+  const slow = vi.spyOn(StatusWriter.prototype, 'untilDurable').mockImplementation(function (
+    this: StatusWriter,
+  ) {
+    return t.sleep(1_000).then(() => untilDurable.call(this));
+  });
+  onTestFinished(() => slow.mockRestore());
+  const slices = countCalls(JobStore, 'continueCascade');
+  const state = { isDone: false };
+  void call().then(() => Object.assign(state, { isDone: true }));
+  await t.until(() => slices.total > 0);
+  return state;
+}
+
+test('other claimable jobs are added, run and read while a flow is removed', async () => {
+  const t = await setUp(1);
+  const [remover, other, late] = [
+    claimableQueue(t, 'jobs'),
+    claimableQueue(t, 'jobs'),
+    claimableQueue(t, 'jobs'),
+  ];
+  const last = `a${CHILDREN - 1}`;
+  await other.add(['first']);
+  await t.run(remover.session.add({ jobs: flowOf('jobs:root', idsOf('jobs:a', CHILDREN)) }));
+  const removal = await duringCascade(t, () =>
+    remover.session.change('remove', { id: 'root', withChildren: true }),
+  );
+  const job = { id: last, name: 'n', value: '0', addedAt: 0 };
+  const reused = late.session.change('add', { jobs: [job] });
+  const counts = claimableQueue(t, 'jobs').session.query('counts', {});
+  await other.add(['second']);
+  expect([await other.claim(), await other.claim()]).toEqual(['first', undefined]);
+  await other.finish('first', 'completed');
+  expect(await other.statesOf(['first', 'second'])).toEqual(['completed', 'waiting']);
+  expect(removal.isDone).toBe(false);
+  await t.run(reused);
+  expect((await t.run(counts)).waiting).toBeLessThanOrEqual(2);
+  expect([await other.claim(), await other.claim(), await other.claim()]).toEqual([
+    'second',
+    last,
+    undefined,
+  ]);
+  expect(removal.isDone).toBe(true);
+});
+
+test('a session that shares its request with the removal of a flow does not wait for it', async () => {
+  const t = await setUp(1);
+  const [remover, other] = [claimableQueue(t, 'jobs'), claimableQueue(t, 'jobs')];
+  await t.run(remover.session.add({ jobs: flowOf('jobs:root', idsOf('jobs:a', CHILDREN)) }));
+  let added: Promise<unknown> = Promise.resolve();
+  const removal = await duringCascade(t, () => {
+    const removed = remover.session.change('remove', { id: 'root', withChildren: true });
+    added = other.session.change('add', { jobs: [{ id: 'b', name: 'n', value: '0', addedAt: 0 }] });
+    return removed;
+  });
+  expect([await t.run(added), removal.isDone]).toEqual([['b'], false]);
+  await t.until(() => removal.isDone);
+  expect(await t.run(other.session.query('counts', {}))).toMatchObject({ waiting: 1 });
+});
+
+test('other tracked jobs are added and run while a flow is cancelled', async () => {
+  const t = await setUp(1);
+  const children = [...leaves(CHILDREN), { value: 0, jobId: 'last' }];
+  await t.run(t.queue.addFlow({ jobId: 'root', value: 0, children }));
+  await t.wait(2_000);
+  const cancellation = await duringCascade(t, () => t.queue.cancel('root'));
+  const reused = t.program('late').client.queue('jobs').add('reused', { jobId: 'last' });
+  const { client } = t.program('other');
+  const queue = client.queue('jobs');
+  await t.run(queue.add('direct', { jobId: 'direct' }));
+  const producer = client.producer({ transactionalId: 'other' });
+  await t.run(
+    producer.transaction((transaction) => queue.add('committed', { jobId: 'committed', transaction })),
+  );
+  const { completed, started } = t.work(() => {}, { concurrency: 50 });
+  await t.until(() => completed.length === 2);
+  expect([cancellation.isDone, ...started]).toEqual([false, 'direct#1', 'committed#1']);
+  expect(await t.run(reused)).toMatchObject({ duplicate: false });
+  await t.until(() => completed.length === 3);
+  expect(await t.counts()).toMatchObject({ completed: 3, cancelled: CHILDREN + 1, waiting: 0 });
 });
 
 test('a long log is trimmed in slices', async () => {

@@ -20,6 +20,7 @@ import {
   THROTTLED,
   throttledMs,
 } from './limits.ts';
+import { isAffected } from './overtaking.ts';
 import { expire } from './removal.ts';
 import { advanceAfter } from './schedules.ts';
 import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
@@ -27,6 +28,8 @@ import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
 const NO_LOCK = '0';
 /** Running jobs stay in memory. A queue that lacks it may still run this many, so that it can recover. */
 const SCARCE_MEMORY = { running: 100, retryMs: 250 };
+/** The pause of a worker whose next job is about to be removed with its flow. */
+const CASCADE_RETRY_MS = 100;
 const MINUTE_MS = 60_000;
 /** BullMQ's default: a job fails once it has lost its worker more often. */
 const STALLS_MAX = 1;
@@ -67,6 +70,7 @@ export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
   if (!hasRoom(store)) return {};
   const job = store.lists.waiting.first;
   if (!job) return { dueAt: firstDueAt(store) };
+  if (isAffected(store, job.id)) return { throttledMs: CASCADE_RETRY_MS };
   if (store.lists.running.size >= SCARCE_MEMORY.running && store.rules.lacksMemory())
     return { throttledMs: SCARCE_MEMORY.retryMs };
   const denied = store.others?.take(limit !== undefined && job.failsFor === undefined);

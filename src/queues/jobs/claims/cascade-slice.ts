@@ -15,14 +15,18 @@ export class CascadeSlice {
   readonly #store: ClaimStore;
   /** The messages to other queues that can still take ids. */
   readonly #messages = new Map<string, { readonly queue: string; readonly message: Task<'parent'> }>();
+  readonly #takesStored: boolean;
 
-  constructor(store: ClaimStore) {
+  /** Without `takesStored`, it runs only the tasks of the current call. */
+  constructor(store: ClaimStore, takesStored: boolean) {
     this.#store = store;
+    this.#takesStored = takesStored;
   }
 
   get hasNext(): boolean {
     const { cascades, rules, isSpent } = this.#store;
-    return cascades.isPending && !(rules.hasCascades() && (isSpent || cascades.steps >= rules.sliceJobs));
+    const hasTask = this.#takesStored ? cascades.isPending : cascades.hasUnsaved;
+    return hasTask && !(rules.hasCascades() && (isSpent || cascades.steps >= rules.sliceJobs));
   }
 
   step(): void {

@@ -1,9 +1,10 @@
 /**
  * The work that a removal has left, as a stack of tasks. It is stored only if it exceeds its request's slice. The
- * owner then serves no other call until the stack is empty, so callers still see one atomic change.
+ * calls that concern its jobs then wait until the stack is empty, and `overtaking.ts` lets the others pass.
  */
 
 import * as z from 'zod';
+import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 const change = z.enum(['removed', 'orphaned', 'idle']);
@@ -27,13 +28,20 @@ const task = z.discriminatedUnion('type', [
 ]);
 export type Task<Type = string> = Extract<z.infer<typeof task>, { type: Type }>;
 
+/** A higher stack is not searched for the jobs that it affects. */
+const SEARCHED_TASKS_MAX = 200;
+
 export class Cascades {
   /** The steps since the last records were taken. Each handles one job or log line. */
   steps = 0;
+  /** Grows whenever tasks are stored, which shows whether a call has left any. */
+  saves = 0;
   /** The bottom of the stack, by height. */
   readonly #stored: StoredMap<Task>;
   readonly #top: Task[] = [];
   readonly #added: Task[] = [];
+  /** Valid until the stored tasks change. */
+  #subjects: { readonly keys: ReadonlySet<string> | undefined } | undefined;
 
   constructor(maps: StoredMaps) {
     this.#stored = new StoredMap(maps, 'cascade', task, {
@@ -42,7 +50,17 @@ export class Cascades {
   }
 
   get isPending(): boolean {
-    return this.#added.length + this.#top.length + this.#stored.size > 0;
+    return this.hasUnsaved || this.#stored.size > 0;
+  }
+
+  get hasUnsaved(): boolean {
+    return this.#added.length + this.#top.length > 0;
+  }
+
+  /** Returns the keys of the jobs below which the stored tasks work, or undefined if any job may be affected. */
+  subjects(queue: string): ReadonlySet<string> | undefined {
+    this.#subjects ??= { keys: this.#findSubjects(queue) };
+    return this.#subjects.keys;
   }
 
   /** The tasks that one step adds run in that order, and before all earlier ones. */
@@ -60,15 +78,29 @@ export class Cascades {
     const place = stored.placeAt(stored.size - 1) ?? [];
     const task = stored.valueAt(place) as Task;
     stored.delete(stored.keyAt(place));
+    this.#subjects = undefined;
     return task;
   }
 
   /** Writes the remaining tasks, in the batch of the changes that have caused them. */
   save(): void {
+    if (!this.hasUnsaved) return;
+    this.saves++;
+    this.#subjects = undefined;
     const stored = this.#stored;
     let height = Number(stored.placeAt(stored.size - 1)?.[0] ?? 0);
     this.#stack();
     for (const task of this.#top.splice(0)) stored.set(`${++height}`, task);
+  }
+
+  #findSubjects(queue: string): Set<string> | undefined {
+    if (this.#stored.size > SEARCHED_TASKS_MAX) return undefined;
+    const keys = new Set<string>();
+    for (const [, task] of this.#stored.entries()) {
+      if (task.type === 'trimLog') return undefined;
+      keys.add(task.type === 'parent' ? task.parent : jobKeyOf({ queue, id: task.id }));
+    }
+    return keys;
   }
 
   #stack(): void {

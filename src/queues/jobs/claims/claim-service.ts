@@ -17,7 +17,8 @@ import { loadCron } from '../../scheduler/cron.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import type { JobHost } from '../host.ts';
 import type { CheckQueue } from './changes.ts';
-import { type ClaimTable, failureText, type ParsedQuery, parseQuery } from './claim-table.ts';
+import { type ClaimTable, failureText, parseQuery } from './claim-table.ts';
+import type { ParsedQuery } from './overtaking.ts';
 import { SharedLimits } from './shared-limits.ts';
 
 /** A client that has not attended for this long is no longer listed. */
@@ -88,21 +89,30 @@ export class ClaimService {
       await loadCron();
       this.#hasCron = true;
     }
-    const awaitsCascades = !onlyRenews(batches);
-    while (awaitsCascades && store.cascades.isPending) await this.#untilCascaded();
+    const mustWait = () => !onlyRenews(batches) && batches.every((batch) => this.table.mustWait(batch));
+    while (mustWait()) await this.#untilCascaded();
     this.#log.checkWritable();
     const granted = this.#limits.before(batches);
     if (granted) {
       await granted;
-      while (store.cascades.isPending) await this.#untilCascaded();
+      while (mustWait()) await this.#untilCascaded();
       this.#log.checkWritable();
     }
     store.maps.cost = 0;
     store.outbox.touched.clear();
-    const results = batches.map((batch) => ({ results: this.table.change(batch, checkQueue) }));
+    let hasCascade = false;
+    // A batch without results is resent. So the sessions that share a request do not wait for each other's cascades.
+    const results = batches.map((batch) => {
+      if (!onlyRenews([batch]) && this.table.mustWait(batch)) return { results: [] };
+      const { saves } = store.cascades;
+      const own = this.table.change(batch, checkQueue);
+      if (store.cascades.saves === saves) return { results: own };
+      if (batches.length > 1 && batch.session !== '') return { results: [] };
+      hasCascade = true;
+      return { results: own };
+    });
     const outboxes = [...store.outbox.touched];
     const published = this.#limits.after(batches);
-    const hasCascade = awaitsCascades && store.cascades.isPending;
     const committed = this.#log.commit(store.takeRecords());
     // A wake-up is only a hint, so it need not wait for the disk.
     try {
@@ -124,6 +134,7 @@ export class ClaimService {
     mayClaim = true,
   ): Promise<string[]> {
     const { maps } = this.table.store;
+    while (!calls.every((call) => this.table.mayRead(call))) await this.#untilCascaded();
     const results: string[] = [];
     let query: ParsedQuery | undefined;
     maps.cost = 0;
@@ -241,6 +252,6 @@ export class ClaimService {
 
 const isClaimWait = ({ name, args }: ParsedQuery): boolean => name === 'work' && args.knowsPlainJobs === true;
 
-/** Such a request does not wait for a cascade, because its worker would give up the jobs that it runs. */
+/** Such a request never waits for a cascade, because its worker would give up the jobs that it runs. */
 export const onlyRenews = (batches: readonly CallBatch[]): boolean =>
   batches.every(({ calls }) => calls.length === 1 && calls[0]?.name === 'renew');

@@ -12,7 +12,6 @@ import {
   JOB_CHANGES,
   JOB_QUERIES,
   type JobChange,
-  type JobQuery,
   type QueryArgs,
 } from '../../../protocol/queues/job-calls.ts';
 import { END } from '../../../storage/trees/keys.ts';
@@ -22,6 +21,7 @@ import { parseJson } from '../job-format.ts';
 import { CHANGES, type CheckQueue } from './changes.ts';
 import { type ClaimRules, ClaimStore, JobConflict, STAMPS_PER_MS } from './claim-store.ts';
 import { settle } from './flows.ts';
+import { mayOvertake, type ParsedChange, type ParsedQuery, seesCascades } from './overtaking.ts';
 import { QUERIES, type StoreQuery } from './queries.ts';
 import { StoredMap } from './stored-maps.ts';
 
@@ -37,8 +37,6 @@ const session = z.object({
   results: z.array(z.union([z.string(), z.tuple([z.string(), z.string().nullable()])])),
 });
 type Remembered = z.infer<typeof session>['results'][number];
-
-export type ParsedQuery = { [Name in JobQuery]: { name: Name; args: QueryArgs<Name> } }[JobQuery];
 
 /** @throws KafkaError */
 function argsOf(schemas: Readonly<Record<string, z.ZodType>>, { name, args }: EncodedCall): never {
@@ -83,6 +81,17 @@ export class ClaimTable {
     this.onOutage();
   }
 
+  /** True if a batch cannot begin before the stored cascades end. A retry may be that of the batch which has left them. */
+  mustWait({ session: id, sequence, calls: [call] }: CallBatch): boolean {
+    if (!this.store.cascades.isPending || !call) return false;
+    return sequence === this.#sessions.get(id)?.sequence || !this.#mayRun(call);
+  }
+
+  /** False if a query could see a part of a stored cascade's effect. */
+  mayRead(call: EncodedCall): boolean {
+    return this.#passesCascades(() => !seesCascades(this.store, parseQuery(call)));
+  }
+
   /** Runs the first calls of a batch, for as long as the request has not cost enough, and returns their results. */
   change({ session: id, sequence, calls }: CallBatch, checkQueue: CheckQueue): string[] {
     const { store } = this;
@@ -91,8 +100,10 @@ export class ClaimTable {
       return sequence === last.sequence ? this.#repeat(last.results) : [];
     const results: string[] = [];
     const remembered: Remembered[] = [];
+    const { saves } = store.cascades;
     for (const call of calls) {
-      if (store.isSpent || (store.cascades.isPending && call.name !== 'renew')) break;
+      // The later calls of a session must see the whole effect of its removal.
+      if (store.isSpent || store.cascades.saves > saves || !this.#mayRun(call)) break;
       const { text, claimed } = this.#change(call, checkQueue);
       store.maps.cost += CALL_COST + text.length;
       results.push(text);
@@ -111,7 +122,7 @@ export class ClaimTable {
     const { store } = this;
     store.maps.cost = 0;
     store.callMs = store.rules.nowMs() - store.rules.advanceMs();
-    settle(store);
+    settle(store, true);
   }
 
   query<Name extends StoreQuery>(name: Name, args: QueryArgs<Name>): ReturnType<(typeof QUERIES)[Name]> {
@@ -143,6 +154,23 @@ export class ClaimTable {
     if (erasedBeforeMs !== undefined)
       store.events.expire(STAMPS_PER_MS * erasedBeforeMs, () => store.isSpent);
     return store.sweep() || store.isSpent;
+  }
+
+  #mayRun(call: EncodedCall): boolean {
+    return this.#passesCascades(() =>
+      mayOvertake(this.store, { name: call.name, args: argsOf(JOB_CHANGES, call) } as ParsedChange),
+    );
+  }
+
+  #passesCascades(decide: () => boolean): boolean {
+    if (!this.store.cascades.isPending) return true;
+    try {
+      return decide();
+    } catch (error) {
+      // An invalid call fails without an effect.
+      if (error instanceof KafkaError && !(error instanceof StoreClosedError)) return true;
+      throw error;
+    }
   }
 
   #change(call: EncodedCall, checkQueue: CheckQueue): { text: string; claimed?: Remembered | undefined } {

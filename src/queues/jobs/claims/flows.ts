@@ -13,11 +13,11 @@ type Message<Type> = Extract<FlowMessage, { type: Type }>;
 export const hasPendingChildren = (store: ClaimStore, job: ClaimableJob): boolean =>
   job.missingChildren > 0 || store.children.count(job, 'pending') > 0;
 
-/** Applies the messages that this queue has sent to itself, and as much of its cascades as the slice allows. */
-export function settle(store: ClaimStore): void {
+/** Applies the messages that this queue has sent to itself, and as many of the call's tasks as the slice allows. */
+export function settle(store: ClaimStore, takesStored = false): void {
   receiveOwn(store);
   if (!store.cascades.isPending) return;
-  const slice = new CascadeSlice(store);
+  const slice = new CascadeSlice(store, takesStored);
   while (slice.hasNext) {
     slice.step();
     receiveOwn(store);

@@ -20,6 +20,7 @@ import { addJobs, checkJobs } from './adding.ts';
 import type { ClaimStore } from './claim-store.ts';
 import { type ClaimableJob, textOf } from './claimable-job.ts';
 import { settle } from './flows.ts';
+import { isAffected, mayOvertake } from './overtaking.ts';
 import { isScheduled, jobsUntil, removeJob } from './removal.ts';
 import { delay, promote, reprioritize, retry } from './waiting.ts';
 
@@ -57,6 +58,16 @@ export function execute(
   // A tombstone of an id must precede the status that takes its place.
   table.store.writeGroup(store.takeRecords());
   return result ?? table.execute(command, isCommitted);
+}
+
+/** True if a command touches no claimable job that a stored cascade may yet change. */
+export function sparesCascades(store: ClaimStore, { type, id, jobs }: JobCommand): boolean {
+  if (!store.cascades.isPending) return true;
+  if (type === JOB_COMMAND.clean) return false;
+  if (type !== JOB_COMMAND.addClaimable)
+    return [id, ...jobs.map((job) => job.id ?? id)].every((each) => !isAffected(store, each));
+  const { data: job } = singleJob.safeParse(parseJson(textOf(jobs[0]?.value ?? null)));
+  return !job || mayOvertake(store, { name: 'add', args: { jobs: [job] } });
 }
 
 /** Nothing has checked the writer's permissions on other queues, so the job must not be part of a flow. */

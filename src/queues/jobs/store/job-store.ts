@@ -14,7 +14,7 @@ import { readMarker } from '../../../protocol/records/transaction-marker.ts';
 import type { Trees } from '../../../storage/trees/tree-store.ts';
 import type { ClaimRules } from '../claims/claim-store.ts';
 import { ClaimTable } from '../claims/claim-table.ts';
-import { execute } from '../claims/tracked-commands.ts';
+import { execute, sparesCascades } from '../claims/tracked-commands.ts';
 import { mayReopen, whyForbidden } from '../command-checks.ts';
 import type { JobHost } from '../host.ts';
 import { Inbox } from '../inbox.ts';
@@ -107,9 +107,14 @@ export class JobStore {
     return this.tracked.store.unwrittenSteps > 0 || this.claimable.store.hasChanges;
   }
 
-  /** True while a change of a flow is incomplete. Nothing else may read or change the jobs until then. */
+  /** True while a change of a flow is incomplete. Until then, a command requires `mayOvertake`. */
   get hasCascade(): boolean {
     return this.tracked.store.hasCascade || this.claimable.store.cascades.isPending;
+  }
+
+  /** Grows whenever a cascade is stored. */
+  get cascadeSaves(): number {
+    return this.tracked.store.cascadeSaves + this.claimable.store.cascades.saves;
   }
 
   get runningBytes(): number {
@@ -149,6 +154,11 @@ export class JobStore {
     const result = execute(this.tracked, this.claimable.store, command, isCommitted);
     if (result.errorCode !== ERROR_CODE.NONE) this.#onRejected(result.text);
     return result;
+  }
+
+  /** True if a command need not wait for the stored cascades. */
+  mayOvertake(command: JobCommand): boolean {
+    return this.tracked.mayOvertake(command) && sparesCascades(this.claimable.store, command);
   }
 
   /** Runs the next slice of an incomplete change. */
