@@ -3,6 +3,7 @@
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
+import { pythonWith } from './client-packages.ts';
 import { BUILD_TIMEOUT_MS, hasGo, kafkaGo, readWithKafkaGo } from './kafka-go/program.ts';
 import { hasKcat, run } from './support.ts';
 
@@ -11,6 +12,23 @@ const ROW = '{"table":"users","op":"c"}';
 /** A record with the key `gone` is erased. One list is one batch. */
 const BATCHES = [['a', 'gone'], ['gone'], ['gone', 'b', 'gone'], ['gone', 'gone']];
 const TOPICS = ['table', 'shop.dead-letters'];
+
+const python = pythonWith('kafka-python', '2.0.2', 'kafka');
+/** Prints the keys up to the end of a partition. Like most deserializers, this one fails on the value of a marker. */
+const READ_TO_END = `
+import sys
+from kafka import KafkaConsumer, TopicPartition
+def letters(value):
+    assert value is None or value.isalpha()
+at = TopicPartition(sys.argv[2], 0)
+consumer = KafkaConsumer(bootstrap_servers=sys.argv[1], value_deserializer=letters)
+consumer.assign([at])
+consumer.seek_to_beginning()
+end = consumer.end_offsets([at])[at]
+while consumer.position(at) < end:
+    for record in consumer.poll(100).get(at, []):
+        print(record.offset, record.key.decode())
+`;
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 // The build blocks this process, so it must precede the cluster.
@@ -73,6 +91,11 @@ test.skipIf(!hasGo).each(TOPICS)(
     expect(await readWithKafkaGo(cluster.kafkaBootstrap, topic)).toEqual(['0 a', '4 b']);
   },
 );
+
+test.skipIf(!python).each(TOPICS)('kafka-python 2.0 reaches the end of %s (needs pip)', async (topic) => {
+  const { stdout, stderr } = await run(python ?? '', ['-c', READ_TO_END, cluster.kafkaBootstrap, topic]);
+  expect(stdout + stderr).toBe('0 a\n4 b\n');
+});
 
 test.skipIf(!hasKcat).each(TOPICS)('kcat reaches the end of %s (needs kcat)', async (topic) => {
   const { stdout } = await run('kcat', [

@@ -15,8 +15,10 @@ import {
   FIELD,
   lastOffsetOf,
   readBatchHeader,
+  stampBatch,
   stampProducer,
 } from '../../protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
 import { RecordCursor } from '../../protocol/records/record-cursor.ts';
 
 type Responses = FetchResponse['responses'];
@@ -24,19 +26,26 @@ type Request = Pick<FetchRequest, 'topics' | 'maxBytes'>;
 
 /** The version of Fetch that kafka-go uses. A client id would not identify it: applications set their own. */
 const KAFKA_GO_VERSION = 10;
+/** The highest version of Fetch that kafka-python 2.0 uses. */
+const KAFKA_PYTHON_VERSION = 4;
+/** The version 0 and the type 1, in two bytes each. */
+const COMMIT_MARKER_KEY = Uint8Array.of(0, 0, 0, 1);
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
 
 /** Returns the responses as a Kafka consumer receives them. It does not modify the batches, which readers share. */
 export function forKafkaConsumer(responses: Responses, request: Request, version: number): Responses {
   // A mirror copies the log as it is.
   if (request.topics[0]?.partitions[0]?.logStartOffset === WITH_ERASED) return responses;
+  const positionOf = markerReaderPositions(request, version);
   return responses.map((topic) => {
     if (!topic.partitions.some(({ records }) => records.some(isUnlikeKafka))) return topic;
     const partitions = topic.partitions.map((partition) => {
       const last = partition.records.at(-1);
       if (!last) return partition;
       const kept = partition.records.filter((batch) => !isFiller(batch)).map(withoutErasedAttribute);
-      return { ...partition, records: kept.length > 0 ? kept : [advancingPast(last, request, version)] };
+      if (kept.length > 0) return { ...partition, records: kept };
+      const position = positionOf(topic.topicId, partition.partitionIndex);
+      return { ...partition, records: advancingPast(last, position, version) };
     });
     return { ...topic, partitions };
   });
@@ -57,21 +66,49 @@ export function withoutErasedAttribute(batch: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a batch that moves a consumer past filler that no record follows. It is a marker, as at the end of a
- * transaction. kafkajs would fetch an empty batch in a tight loop, librdkafka's position would stay before it, and
- * kafka-python 2.0 would throw.
+ * Returns the batch that moves a consumer past filler that no record follows. It is a marker, as at the end of a
+ * transaction. kafkajs would fetch an empty batch in a tight loop, librdkafka's position would stay before it,
+ * kafka-python 2.0 would throw, and kafka-go would rewind to offset 1.
+ *
+ * The last two also deliver a marker as a message. They do skip a record below their `position`, and then continue
+ * after the last offset of that record's batch.
  */
-function advancingPast(filler: Uint8Array, request: Request, version: number): Uint8Array {
+function advancingPast(filler: Uint8Array, position: number | undefined, version: number): Uint8Array[] {
   const header = readBatchHeader(filler);
   const [lastOffset, leaderEpoch] = [lastOffsetOf(header), header.partitionLeaderEpoch];
-  const fetchOffset = kafkaGoOffset(request, version);
-  if (fetchOffset === undefined) return fillerMarker(lastOffset, leaderEpoch);
-  // kafka-go would rewind to offset 1 after an empty batch, and deliver a marker as a message. It does skip a record
-  // below its position, and then continues after the last offset of that record's batch.
-  const batch = fillerMarker(fetchOffset - 1, leaderEpoch);
-  writeInt32(batch, FIELD.lastOffsetDelta, Math.min(lastOffset - fetchOffset + 1, OFFSET_DELTA_MAX));
+  if (position === undefined) return [fillerMarker(lastOffset, leaderEpoch)];
+  const isPython = version <= KAFKA_PYTHON_VERSION;
+  // kafka-python ignores a last offset of 0, so it would fetch that batch in a tight loop.
+  if (isPython && lastOffset === 0) return [];
+  const batch = isPython ? valuelessMarker() : fillerMarker(0, leaderEpoch);
+  stampBatch(batch, 0, position - 1, leaderEpoch);
+  writeInt32(batch, FIELD.lastOffsetDelta, Math.min(lastOffset - position + 1, OFFSET_DELTA_MAX));
   stampProducer(batch, 0, NO_PRODUCER);
-  return batch;
+  return [batch];
+}
+
+/** kafka-python deserializes a record before it skips it. Deserializers expect a tombstone, but no marker's bytes. */
+function valuelessMarker(): Uint8Array {
+  const builder = new RecordBatchBuilder({ sizeBytesMax: 128, transactional: true, control: true });
+  builder.tryAppend({ timestamp: 0, key: COMMIT_MARKER_KEY, value: null });
+  return builder.build(NO_PRODUCER);
+}
+
+/** Returns a lookup of the fetch offsets, which finds none unless the client may deliver markers as messages. */
+function markerReaderPositions(
+  request: Request,
+  version: number,
+): (topicId: string, partition: number) => number | undefined {
+  if (version > KAFKA_PYTHON_VERSION) return () => kafkaGoOffset(request, version);
+  let positions: Map<string, number> | undefined;
+  return (topicId, partition) => {
+    positions ??= new Map(
+      request.topics.flatMap((topic) =>
+        topic.partitions.map((each) => [`${topic.topicId} ${each.partition}`, each.fetchOffset] as const),
+      ),
+    );
+    return positions.get(`${topicId} ${partition}`);
+  };
 }
 
 /**

@@ -72,6 +72,7 @@ test('a partly erased batch looks compacted, and the stored one is unchanged', (
 test.each([
   ['a current client', {}, 9, [8, 8, 1]],
   ['sarama', { version: 10, logStartOffset: 0 }, 9, [8, 8, 1]],
+  ['kafka-python 2.0', { version: 4 }, 9, [4, 8, 1]],
   ['kafka-go', KAFKA_GO, 9, [4, 8, 1]],
   ['kafka-go, before more offsets than a batch can span,', KAFKA_GO, 2 ** 40, [4, 2 ** 31 + 3, 1]],
 ])('%s gets one batch for the filler at the end', (_, client, endOffset, expected) => {
@@ -80,6 +81,10 @@ test.each([
   );
   expect(headers.map((each) => [each.baseOffset, lastOffsetOf(each), each.recordCount])).toEqual([expected]);
   expect(headers[0]?.partitionLeaderEpoch).toBe(2);
+});
+
+test('kafka-python 2.0 gets no batch that ends at offset 0, which it cannot pass', () => {
+  expect(received([empty(0, 1)], { version: 4 })).toEqual([]);
 });
 
 /** Returns a batch for the offsets 2 to 7 that has one record left. */

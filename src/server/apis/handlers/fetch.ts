@@ -111,11 +111,12 @@ async function read(
   from.afterSent?.(() => release(context.slabs, fetched));
   const arriving = from.caller.encoding === 'kafka' ? context.arrivals.topicIds() : undefined;
   const mayWithhold = (context.image().freezes.size > 0 || Boolean(arriving?.size)) && isApplication(from);
-  const delivered = mayWithhold
-    ? await withoutWithheld(context, fetched.responses, request.maxWaitMs, arriving)
-    : fetched.responses;
+  const delivered = mayWithhold ? withoutWithheld(context, fetched.responses, arriving) : fetched.responses;
   const shown =
-    from.caller.encoding === 'kafka' ? forKafkaConsumer(delivered, request, from.apiVersion) : delivered;
+    from.caller.encoding === 'kafka' ? forKafkaConsumer(delivered, requested, from.apiVersion) : delivered;
+  // The consumer would fetch the same records again at once.
+  if (shown !== fetched.responses && fetched.responses.some(hasRecords) && !shown.some(hasRecords))
+    await sleep(context.timers, Math.min(request.maxWaitMs, WITHHELD_WAIT_MS_MAX));
   const found = isAtLeast(from, ZSTD_SINCE) ? shown : shown.map(upToZstd);
   const leaders = new Set<number>();
   const explained = found.map((topic): TopicResponse => {
@@ -135,22 +136,20 @@ async function read(
   return { throttleTimeMs, errorCode, sessionId, responses, nodeEndpoints };
 }
 
-/** Removes the records that a planned switch withholds. If none are left, it waits, so that the consumer does not spin. */
-async function withoutWithheld(
-  { image, timers }: BrokerContext,
+const hasRecords = ({ partitions }: TopicResponse): boolean =>
+  partitions.some(({ records }) => records.length > 0);
+
+/** Removes the records that a planned switch withholds. */
+function withoutWithheld(
+  { image }: BrokerContext,
   responses: TopicResponse[],
-  maxWaitMs: number,
   arriving: ReadonlySet<string> | undefined,
-): Promise<TopicResponse[]> {
-  const hasRecords = ({ partitions }: TopicResponse) => partitions.some(({ records }) => records.length > 0);
-  const left = responses.map((topic) =>
+): TopicResponse[] {
+  return responses.map((topic) =>
     isWithheld(image(), topic.topicId) || arriving?.has(topic.topicId)
       ? { ...topic, partitions: topic.partitions.map((partition) => ({ ...partition, records: [] })) }
       : topic,
   );
-  if (responses.some(hasRecords) && !left.some(hasRecords))
-    await sleep(timers, Math.min(maxWaitMs, WITHHELD_WAIT_MS_MAX));
-  return left;
 }
 
 /**
