@@ -26,8 +26,8 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     name: 'refusal before what it rests on is committed',
     row: 'topics are linearizable',
     file: 'src/cluster/controller/controller.ts',
-    replace: 'if (index <= term.applied.index) return Promise.resolve(reply(index));',
-    by: 'if (index <= term.applied.index || draft.records.length === 0) return Promise.resolve(reply(index));',
+    replace: 'return this.#replyWithoutEntry(term, decision);',
+    by: 'return Promise.resolve(reply(draft.base.index));',
     scenario: 'contended',
     seedsMax: 50,
     test: {

@@ -220,7 +220,7 @@ export class Controller {
       const decision = isolate(this.#isolationOf(term), () =>
         term.core.decide(api, term.speculative, request, entropy),
       );
-      return this.#execute(term, decision);
+      return this.#execute(term, decision, decision.draft.records.length > 0);
     });
   }
 
@@ -233,7 +233,7 @@ export class Controller {
       checkNotFrozen(term.speculative, records, 'COORDINATOR_LOAD_IN_PROGRESS');
       const draft = new Draft(term.speculative);
       draft.pushAll(records);
-      return this.#execute(term, { draft, reply: () => term.applied });
+      return this.#execute(term, { draft, reply: () => term.applied }, true);
     });
   }
 
@@ -384,7 +384,7 @@ export class Controller {
     }
   }
 
-  #execute<T>(term: Term, decision: Decision<T>): Promise<T> {
+  #execute<T>(term: Term, decision: Decision<T>, needsEntry: boolean): Promise<T> {
     const { draft, reply, immediate, onAppended } = decision;
     if (immediate) return Promise.resolve(reply(draft.base.index));
     if (term.pending.size >= this.#config.pendingRequestsMax)
@@ -392,11 +392,27 @@ export class Controller {
         'THROTTLING_QUOTA_EXCEEDED',
         `${term.pending.size} requests are waiting for the metadata quorum; try again later`,
       );
-    // A request that changes nothing still waits for an empty entry to commit, which shows that this node was
-    // the leader when it made the decision. Otherwise a deposed controller could respond from a stale image
-    // (Raft thesis 6.4).
+    if (!needsEntry && !onAppended) return this.#replyWithoutEntry(term, decision);
     const index = this.#append(term, draft);
     onAppended?.();
+    return this.#replyOnceApplied(term, index, decision);
+  }
+
+  /**
+   * Responds to a request that changes nothing. The image that it has read must be committed, and the voters must
+   * confirm that this node was the leader, or a deposed controller could respond from a stale image (Raft thesis 6.4).
+   */
+  async #replyWithoutEntry<T>(term: Term, decision: Decision<T>): Promise<T> {
+    const { draft } = decision;
+    this.#events.onAppended(draft);
+    const [response] = await Promise.all([
+      this.#replyOnceApplied(term, draft.base.index, decision),
+      this.#options.confirmLeadership(false),
+    ]);
+    return response;
+  }
+
+  #replyOnceApplied<T>(term: Term, index: number, { draft, reply }: Decision<T>): Promise<T> {
     if (index <= term.applied.index) return Promise.resolve(reply(index));
     return new Promise((resolve, reject) => {
       const deadlineMs = this.#options.clock.monotonicMs() + this.#config.requestTimeoutMs;

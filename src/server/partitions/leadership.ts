@@ -30,7 +30,7 @@ export async function isLeader(
 }
 
 /**
- * Sends an AlterPartition request with an invalid partition epoch, for which the controller commits an empty entry.
+ * Sends an AlterPartition request with an invalid partition epoch, for which the controller confirms its leadership.
  * Only the current leader gets `INVALID_UPDATE_VERSION`; any other broker fails the leader check first.
  */
 async function askController(

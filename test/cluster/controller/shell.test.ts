@@ -5,6 +5,7 @@ import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { AlterPartition } from '../../../src/protocol/messages/alter-partition.ts';
 import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
+import { ListPartitionReassignments } from '../../../src/protocol/messages/list-partition-reassignments.ts';
 import { Vote } from '../../../src/protocol/messages/vote.ts';
 import { Harness } from './support/harness.ts';
 
@@ -62,10 +63,20 @@ describe('leadership', () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     await h.createTopic('t');
-    h.autoCommit = false;
+    // The voters have elected another leader, which this one has not learned yet.
+    h.leading = false;
     const rejected = h.createTopic('t');
-    h.shell.onNotLeader();
     await expect(rejected).rejects.toMatchObject({ code: 'NOT_CONTROLLER' });
+  });
+
+  test('a request that changes nothing appends no entry', async () => {
+    const h = new Harness();
+    await h.startAll(1, 2, 3);
+    await h.createTopic('t');
+    const entries = h.log.length;
+    await h.call(ListPartitionReassignments, { topics: null, timeoutMs: 1 });
+    expect((await h.createTopic('t')).errorCode).toBe(36);
+    expect(h.log).toHaveLength(entries);
   });
 
   test('pipelined requests build on uncommitted changes', async () => {

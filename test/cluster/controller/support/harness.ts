@@ -11,6 +11,7 @@ import {
 import type { Clock, Logger, Random, Timers } from '../../../../src/platform/ports.ts';
 import type { Api } from '../../../../src/protocol/api.ts';
 import { uuidFrom } from '../../../../src/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import {
   AlterPartition,
   type AlterPartitionResponse,
@@ -144,7 +145,9 @@ export class Harness {
         this.log.push(payload);
         return this.log.length;
       },
-      confirmLeadership: async () => {},
+      confirmLeadership: async () => {
+        if (!this.leading) throw new KafkaError('NOT_CONTROLLER');
+      },
       clusterId: () => CLUSTER_ID,
       voterIds: () => this.voterIds,
       resign: (reason) => this.resignations.push(reason),
