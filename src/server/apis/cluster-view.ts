@@ -16,16 +16,32 @@ export interface ClusterView {
   readonly reachable: ReadonlySet<number>;
 }
 
+/** kafkajs does not name its software. librdkafka skips this version, and Java has used later ones since Kafka 2.1. */
+const KAFKAJS_METADATA_VERSION = 6;
+
+/** True if a Metadata request has the version that kafkajs sends. */
+export const isKafkajsMetadata = ({ caller, apiVersion }: RequestContext): boolean =>
+  caller.encoding === 'kafka' && apiVersion === KAFKAJS_METADATA_VERSION;
+
 /**
  * Builds the caller's view of the cluster. Fenced brokers are omitted, and for Kafka clients sidelined ones too.
  * Kafka clients still see a broker that was recently the coordinator. librdkafka and `@platformatic/kafka` look for
  * a new coordinator when they fail to connect to the old one, but wait forever if it is missing from the metadata.
+ * kafkajs does not see it once it is fenced: it looks up the coordinator for each step of a transaction, at a random
+ * listed broker, and doubles its backoff whenever that one is down.
  */
-export function viewOf(context: BrokerContext, from: Pick<RequestContext, 'caller'>): ClusterView {
+export function viewOf(
+  context: BrokerContext,
+  from: Pick<RequestContext, 'caller'>,
+  isKafkajs = false,
+): ClusterView {
   const image = context.image();
   const isListed = ({ id, fenced }: BrokerImage) =>
     from.caller.encoding === 'kafka'
-      ? !(fenced || isSidelined(image, id)) || context.controller.isRecentCoordinator(id)
+      ? !(fenced || isSidelined(image, id)) ||
+        (isKafkajs && fenced
+          ? id === context.controller.controllerId()
+          : context.controller.isRecentCoordinator(id))
       : !fenced;
   const brokers = image.sortedBrokers().flatMap((broker) => {
     const listener = listenerOf(broker, from);

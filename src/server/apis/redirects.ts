@@ -25,6 +25,7 @@ import { Produce, type ProduceResponse } from '../../protocol/messages/produce.t
 import { ProxyConnection } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
+import { isKafkajsMetadata } from './cluster-view.ts';
 import { isApplication, isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
@@ -52,8 +53,6 @@ const LEADER_READS: ReadonlySet<number> = new Set(
 const CLOSE_DELAY_MS = 300;
 /** librdkafka asks for metadata 250 ms after NOT_LEADER_OR_FOLLOWER, and only on a connection that is open then. */
 const KAFKA_CLOSE_DELAY_MS = 2_000;
-/** kafkajs does not name its software. librdkafka skips this version, and Java has used later ones since Kafka 2.1. */
-const KAFKAJS_METADATA_VERSION = 6;
 
 /** Wraps the handler of an API, including its authorization. */
 export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
@@ -87,7 +86,7 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
     if (isKafka && api.key === Produce.key) return withoutLeaders(response as ProduceResponse);
     if (api.key === Metadata.key) {
       const moved = movedMetadata(freeze, response as MetadataResponse, from);
-      return isKafka && from.apiVersion === KAFKAJS_METADATA_VERSION
+      return isKafkajsMetadata(from)
         ? withoutErrors(moved, request as MetadataRequest, response as MetadataResponse)
         : moved;
     }

@@ -180,6 +180,7 @@ export class RpcConnection implements Caller, PushChannel {
   #inFlightProduces = 0;
   #inFlightBytes = 0;
   #reading = true;
+  namesSoftware = false;
   #isDeclaredClient = false;
   #isConnector = false;
   /** True once nothing more can be sent. Requests still run until `#isEnded`. */

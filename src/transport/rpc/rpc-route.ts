@@ -23,6 +23,8 @@ export interface Caller {
   readonly isClient: boolean;
   /** True if the caller identified itself as the command `sink` or `source`. */
   readonly isConnector: boolean;
+  /** Set once the caller has named its software in ApiVersions. */
+  namesSoftware?: boolean;
   /** Records that the caller identified itself as a client in ApiVersions. */
   declareClient(isConnector: boolean): void;
   /** Records the principal after successful authentication. */

@@ -509,6 +509,7 @@ export class RpcServer {
           );
           return { ...response, errorCode: ERROR_CODE.REBOOTSTRAP_REQUIRED };
         }
+        if (clientSoftwareName) caller.namesSoftware = true;
         const isConnector = clientSoftwareName === CONNECTOR_SOFTWARE_NAME;
         if (isConnector || clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient(isConnector);
         caller.negotiateVersion(catalogueVersion);

@@ -96,6 +96,19 @@ describe('Metadata', () => {
     }
   });
 
+  it('lists a fenced former coordinator for Kafka clients, except for kafkajs', async () => {
+    world.context.controller.isRecentCoordinator = () => true;
+    const listed = async (apiVersion: number) => {
+      const from = { ...CLIENT, apiVersion, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
+      const { brokers } = await ask(Metadata, { topics: [], allowAutoTopicCreation: false }, from);
+      return brokers.map(({ nodeId }) => nodeId);
+    };
+    expect(await listed(12)).toEqual([1, 2, 3]);
+    expect(await listed(6)).toEqual([1, 2]);
+    world.controllerId = 3;
+    expect(await listed(6)).toEqual([1, 2, 3]);
+  });
+
   it('reports no leader if the leader is offline', async () => {
     world.image = world.image.apply(broker(1, true).slice(1), 2);
     const response = await ask(Metadata, { topics: ofNames('t'), allowAutoTopicCreation: false });
@@ -174,6 +187,30 @@ describe('FindCoordinator and groups', () => {
       (await ask(FindCoordinator, { ...request, keyType })).coordinators[0]?.errorCode;
     expect(await codeFor(1)).toBe(ERROR_CODE.COORDINATOR_NOT_AVAILABLE);
     expect(await codeFor(2)).toBe(ERROR_CODE.INVALID_REQUEST);
+  });
+
+  it('makes kafkajs refresh its metadata once after a broker was fenced', async () => {
+    const connection = (namesSoftware: boolean) => ({
+      ...CLIENT,
+      apiVersion: 2,
+      caller: { ...CLIENT.caller, encoding: 'kafka' as const, namesSoftware },
+    });
+    const [kafkajs, librdkafka] = [connection(false), connection(true)];
+    const find = async (from: typeof kafkajs) =>
+      (await ask(FindCoordinator, { keyType: 1, coordinatorKeys: ['t'] }, from)).coordinators[0];
+    const real = await find(librdkafka);
+    expect(await find(kafkajs)).toEqual(real);
+    world.image = world.image.apply(broker(2, true).slice(1), 2);
+    expect(await find(kafkajs)).toEqual({ ...real, nodeId: 2 ** 30 });
+    for (const from of [kafkajs, librdkafka, connection(false)]) expect(await find(from)).toEqual(real);
+  });
+
+  it('names a controller for kafkajs even during an election', async () => {
+    world.controllerId = undefined;
+    const from = { ...CLIENT, apiVersion: 6, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
+    const request = { topics: [], allowAutoTopicCreation: false };
+    expect((await ask(Metadata, request, from)).controllerId).toBe(1);
+    expect((await ask(Metadata, request, { ...from, apiVersion: 12 })).controllerId).toBe(-1);
   });
 
   it('rejects group APIs on a node that is not the controller', async () => {

@@ -10,6 +10,13 @@ import { serves } from '../serves.ts';
 const GROUP_KEY = 0;
 const TRANSACTION_KEY = 1;
 
+const KAFKAJS_VERSION = 2;
+/** A node id that no metadata lists. Java subtracts the id of a coordinator from 2^31 - 1, so it must be lower. */
+const UNLISTED_ID = 2 ** 30;
+
+/** The brokers that were fenced at the previous lookup on each connection of kafkajs. */
+const fencedByCaller = new WeakMap<RequestContext['caller'], readonly number[]>();
+
 type Coordinator = FindCoordinatorResponse['coordinators'][number];
 
 /** Finds the coordinator, which is the active controller for all groups and transactions. */
@@ -40,5 +47,22 @@ function coordinatorOf(
     return { ...nobody, errorCode: ERROR_CODE.COORDINATOR_NOT_AVAILABLE, errorMessage };
   }
   const { host, port } = listener;
-  return { nodeId: broker.id, host, port, errorCode: ERROR_CODE.NONE, errorMessage: null };
+  const nodeId = keyType === TRANSACTION_KEY && isKafkajsOutdated(context, from) ? UNLISTED_ID : broker.id;
+  return { nodeId, host, port, errorCode: ERROR_CODE.NONE, errorMessage: null };
+}
+
+/**
+ * True for the first lookup on a connection of kafkajs since a broker was fenced. kafkajs looks up the coordinator for
+ * each step of a transaction, at a random broker of its cached metadata. It doubles its backoff whenever that one is
+ * down, and never refreshes the cache for that reason, so its transactions would keep pausing for up to a minute.
+ * An unlisted node id makes it refresh. Other clients that resemble it connect to the host and port, which are real.
+ */
+function isKafkajsOutdated({ image }: BrokerContext, { caller, apiVersion }: RequestContext): boolean {
+  if (caller.encoding !== 'kafka' || apiVersion !== KAFKAJS_VERSION || caller.namesSoftware) return false;
+  const fenced = image()
+    .sortedBrokers()
+    .flatMap(({ id, fenced }) => (fenced ? [id] : []));
+  const known = fencedByCaller.get(caller) ?? fenced;
+  fencedByCaller.set(caller, fenced);
+  return fenced.some((id) => !known.includes(id));
 }

@@ -16,7 +16,13 @@ import { topicNameProblem } from '../../../protocol/topics/topic-name.ts';
 import { NAMED_DENIALS_MAX } from '../../../security/admission.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { autoCreateTopics, deniedForCreation, type NewTopic } from '../auto-creation.ts';
-import { type ClusterView, controllerFor, describePartition, viewOf } from '../cluster-view.ts';
+import {
+  type ClusterView,
+  controllerFor,
+  describePartition,
+  isKafkajsMetadata,
+  viewOf,
+} from '../cluster-view.ts';
 import type { BrokerContext } from '../context.ts';
 import type { Action } from '../logging/audit.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';
@@ -45,7 +51,8 @@ export const metadata = serves(Metadata, async (context, request, from) => {
     if (violations?.has(name)) return 'POLICY_VIOLATION';
     return isCreating && forbidden?.has(name) ? 'TOPIC_AUTHORIZATION_FAILED' : undefined;
   };
-  const view = viewOf(context, from);
+  const isKafkajs = isKafkajsMetadata(from);
+  const view = viewOf(context, from, isKafkajs);
   const { image, brokers } = view;
   const unreachable = isAtLeast(from, LISTENER_NOT_FOUND_SINCE)
     ? 'LISTENER_NOT_FOUND'
@@ -78,7 +85,9 @@ export const metadata = serves(Metadata, async (context, request, from) => {
     throttleTimeMs: 0,
     brokers,
     clusterId: context.clusterId() ?? null,
-    controllerId,
+    // Without a controller, an idempotent producer of kafkajs fails to connect, and does not retry.
+    controllerId:
+      isKafkajs && controllerId < 0 && view.reachable.has(context.nodeId) ? context.nodeId : controllerId,
     topics: request.includeTopicAuthorizedOperations
       ? topics.map((topic) =>
           withOperations(topic, (name) => authorizedOperations(context, from, 'topic', name)),
