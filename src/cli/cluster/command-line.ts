@@ -1,13 +1,14 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import type { Argv } from 'yargs';
+import { EDITION } from '../../platform/editions.ts';
 import { DEFAULT_ISSUER } from '../../security/principal.ts';
 import { CLUSTER_NAME } from '../cluster-command.ts';
 import { interruption } from '../interrupt.ts';
-import { expandHome, integer, NUMERIC, oneText, optional } from '../options.ts';
+import { commandEdition, EDITION_ENV, expandHome, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError, usage } from '../run.ts';
-import { LocalCluster, NODES } from './local-cluster.ts';
+import { LocalCluster, NODES, settleEdition } from './local-cluster.ts';
 import type { NodeStatus } from './node-process.ts';
 import { BASE_PORT, KAFKA_PORT_OFFSET } from './ports.ts';
 
@@ -128,6 +129,7 @@ async function up(
   if (issuer && !options.secure) throw new UsageError('--issuer requires --secure');
   const secure = options.secure || undefined;
   const startedMs = Date.now();
+  const edition = await settleEdition(dir, commandEdition());
   const cluster = LocalCluster.create(dir, { nodes, basePort, kafkaBasePort, machines, secure, issuer });
   await cluster.up(interruption());
   const { security } = cluster;
@@ -145,6 +147,10 @@ async function up(
   }
   const howToConnect = security?.writeClientConfigs(bootstrap, kafka);
   if (!json && howToConnect) say(howToConnect);
+  if (edition === null)
+    process.stderr.write(
+      `This cluster predates editions, and keeps the original defaults. To adopt edition ${EDITION}, read docs/reference/editions.md, run "${CLUSTER_NAME} down", and start it with ${EDITION_ENV}=${EDITION}.\n`,
+    );
   const without = cluster.nodes.filter(({ hasRegistryPort }) => !hasRegistryPort).map(({ id }) => id);
   if (without.length > 0)
     process.stderr.write(
@@ -177,6 +183,7 @@ async function end(argv: OneNode, how: 'kill' | 'stop'): Promise<void> {
 }
 
 async function start(argv: OneNode): Promise<void> {
+  await settleEdition(argv.dir, commandEdition());
   const cluster = open(argv);
   await cluster.start(argv.node);
   if (argv.json) sayJson(await cluster.node(argv.node).status());

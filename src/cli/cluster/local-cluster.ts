@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { EDITION } from '../../platform/editions.ts';
 import { UsageError } from '../run.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeProcess, type NodeStatus } from './node-process.ts';
@@ -11,6 +12,8 @@ const VOTERS_MAX = 3;
 const START_TIMEOUT_MS = 30_000;
 
 const LAYOUT_FILE = 'cluster.json';
+/** Builds of a higher feature level have started every local cluster with the edition. */
+const LAST_LEVEL_WITHOUT_EDITION = 21;
 
 interface Layout {
   /** The number of nodes, 3 by default. */
@@ -27,6 +30,8 @@ interface Layout {
   readonly secure?: boolean | undefined;
   /** The name of a token issuer for end users, whose pages may have any local origin. Requires `secure`. */
   readonly issuer?: string | undefined;
+  /** The edition of the nodes, or null for none. Layouts up to version 1.0.0 lack it; see `settleEdition`. */
+  readonly edition?: number | null;
 }
 
 /** A cluster of node processes on this machine. Its layout is stored in `cluster.json` in its directory. */
@@ -44,6 +49,7 @@ export class LocalCluster {
       issuer,
       allowedOrigins = issuer && !process.env.ODRADEK_ALLOWED_ORIGINS ? LOCAL_ORIGINS : [],
       secure,
+      edition = EDITION,
     } = layout;
     this.security = secure ? new ClusterSecurity(dir, issuer) : undefined;
     const ids = Array.from({ length: nodes }, (_, index) => index + 1);
@@ -52,6 +58,8 @@ export class LocalCluster {
     const overrides = [`voters=${voters.join(',')}`, `topicDefaults.replicationFactor=${replicas}`];
     // Larger clusters leave it unset, because a value of 2 would also apply to topics with two replicas.
     if (replicas < 3) overrides.push('topicDefaults.minInsyncReplicas=1');
+    // An empty value removes the edition of the shipped config files.
+    overrides.push(`edition=${edition ?? ''}`);
     overrides.push(...(this.security?.settings ?? []));
     if (allowedOrigins.length > 0) overrides.push(`allowedOrigins=${allowedOrigins.join(',')}`);
     const kafkaBase = kafkaBasePort ?? basePort + KAFKA_PORT_OFFSET;
@@ -80,8 +88,8 @@ export class LocalCluster {
     if (kept) checkSameLayout(dir, kept, layout);
     else {
       makeDirectory(dir);
-      const whole = { ...layout, nodes: layout.nodes ?? NODES, basePort: layout.basePort ?? BASE_PORT };
-      writeFileSync(join(dir, LAYOUT_FILE), `${JSON.stringify(whole)}\n`);
+      const { nodes = NODES, basePort = BASE_PORT } = layout;
+      storeLayout(dir, { ...layout, nodes, basePort, edition: EDITION });
     }
     return LocalCluster.open(dir, layout);
   }
@@ -152,6 +160,33 @@ export class LocalCluster {
 function storedLayout(dir: string): Layout | undefined {
   const file = join(dir, LAYOUT_FILE);
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Layout) : undefined;
+}
+
+function storeLayout(dir: string, layout: Layout): void {
+  writeFileSync(join(dir, LAYOUT_FILE), `${JSON.stringify(layout)}\n`);
+}
+
+/**
+ * Stores the edition of an existing cluster, and returns it. The cluster keeps the edition with which it has run,
+ * unless one is `requested`. Call it before a node starts, because that raises the feature level.
+ */
+export async function settleEdition(dir: string, requested: number | undefined): Promise<number | null> {
+  const layout = storedLayout(dir);
+  if (!layout) return EDITION;
+  const { edition: kept } = layout;
+  const edition = requested ?? (kept === undefined ? await editionSoFar(dir, layout) : kept);
+  if (edition !== kept) storeLayout(dir, { ...layout, edition });
+  return edition;
+}
+
+async function editionSoFar(dir: string, layout: Layout): Promise<number | null> {
+  const { storedFeatureLevel } = await import('../dump/raft-directory.ts');
+  const levels: number[] = [];
+  for (const { dataDir } of LocalCluster.open(dir, layout).nodes) {
+    const level = await storedFeatureLevel(dataDir);
+    if (level !== undefined) levels.push(level);
+  }
+  return levels.length > 0 && Math.max(...levels) <= LAST_LEVEL_WITHOUT_EDITION ? null : EDITION;
 }
 
 function checkSameLayout(dir: string, kept: Layout, requested: Layout): void {

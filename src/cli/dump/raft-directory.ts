@@ -1,5 +1,6 @@
 /** Reads a node's `raft/` directory without modifying it. */
 
+import { existsSync } from 'node:fs';
 import { MetadataImage } from '../../cluster/metadata/image.ts';
 import { decodeRecords } from '../../cluster/metadata/records.ts';
 import { decodeSnapshot } from '../../cluster/metadata/snapshot.ts';
@@ -15,7 +16,7 @@ import { walName, walSequences } from '../../cluster/raft/wal-recovery.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { readIfExists } from '../../storage/log/files/file-helpers.ts';
-import { isMissing } from './read-only-disk.ts';
+import { isMissing, readOnlyDisk } from './read-only-disk.ts';
 
 export interface ReadSnapshot {
   readonly path: string;
@@ -79,6 +80,14 @@ export function imageOf({ snapshots, wal }: RaftDirectory): MetadataImage {
     // Stop the replay at an undecodable entry. `metadata dump` reports such entries when it prints them.
   }
   return image;
+}
+
+/** Returns the feature level in a node's data directory, or undefined if it has no metadata. */
+export async function storedFeatureLevel(dataDir: string): Promise<number | undefined> {
+  const dir = `${dataDir}/raft`;
+  if (!existsSync(dir)) return undefined;
+  const image = imageOf(await readRaftDirectory(readOnlyDisk, dir));
+  return image.brokers.size > 0 ? image.featureLevel : undefined;
 }
 
 /** Returns the entries by index. A rewritten entry replaces the old entry and all later ones (Raft 5.3). */

@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
-import { LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
+import { LocalCluster, settleEdition } from '../../../src/cli/cluster/local-cluster.ts';
 import { UsageError } from '../../../src/cli/run.ts';
 import { runBin } from '../support/bin.ts';
 
@@ -48,6 +48,33 @@ test('a node that cannot start says why', async () => {
 test('an interruption', async () => {
   await expect(cluster().up(AbortSignal.abort())).rejects.toThrow(/^interrupted/);
   expect(pids()).toEqual([null, null, null]);
+});
+
+test.each([
+  [21, null],
+  [24, 2027],
+])('a directory that has run at feature level %i keeps the edition %s', async (level, edition) => {
+  const start = async (env: Record<string, string> = {}) => {
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+    const { status, stderr } = await runBin('cluster', ['up', '--dir', dir]).finally(vi.unstubAllEnvs);
+    expect(status, stderr).toBe(0);
+    const log = readFileSync(cluster().node(1).logFile, 'utf8');
+    await cluster().down();
+    rmSync(cluster().node(1).logFile);
+    return log.includes('This node has no edition') ? null : 2027;
+  };
+  const writeOldLayout = () =>
+    writeFileSync(join(dir, 'cluster.json'), JSON.stringify({ nodes: 1, basePort }));
+  writeOldLayout();
+  await start({ ODRADEK_CATALOGUE_VERSION: `${level}` });
+  writeOldLayout();
+
+  expect(await start()).toBe(edition);
+  if (edition) return;
+  // The first start has raised the feature level.
+  expect(await start()).toBeNull();
+  expect(await start({ ODRADEK_EDITION: '2027' })).toBe(2027);
+  expect(await settleEdition(dir, undefined)).toBe(2027);
 });
 
 test('options that differ from the stored layout are rejected', () => {
