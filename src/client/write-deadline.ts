@@ -38,7 +38,7 @@ export class WriteDeadline {
       for (const listener of this.#listeners) listener();
     };
     if (whole) whole.onExpiry(expire);
-    else this.#timer = timers.set(timeoutMs, expire);
+    else if (Number.isFinite(timeoutMs)) this.#timer = timers.set(timeoutMs, expire);
   }
 
   /** Returns a deadline that expires with this one, for a write that has its own outcome. */

@@ -25,7 +25,7 @@ import {
   type SerializedRecord,
 } from '../../producer/record-serializer.ts';
 import { string } from '../../serde.ts';
-import { abortable, atMostUntil, throwIfAborted } from '../../waiting.ts';
+import { abortable, atMostUntil, onAbort, throwIfAborted } from '../../waiting.ts';
 import { type WriteDeadline, within } from '../../write-deadline.ts';
 import { ClaimableDelays } from '../claims/claimable-delays.ts';
 import type { QueueContext } from '../context.ts';
@@ -67,6 +67,7 @@ import {
   withoutTracking,
 } from './job-options.ts';
 import { ReplacedRetries } from './replaced-retries.ts';
+import { WholeCall } from './whole-call.ts';
 
 /** The leader reads a whole batch to move one of its records, so batches of delayed jobs are small. */
 const DELAY_BATCH_BYTES = 16_384;
@@ -79,7 +80,7 @@ interface Write<V> {
   /** Undefined for a cancellation. */
   readonly value: V | undefined;
   readonly job: JobOptions;
-  readonly options: QueueAddOptions;
+  readonly options: QueueAddOptions & { readonly whole?: WholeCall };
   /** The key and the headers in the delay topic, if the record goes there. */
   readonly delay: { readonly key: string; readonly instructions: Instructions } | undefined;
   /** Resolves once the record may be sent. */
@@ -155,14 +156,16 @@ export class JobAdder<V> {
     checkOptions('timed', options);
     const { transaction, signal } = options;
     // A signal that fires later must not fail the transaction.
-    const each = transaction && !signal?.aborted ? { transaction } : { transaction, signal };
+    const whole =
+      signal && !signal.aborted && !transaction ? new WholeCall(this.#context.cluster) : undefined;
+    const each = { transaction, signal: signal?.aborted ? signal : undefined };
     const added = jobs.map((job) => {
-      const own = deadline?.part();
-      return within(own, this.#context.name, this.#add('job', job?.value, job, limited(each, own))).catch(
-        asError,
-      );
+      const own = whole ? whole.part(deadline) : deadline?.part();
+      const limits = whole ? { signal: whole.signal, deadline: own, whole } : limited(each, own);
+      return within(own, this.#context.name, this.#add('job', job?.value, job, limits)).catch(asError);
     });
-    const results = await abortable(Promise.all(added), signal);
+    const stopListening = onAbort(signal, () => whole?.abort(signal?.reason));
+    const results = await abortable(Promise.all(added), signal).finally(stopListening);
     const first = results.find((result) => result instanceof Error);
     if (first) throw new AddManyError(results, first);
     return results as AddedJob[];
@@ -448,7 +451,8 @@ export class JobAdder<V> {
     if (options.deadline?.isExpired) return Promise.reject(options.deadline.error(record.topic));
     if (!tracked) {
       const producer = options.transaction ?? (delay ? this.#delayProducer : this.#context.producer);
-      const { signal, timeoutMs, deadline } = options;
+      const { signal, timeoutMs, deadline, whole } = options;
+      if (whole) whole.hasProduced = true;
       return producer.send(
         record as never,
         (signal ?? timeoutMs ?? deadline) ? { signal, timeoutMs, deadline } : undefined,

@@ -1,0 +1,34 @@
+/** The jobs of one `addMany` take different paths. An abort must drop all of them or none, as it reports no `results`. */
+
+import type { Cluster } from '../../cluster/cluster.ts';
+import { WriteDeadline } from '../../write-deadline.ts';
+
+export class WholeCall {
+  /** True once a producer has one of the jobs. It may share a batch with other calls, and then cannot be withdrawn. */
+  hasProduced = false;
+  readonly #unlimited: WriteDeadline;
+  readonly #parts: WriteDeadline[] = [];
+  readonly #dropping = new AbortController();
+
+  constructor(cluster: Cluster) {
+    this.#unlimited = new WriteDeadline(cluster, Number.POSITIVE_INFINITY);
+  }
+
+  /** The signal for each job, in place of the caller's. */
+  get signal(): AbortSignal {
+    return this.#dropping.signal;
+  }
+
+  /** Returns the deadline of one job, in which its path records whether it may have been written. */
+  part(whole = this.#unlimited): WriteDeadline {
+    const part = whole.part();
+    this.#parts.push(part);
+    return part;
+  }
+
+  /** Drops the jobs, unless one of them is beyond recall. */
+  abort(reason: unknown): void {
+    if (!this.hasProduced && !this.#parts.some(({ maybeWritten }) => maybeWritten))
+      this.#dropping.abort(reason);
+  }
+}
