@@ -44,6 +44,8 @@ export interface RequestContext {
     readonly isClient?: boolean;
     /** True for the commands `sink` and `source`, which are applications with the client id of a tool. */
     readonly isConnector?: boolean;
+    /** True if the caller has named its software in ApiVersions. */
+    readonly namesSoftware?: boolean;
     /** Sets the principal after successful authentication. */
     identify(principal: Principal): void;
     /**
