@@ -7,7 +7,7 @@
 import type { BackendFactory, SandboxedOptions } from 'bullmq';
 import { CLIENT_VARIABLES, clientOptionsOf } from '../../client/environment.ts';
 import { environment } from '../../platform/process/environment.ts';
-import { preloadFlags, withNodeFlags } from '../../platform/process/loaded-packages.ts';
+import { preloadFiles, withNodeFlags } from '../../platform/process/loaded-packages.ts';
 import { processSwitch, warnOfRedis, watchCopies, wrapMethod } from './copies.ts';
 import { odradekBackend } from './factory.ts';
 
@@ -34,12 +34,16 @@ function inheriting(
 }
 
 function startSandbox(child: { opts: SandboxedOptions }, start: () => unknown): unknown {
-  const flags = preloadFlags('dist/cjs/bullmq/register.cjs');
+  const files = preloadFiles('dist/cjs/bullmq/register.cjs');
+  const flags = files.map((file) => `--require=${file}`);
   const { opts } = child;
+  // Bun's threads ignore flags, and have this option instead.
+  const { preload = [] }: { preload?: string | string[] } = Object(opts.workerThreadsOptions);
+  const threadOptions = { ...opts.workerThreadsOptions, preload: [files, preload].flat() };
   child.opts = {
     ...opts,
     workerForkOptions: inheriting(flags, opts.workerForkOptions),
-    workerThreadsOptions: inheriting(flags, opts.workerThreadsOptions),
+    workerThreadsOptions: inheriting(flags, threadOptions),
   };
   // A program that imports this module has no flag that a sandbox could inherit.
   return withNodeFlags(flags, start);

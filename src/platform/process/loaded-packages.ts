@@ -11,10 +11,14 @@ export interface PackageCopy<Exports> {
   readonly exports: Exports;
 }
 
-/** Node.js 20 has no public hook for `require`. An `import` of a CommonJS package passes through these members too. */
+/** Node.js 20 has no public hook for `require`. An `import` of a CommonJS package uses these members too. */
 interface Loader {
   readonly _cache?: Record<string, Module | undefined>;
-  readonly prototype: { load?: (this: Module, file: string) => void };
+  _resolveFilename?: (request: string, parent?: Module | null, ...others: unknown[]) => string;
+  readonly prototype: {
+    load?: (this: Module, file: string) => void;
+    require?: (this: Module | undefined, request: string) => unknown;
+  };
 }
 
 /**
@@ -27,8 +31,9 @@ export function watchPackage<Exports>(
   entries: RegExp,
   use: (copy: PackageCopy<Exports>) => void,
 ): void {
-  const { _cache: cache = {}, prototype } = Module as Loader;
-  const { load } = prototype;
+  const loader = Module as Loader;
+  const { _cache: cache = {}, _resolveFilename: resolve, prototype } = loader;
+  const { load, require: requireFrom } = prototype;
   const seen = new Set<string>();
   /** Returns the function that reports a copy, if this is the first of its files. */
   const reporterOf = (file: string) => {
@@ -40,19 +45,48 @@ export function watchPackage<Exports>(
     return (entry: Module) =>
       use({ directory, version: manifest.version, exports: entry.require(directory) });
   };
-  if (!load) return;
-  prototype.load = function (file, ...others) {
-    const report = reporterOf(file);
-    load.call(this, file, ...others);
-    report?.(this);
+  /** Evaluates an entry a second time, because its first evaluation has yet to export anything. */
+  const reportUnfinished = (entry: Module) => {
+    const { filename } = entry;
+    // Node.js also resolves for a file that it only scans for exports. A compiled file sets this flag when it begins.
+    if (!entries.test(filename) || !Object.hasOwn(Object(entry.exports), '__esModule')) return;
+    const report = reporterOf(filename);
+    if (!report) return;
+    // Another watcher may have removed it, and be waiting for the second evaluation too.
+    const cached = cache[filename];
+    delete cache[filename];
+    try {
+      report(entry);
+    } finally {
+      if (cached) cache[filename] = cached;
+    }
   };
+  if (load && resolve) {
+    prototype.load = function (file, ...others) {
+      const report = reporterOf(file);
+      load.call(this, file, ...others);
+      report?.(this);
+    };
+    // Node.js skips `load` if a loader supplies the source, as that of Yarn's Plug'n'Play can. A copy then first shows
+    // when its entry requires another file.
+    loader._resolveFilename = function (request, parent, ...others) {
+      if (parent) reportUnfinished(parent);
+      return resolve.call(this, request, parent, ...others);
+    };
+  } else if (requireFrom) {
+    // Bun has no `load`, and breaks `createRequire` once `_resolveFilename` is replaced.
+    prototype.require = function (...args) {
+      if (this) reportUnfinished(this);
+      return requireFrom.apply(this, args);
+    };
+  }
   for (const [file, entry] of Object.entries(cache)) if (entry?.loaded) reporterOf(file)?.(entry);
 }
 
-/** Returns the flag that preloads a file of this package, unless an application has bundled the package. */
-export function preloadFlags(path: string): string[] {
+/** Returns the absolute path of a file of this package to preload, unless an application has bundled the package. */
+export function preloadFiles(path: string): string[] {
   const file = join(packageRoot, path);
-  return existsSync(file) ? [`--require=${file}`] : [];
+  return existsSync(file) ? [file] : [];
 }
 
 /** Adds flags of Node.js to those that `start` passes on to a child process or thread before it returns. */

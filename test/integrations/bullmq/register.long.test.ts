@@ -1,4 +1,5 @@
 /** Switches programs that do not mention Odradek, in a project that has three copies of BullMQ. */
+import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -13,13 +14,16 @@ const { version } = createRequire(import.meta.url)('bullmq/package.json');
 const current = npmProject(`bullmq@${version}`, 'ioredis@6.2.0');
 const earlier = npmProject('bullmq@5.56.0');
 const hasValkey = condaProgram('valkey-server', VALKEY_VERSION, 'valkey-server');
+const hasBun = spawnSync('bun', ['--version']).status === 0;
+const NODE = process.execPath;
 const REGISTER = 'odradek/bullmq/register';
 
 /** `earlier` is BullMQ 5, and `library` has its own copy of version 6. */
 const filesFor = (port: number) => ({
   'options.cjs': `module.exports = { connection: { host: '127.0.0.1', port: ${port} }, prefix: process.env.PREFIX };`,
   'queues.mjs': `import { Queue } from 'bullmq';
-    import options from './options.cjs';
+    import { createRequire } from 'node:module';
+    const options = createRequire(import.meta.url)('./options.cjs');
     export const imported = new Queue('out', options);`,
   'node_modules/library/index.js': `const { Queue } = require('bullmq/dist/cjs/classes/queue');
     exports.open = (options) => new Queue('nested', options);`,
@@ -50,23 +54,24 @@ const filesFor = (port: number) => ({
     import { odradekBackend } from 'odradek/bullmq';
     setDefaultBackendFactory(odradekBackend({ bootstrap: process.env.ODRADEK_BOOTSTRAP }));
     await run(imported);`,
+  // Node.js evaluates such source without its CommonJS loader. Yarn's Plug'n'Play does this on some versions.
+  'source-hook.mjs': `import { readFileSync } from 'node:fs';
+    export async function load(url, context, next) {
+      const loaded = await next(url, context);
+      const isSupplied = loaded.format === 'commonjs' && url.includes('/bullmq/dist/cjs/');
+      return isSupplied ? { ...loaded, source: readFileSync(new URL(url)) } : loaded;
+    }`,
+  'loader.mjs': `import { register } from 'node:module'; register('./source-hook.mjs', import.meta.url);`,
   'old.mjs': `import 'earlier';`,
 });
 
-describe.skipIf(!current || !earlier || !hasValkey)('a program', { timeout: 120_000 }, () => {
+describe.skipIf(!current || !earlier || !hasValkey || !hasBun)('a program', { timeout: 120_000 }, () => {
   const bull = useCluster();
   let directory: string;
   let project: string;
   let valkey: Valkey;
-  const node = (prefix: string, ...args: string[]) =>
-    outputOf(
-      project,
-      'env',
-      `PREFIX=${prefix}`,
-      `ODRADEK_BOOTSTRAP=${bull.cluster().bootstrap}`,
-      process.execPath,
-      ...args,
-    );
+  const run = (prefix: string, ...command: string[]) =>
+    outputOf(project, 'env', `PREFIX=${prefix}`, `ODRADEK_BOOTSTRAP=${bull.cluster().bootstrap}`, ...command);
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'odradek-register-'));
@@ -90,30 +95,37 @@ describe.skipIf(!current || !earlier || !hasValkey)('a program', { timeout: 120_
   });
 
   test.for([
-    ['import', ['--import', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
-    ['require', ['--require', REGISTER, 'main.cjs'], ['fork', 'thread']],
-    ['statement', ['first-import.mjs'], ['fork', 'thread']],
+    ['import', [NODE, '--import', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
+    ['require', [NODE, '--require', REGISTER, 'main.cjs'], ['fork', 'thread']],
+    ['statement', [NODE, 'first-import.mjs'], ['fork', 'thread']],
+    ['loader', [NODE, '--import', './loader.mjs', '--import', REGISTER, 'main.mjs'], ['fork']],
+    ['bun-import', ['bun', '--preload', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
+    ['bun-require', ['bun', '--preload', REGISTER, 'main.cjs'], []],
+    ['bun-statement', ['bun', 'first-import.mjs'], ['fork', 'thread']],
   ] as const)(
     'is switched with its imports, sandboxes and nested copies: %s',
     async ([prefix, args, sandboxes]) => {
-      expect((await node(prefix, ...args, ...sandboxes)).stderr).toBe('');
+      expect((await run(prefix, ...args, ...sandboxes)).stderr).toBe('');
       const jobs = await bull.queue('out', { prefix }).getWaiting();
       expect(jobs.map(({ name }) => name)).toEqual(['imported', ...sandboxes]);
       expect(await bull.queue('nested', { prefix }).count()).toBe(1);
     },
   );
 
-  test('that sets the factory itself is warned of all that still uses Redis', async () => {
-    const { stderr } = await node('line', 'one-line.mjs', 'fork');
-    expect(stderr.match(/odradek\/bullmq: .*/g)).toEqual([
-      expect.stringMatching(/line:out still uses Redis, because it was created before the switch/),
-      expect.stringMatching(/line:nested still uses Redis, because the copy of BullMQ in \S+library/),
-      expect.stringMatching(/processor.mjs does not inherit/),
-    ]);
-  });
+  test.for([NODE, 'bun'])(
+    'that sets the factory itself is warned of all that still uses Redis: %s',
+    async (runtime) => {
+      const { stderr } = await run('line', runtime, 'one-line.mjs', 'fork');
+      expect(stderr.match(/odradek\/bullmq: .*/g)).toEqual([
+        expect.stringMatching(/line:out still uses Redis, because it was created before the switch/),
+        expect.stringMatching(/line:nested still uses Redis, because the copy of BullMQ in \S+library/),
+        expect.stringMatching(/processor.mjs does not inherit/),
+      ]);
+    },
+  );
 
   test('is warned of BullMQ 5', async () => {
-    const { stderr } = await node('old', '--import', REGISTER, 'old.mjs');
+    const { stderr } = await run('old', NODE, '--import', REGISTER, 'old.mjs');
     expect(stderr).toMatch(/BullMQ 5\S+ in \S+bullmq cannot be switched, so its jobs stay in Redis/);
   });
 });
