@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { constants, readSync, writev } from 'node:fs';
-import { access, type FileHandle, mkdir, open, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { access, type FileHandle, mkdir, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { platform, release, uptime } from 'node:os';
 import { dirname } from 'node:path';
 import { type Disk, DiskError, type DiskFile } from '../ports.ts';
@@ -10,6 +10,7 @@ import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
 import { beginCall, endCall, trackCall } from './disk-calls.ts';
 import { diskSpace } from './disk-space.ts';
 import { DIRECTORY_MODE, FILE_MODE } from './file-modes.ts';
+import { openFile } from './open-file.ts';
 import { removeGradually } from './removal.ts';
 
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
@@ -31,7 +32,7 @@ export const nodeDisk: Disk = {
   open: async (path, options) => {
     const isDurable = options?.durable === true && HAS_DURABLE_WRITES;
     const flags = flagsFor(isDurable) | (options?.create === true ? constants.O_CREAT : 0);
-    return new NodeFile(path, await diskCall(path, open(path, flags, FILE_MODE)), isDurable);
+    return new NodeFile(path, await diskCall(path, openFile(path, flags, FILE_MODE)), isDurable);
   },
   mkdir: async (path) => {
     await diskCall(path, makeDirectories(path));
@@ -50,7 +51,7 @@ export const nodeDisk: Disk = {
   remove: (path) => diskCall(path, removeGradually(path)),
   syncDir: async (path) => {
     if (!canSyncDirectories()) return;
-    const directory = await diskCall(path, open(path, constants.O_RDONLY | constants.O_DIRECTORY));
+    const directory = await diskCall(path, openFile(path, constants.O_RDONLY | constants.O_DIRECTORY));
     try {
       await diskCall(path, directory.sync());
     } finally {
@@ -223,7 +224,7 @@ class NodeFile implements DiskFile {
  */
 async function reopen({ fd }: FileHandle, flags: number): Promise<FileHandle | undefined> {
   if (!HAS_DURABLE_WRITES) return undefined;
-  return open(`/proc/self/fd/${fd}`, flags).catch(() => undefined);
+  return openFile(`/proc/self/fd/${fd}`, flags).catch(() => undefined);
 }
 
 const flagsFor = (isDurable: boolean): number => constants.O_RDWR | (isDurable ? constants.O_DSYNC : 0);

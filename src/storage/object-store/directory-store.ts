@@ -1,11 +1,12 @@
 /** An object store in a directory, which several processes or machines may share. */
 
-import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, unlink } from 'node:fs/promises';
+import { type FileHandle, mkdir, readdir, rename, rmdir, stat, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { asError } from '../../platform/as-error.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import { DIRECTORY_MODE, FILE_MODE } from '../../platform/disk/file-modes.ts';
 import { canSyncDirectories } from '../../platform/disk/node-disk.ts';
+import { openFile } from '../../platform/disk/open-file.ts';
 import type { Timers } from '../../platform/ports.ts';
 import { withDeadline } from './deadline.ts';
 import {
@@ -237,7 +238,7 @@ async function withFile<Result>(
   flags: string,
   use: (file: FileHandle) => Promise<Result>,
 ): Promise<Result> {
-  const file = await open(path, flags, FILE_MODE);
+  const file = await openFile(path, flags, FILE_MODE);
   return use(file).finally(() => file.close());
 }
 

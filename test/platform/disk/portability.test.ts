@@ -7,6 +7,9 @@ import { blockingDisk } from '../../../src/platform/disk/blocking-disk.ts';
 import { lockDirectory } from '../../../src/platform/disk/directory-lock.ts';
 import { spaceFrom } from '../../../src/platform/disk/disk-space.ts';
 import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { DiskError } from '../../../src/platform/ports.ts';
+import { nodeTimers } from '../../../src/platform/time/timers.ts';
+import { DirectoryStore } from '../../../src/storage/object-store/directory-store.ts';
 
 function temporaryDirectory(): string {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-disk-'));
@@ -57,4 +60,27 @@ test('a directory is not synced on Windows, where that always fails', async () =
   await expect(nodeDisk.syncDir(dir)).rejects.toMatchObject({ code: 'EPERM' });
   vi.spyOn(process, 'platform', 'get').mockReturnValue('win32');
   await expect(nodeDisk.syncDir(dir)).resolves.toBeUndefined();
+});
+
+test("files are synced under Yarn's Plug'n'Play, whose file handles cannot do that", async () => {
+  const dir = temporaryDirectory();
+  const handle = await open(dir);
+  await handle.close();
+  for (const method of ['sync', 'datasync'])
+    vi.spyOn(Object.getPrototypeOf(handle), method).mockRejectedValue(new Error('Method not implemented.'));
+  process.versions.pnp = '3';
+  onTestFinished(() => {
+    delete process.versions.pnp;
+    vi.restoreAllMocks();
+  });
+  await nodeDisk.syncDir(dir);
+  await new DirectoryStore(dir, nodeTimers).put('object', new Uint8Array(1));
+  const file = await nodeDisk.open(join(dir, 'file'), { create: true });
+  const order: string[] = [];
+  await Promise.all([
+    file.sync().then(() => order.push('sync')),
+    file.close().then(() => order.push('close')),
+  ]);
+  expect(order).toEqual(['sync', 'close']);
+  await expect(file.sync()).rejects.toBeInstanceOf(DiskError);
 });
