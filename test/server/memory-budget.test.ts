@@ -20,22 +20,47 @@ const DEFAULTS = resolve(['limits.shareSessionsMax=30000']).config;
 
 afterEach(() => vi.unstubAllEnvs());
 
-test.each([4096, 65_536])('a node with %i MiB keeps the defaults', (size) => {
+test.each([8192, 65_536])('a node with %i MiB keeps the defaults', (size) => {
   expect(budget(size).config).toEqual(DEFAULTS);
 });
 
-test.each([512, 1024, 2048, 4095])('the shares of a node with %i MiB fit, even after a failover', (size) => {
-  const { config, shareBytes } = budget(size);
-  expect(Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)).toBeLessThan((size - 96) * MIB);
-  expect(config.limits.delayedRecordsMax * 120 * 2).toBe(shareBytes['limits.delayedRecordsMax']);
+test.each([512, 1024, 2048, 3072, 4095, 4096, 5120, 6144, 7168, 8192])(
+  'the shares of a node with %i MiB fit, even after a failover',
+  (size) => {
+    const { config, shareBytes } = budget(size);
+    expect(Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)).toBeLessThan((size - 96) * MIB);
+    expect(config.limits.delayedRecordsMax * 120 * 2).toBe(shareBytes['limits.delayedRecordsMax']);
+  },
+);
+
+test.each([0, 128, 512, 1024, 3072, 4095, 6144])(
+  'with %i MiB the limits are valid, and none is raised',
+  (size) => {
+    const { config, lowered } = budget(size);
+    const set = Object.entries({ 'limits.shareSessionsMax': 30_000, ...lowered }).map((entry) =>
+      entry.join('='),
+    );
+    expect(resolve(set).config).toEqual(config);
+    for (const [name, value] of Object.entries(DEFAULTS.limits))
+      expect(Reflect.get(config.limits, name)).toBeLessThanOrEqual(value);
+    expect(config.limits.httpInFlightBytesMax).toBeGreaterThanOrEqual(2 * config.limits.httpBodyBytesMax);
+  },
+);
+
+test.each([
+  ['memory', (size: number) => budget(size, 8192)],
+  ['heap', (size: number) => budget(65_536, size / 2)],
+])('the shares grow steadily with the %s', (_, budgetOf) => {
+  const totals = Array.from({ length: 140 }, (_, at) =>
+    Object.values(budgetOf(512 + 64 * at).shareBytes).reduce((sum, bytes) => sum + bytes),
+  );
+  const steps = totals.slice(1).map((total, at) => total - Number(totals[at]));
+  expect(Math.min(...steps)).toBeGreaterThanOrEqual(0);
+  expect(Math.max(...steps)).toBeLessThan(2 * 64 * MIB);
 });
 
-test.each([0, 128, 512, 1024, 4095])('with %i MiB the limits are valid, and none is raised', (size) => {
-  const { config, lowered } = budget(size);
-  expect(resolve(Object.entries(lowered).map((entry) => entry.join('='))).config).toEqual(config);
-  for (const [name, value] of Object.entries(DEFAULTS.limits))
-    expect(Reflect.get(config.limits, name)).toBeLessThanOrEqual(value);
-  expect(config.limits.httpInFlightBytesMax).toBeGreaterThanOrEqual(2 * config.limits.httpBodyBytesMax);
+test('a node with 4 GiB has the share sessions for a queue per tenant', () => {
+  expect(budget(4096).config.limits.shareSessionsMax).toBe(30_000);
 });
 
 test('without the edition, only limits that reject nothing new are lowered', () => {
@@ -80,9 +105,19 @@ test('an explicit request size still fits into the buffers', () => {
   expect(limits).toMatchObject({ connectionBuffersBytesMax: 256 * MIB, httpInFlightBytesMax: 32 * MIB });
 });
 
-test('local nodes divide the limit of their container, and the last heap option counts', () => {
-  vi.spyOn(process, 'constrainedMemory').mockReturnValue(600 * MIB);
+test('local nodes divide the stated memory, and the last heap option counts', () => {
+  vi.stubEnv('ODRADEK_MEMORY_MIB', '600');
   vi.stubEnv('ODRADEK_LOCAL_NODES', '3');
   vi.stubEnv('NODE_OPTIONS', '--max-old-space-size=50 --max-old-space-size=100');
   expect(nodeMemory()).toEqual({ memoryBytes: 200 * MIB, heapBytes: 100 * MIB });
+});
+
+test.each(['2GiB', '0', '-1'])('the stated memory %s is rejected', (value) => {
+  vi.stubEnv('ODRADEK_MEMORY_MIB', value);
+  expect(nodeMemory).toThrow('ODRADEK_MEMORY_MIB must be');
+});
+
+test('the variable is no config key', () => {
+  const set = ['nodeId=1', 'dataDir=data', 'voters=1@127.0.0.1:1'];
+  expect(resolveConfig({ set, env: { ODRADEK_MEMORY_MIB: '600' } })).toEqual(resolveConfig({ set }));
 });

@@ -35,6 +35,7 @@ const FOREIGN_ENV: ReadonlySet<string> = new Set([
     'TOKEN_FILE',
     'SUPERVISED',
     'LOCAL_NODES',
+    'MEMORY_MIB',
     'STOP_FILE',
     'CONNECTOR_HEALTH_PORT',
   ].map((name) => ENV_PREFIX + name),

@@ -4,8 +4,8 @@ import type { NodeMemory } from '../../platform/process/memory.ts';
 import type { NodeConfig } from './config.ts';
 
 const MIB = 2 ** 20;
-/** The sizes for which the defaults were chosen. Node.js selects this heap limit for this much memory. */
-const AMPLE: NodeMemory = { memoryBytes: 4096 * MIB, heapBytes: 2048 * MIB };
+/** All defaults together fit into this much memory, if half of it may be heap. */
+const AMPLE_BYTES = 8192 * MIB;
 /** What the runtime, the code and an idle node need. */
 const RESERVED: NodeMemory = { memoryBytes: 128 * MIB, heapBytes: 32 * MIB };
 
@@ -22,6 +22,8 @@ interface Share {
   readonly unitBytes?: number;
   /** The lowest value that still serves ordinary use. */
   readonly min: number;
+  /** The memory at which the limit reaches its default, whatever its percentage. Defaults to `AMPLE_BYTES`. */
+  readonly ampleBytes?: number;
   /** Replaces the default of the config with edition 2027. */
   readonly editionDefault?: number;
   /** Limits that must fit within this one, with the units that each of theirs needs, in case the user sets them. */
@@ -30,7 +32,7 @@ interface Share {
   readonly isNested?: boolean;
 }
 
-/** The heap is half of the budget. These shares leave a fifth of it for metadata, requests and garbage. */
+/** The heap is half of the budget. These percentages leave a fifth of it for metadata, requests and garbage. */
 const HEAP_SHARES: readonly Share[] = [
   { key: 'limits.trackedJobsBytesMax', percent: 12.5, min: 4 * MIB },
   { key: 'limits.producerStatesMax', percent: 7, percentWithoutEdition: 14, unitBytes: 600, min: 10_000 },
@@ -64,7 +66,15 @@ const HEAP_SHARES: readonly Share[] = [
   { key: 'limits.shareKeyIndexBytesMax', percent: 2, min: 4 * MIB },
   { key: 'limits.idempotencyKeysMax', percent: 1, unitBytes: 200, min: 5000 },
   { key: 'limits.fetchSessionPartitionsMax', percent: 1, unitBytes: 300, min: 2000 },
-  { key: 'limits.shareSessionsMax', percent: 1.5, unitBytes: 12_000, min: 200, editionDefault: 30_000 },
+  // A queue per tenant needs the default, and is meant to run on nodes with 4 GiB.
+  {
+    key: 'limits.shareSessionsMax',
+    percent: 1.5,
+    unitBytes: 12_000,
+    min: 200,
+    ampleBytes: 4096 * MIB,
+    editionDefault: 30_000,
+  },
 ];
 
 const OFF_HEAP_SHARES: readonly Share[] = [
@@ -131,14 +141,20 @@ export interface MemoryBudget {
   readonly shareBytes: Readonly<Record<string, number>>;
 }
 
+/**
+ * Falls from 1 at half of `ampleBytes` to 0 at `ampleBytes`. In that range, the limits that have reached their defaults
+ * leave room for the others to grow beyond their percentages.
+ */
+const shortfall = (bytes: number, ampleBytes: number): number =>
+  Math.min(1, Math.max(0, 2 - (2 * bytes) / ampleBytes));
+
 /** Never exceeds the defaults of the edition. `explicitKeys` are the config keys that the user has set, which keep their values. */
 export function memoryBudget(
   written: NodeConfig,
   memory: NodeMemory,
   explicitKeys: ReadonlySet<string>,
 ): MemoryBudget {
-  const spare = (kind: keyof NodeMemory) =>
-    memory[kind] >= AMPLE[kind] ? Number.POSITIVE_INFINITY : memory[kind] - RESERVED[kind];
+  const spare = (kind: keyof NodeMemory) => memory[kind] - RESERVED[kind];
   const limits = { ...written.limits };
   const tieredStorage = { ...written.tieredStorage };
   const lowered: Record<string, number> = {};
@@ -153,6 +169,7 @@ export function memoryBudget(
       min,
       contains = {},
       isNested,
+      ampleBytes = AMPLE_BYTES,
       editionDefault,
     }: Share,
     budgetBytes: number,
@@ -163,10 +180,12 @@ export function memoryBudget(
       .map(([inner, units]) => written.limits[inner as LimitName] * units);
     const percent =
       written.edition === undefined ? (percentWithoutEdition ?? editionPercent) : editionPercent;
-    const allowed = Math.floor(Math.max((budgetBytes * percent) / 100 / unitBytes, min, ...needs));
     const given = key === REMOTE_CACHE ? tieredStorage.cacheBytesMax : limits[name];
     const isFixed = explicitKeys.has(key) || (written.edition === undefined && REJECTING.includes(key));
     const wanted = (written.edition && editionDefault) ?? given;
+    const share = (budgetBytes * percent) / 100 / unitBytes;
+    const grown = wanted - (wanted - share) * shortfall(budgetBytes + RESERVED.memoryBytes, ampleBytes);
+    const allowed = Math.floor(Math.max(share, grown, min, ...needs));
     const value = isFixed ? given : Math.min(wanted, allowed);
     if (key === REMOTE_CACHE) tieredStorage.cacheBytesMax = value;
     else limits[name] = value;
