@@ -31,6 +31,12 @@ export function claimOf({ claims, name: user }: Principal, name: string): Claim 
   };
 }
 
+/** True if a claim, or an element of it, is a string, a number or a boolean with this text. */
+export const hasClaimValue = (claims: ReadonlyMap<string, unknown>, name: string, text: string): boolean =>
+  [lookUp((key) => claims.get(key), name)]
+    .flat()
+    .some((each) => each !== undefined && typeof each !== 'object' && String(each) === text);
+
 /**
  * Follows a path of names that are separated by dots. A name may itself contain dots, as Auth0's URLs and Keycloak's
  * client ids do, so the longest name that exists is taken. A path does not lead through a list: the fields of

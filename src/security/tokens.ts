@@ -6,9 +6,9 @@ import type { Clock } from '../platform/ports.ts';
 import { TIME_NOT_AGREED } from '../platform/time/agreed-time.ts';
 import { fromBase64, textOf } from '../protocol/access/scram.ts';
 import { KafkaError } from '../protocol/errors/errors.ts';
-import { claimOf, claimsOf } from './claims.ts';
+import { claimOf, claimsOf, hasClaimValue } from './claims.ts';
 import { type AsyncExchange, AuthenticationError, checkAuthorizationId } from './mechanisms.ts';
-import { DEFAULT_ISSUER, GROUP, type Principal, typeAt, USER } from './principal.ts';
+import { ANONYMOUS, DEFAULT_ISSUER, GROUP, type Principal, typeAt, USER } from './principal.ts';
 import { SEPARATOR } from './token-client.ts';
 
 export interface TokenRules {
@@ -26,7 +26,7 @@ export interface TokenRules {
   readonly strictest?: TokenRules | undefined;
 }
 
-interface Issuer extends TokenRules {
+export interface Issuer extends TokenRules {
   /** Looks up the key that a token was signed with. */
   readonly keys: JWTVerifyGetKey;
 }
@@ -95,9 +95,12 @@ export function claimedPrincipal(message: Uint8Array, issuers: readonly TokenRul
 function issuerOf<Rules extends TokenRules>(issuers: readonly Rules[], payload: () => JWTPayload): Rules {
   if (issuers.length === 1) return issuers[0] as Rules;
   const { iss, aud } = payload();
-  const named = issuers.filter(({ expectedIssuer }) => expectedIssuer === iss);
   const candidates =
-    named.length > 0 ? named : issuers.filter(({ expectedIssuer }) => expectedIssuer === undefined);
+    [
+      issuers.filter(({ expectedIssuer }) => expectedIssuer === iss),
+      issuers.filter(({ expectedIssuer }) => expectedIssuer === undefined),
+      issuers.filter((rules) => hasIssuer(rules, iss)),
+    ].find(({ length }) => length > 0) ?? [];
   const [issuer, other] = candidates.filter(
     ({ expectedAudience }) =>
       candidates.length === 1 || expectedAudience.some((each) => [aud].flat().includes(each)),
@@ -107,8 +110,28 @@ function issuerOf<Rules extends TokenRules>(issuers: readonly Rules[], payload: 
   return issuer;
 }
 
-/** Returns the principal of a token's payload. @throws Error if its name or its groups are unusable */
-export function tokenPrincipal(rules: TokenRules, payload: JWTPayload): Principal {
+/** The URL of a bare host is the same with and without its slash, as in the console's discovery of the provider. */
+function spellingsOf(issuer: string): string[] {
+  const [, host] = /^(https?:\/\/[^/?#]+)\/?$/.exec(issuer) ?? [];
+  return host === undefined ? [issuer] : [host, `${host}/`];
+}
+
+const hasIssuer = ({ expectedIssuer }: TokenRules, iss: string | undefined): boolean =>
+  expectedIssuer === undefined || spellingsOf(expectedIssuer).some((each) => each === iss);
+
+const hasAudience = ({ expectedAudience }: TokenRules, { aud }: JWTPayload): boolean =>
+  expectedAudience.length === 0 || expectedAudience.some((each) => [aud].flat().includes(each));
+
+/** True if a token is meant for this cluster. Its signature and its times are not checked. */
+export const isForCluster = (rules: TokenRules, payload: JWTPayload): boolean =>
+  hasIssuer(rules, payload.iss) && hasAudience(rules, payload) && hasScope(rules, payload);
+
+/**
+ * Returns the principal of a token's payload.
+ * @param groupsSource the claims that have the groups, if the payload does not
+ * @throws Error if its name or its groups are unusable
+ */
+export function tokenPrincipal(rules: TokenRules, payload: JWTPayload, groupsSource?: object): Principal {
   const name = nameIn(payload, rules.subClaimName);
   if (name === '*' && rules.name !== undefined) throw new Error('the user name * is reserved');
   // Amazon Cognito sends the flag as a string.
@@ -117,17 +140,22 @@ export function tokenPrincipal(rules: TokenRules, payload: JWTPayload): Principa
     rules.subClaimName === 'email' &&
     String(payload.email_verified) === 'false'
   )
-    throw new Error('the provider has not verified the email address');
+    throw new Error(
+      'the provider has not verified the email address; have it do so, or set subClaimName to sub',
+    );
   const principal: Principal = {
     type: typeAt(USER, rules.name),
     name,
     claims: claimsOf(payload),
-    credential: { kind: 'token', ...(payload.iat !== undefined && { issuedAtMs: payload.iat * 1000 }) },
+    credential: {
+      kind: 'token',
+      ...(payload.iat !== undefined && { issuedAtMs: payload.iat * 1000 }),
+    },
     ...(rules.endUsersOnly && { isEndUser: true }),
     ...(isDisputed(rules, payload) && { isDisputed: true }),
   };
   if (rules.groupsClaimName === undefined) return principal;
-  const groups = groupsOf(principal, rules.groupsClaimName);
+  const groups = groupsOf(groupsSource ? holderOf(groupsSource) : principal, rules.groupsClaimName);
   return { ...principal, groups: groups.map((group) => `${typeAt(GROUP, rules.name)}:${group}`) };
 }
 
@@ -138,19 +166,33 @@ const hasScope = ({ scopeClaimName, requiredScope }: TokenRules, payload: JWTPay
 /** True if another node would reject a token that this one accepts, or would limit it to an end user. */
 function isDisputed({ strictest, endUsersOnly }: TokenRules, payload: JWTPayload): boolean {
   if (!strictest) return false;
-  const { expectedAudience, expectedIssuer = payload.iss } = strictest;
-  const hasAudience =
-    expectedAudience.length === 0 || expectedAudience.some((each) => [payload.aud].flat().includes(each));
   const isLimited = strictest.endUsersOnly === true && !endUsersOnly;
-  return isLimited || !hasAudience || expectedIssuer !== payload.iss || !hasScope(strictest, payload);
+  return isLimited || !isForCluster(strictest, payload);
 }
+
+const holderOf = (payload: object): Principal => ({ ...ANONYMOUS, claims: claimsOf(payload) });
+
+/** True if a payload lists groups, or says that it omits them. */
+export function mentionsGroups(payload: object, claimName: string): boolean {
+  const holder = holderOf(payload);
+  return claimOf(holder, claimName) !== undefined || omitsGroups(holder, claimName);
+}
+
+/**
+ * Entra ID omits a long list. It then says where to fetch the claim (OpenID Connect Core 5.6.2), or in the implicit flow
+ * only sets `hasgroups`.
+ */
+const omitsGroups = (holder: Principal, claimName: string): boolean =>
+  claimOf(holder, `_claim_names.${claimName}`) !== undefined ||
+  (claimName === 'groups' &&
+    !claimOf(holder, claimName) &&
+    hasClaimValue(holder.claims ?? new Map(), 'hasgroups', 'true'));
 
 /** Rejects a token whose groups are not all known, because a group that is left out could have a DENY entry. */
 function groupsOf(principal: Principal, claimName: string): string[] {
   const { values = [], hasOtherType = false } = claimOf(principal, claimName) ?? {};
   if (hasOtherType) throw new Error(`its claim ${claimName} must be a string or a list of strings`);
-  // OpenID Connect Core 5.6.2: the claim must be fetched from elsewhere. Entra ID does that for many groups.
-  const isOmitted = claimOf(principal, `_claim_names.${claimName}`) !== undefined;
+  const isOmitted = omitsGroups(principal, claimName);
   if (isOmitted || values.length > GROUPS_MAX || values.join('').length > GROUPS_CHARS_MAX)
     throw new Error(
       `its claim ${claimName} must list all groups, at most ${GROUPS_MAX} with ${GROUPS_CHARS_MAX} characters; filter them at the issuer`,
@@ -174,7 +216,7 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
     } = issuer;
     const { payload } = await jwtVerify(token, keys, {
       ...(expectedAudience.length > 0 && { audience: [...expectedAudience] }),
-      ...(expectedIssuer !== undefined && { issuer: expectedIssuer }),
+      ...(expectedIssuer !== undefined && { issuer: spellingsOf(expectedIssuer) }),
       clockTolerance: CLOCK_SKEW_SECONDS,
       currentDate: new Date(nowMs),
       // A token without `iat` cannot be revoked, but `security.oauthBearer` has always accepted it.
@@ -196,7 +238,7 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
       throw new TokenUncheckedError(TIME_NOT_AGREED);
     throw new AuthenticationError(
       claimed(() => nameIn(decodeJwt(token), issuer?.subClaimName ?? 'sub')),
-      reasonOf(error),
+      reasonOf(error) + claimed(() => adviceFor(decodeJwt(token), issuer)),
     );
   }
 }
@@ -210,10 +252,17 @@ function nameIn(payload: JWTPayload, claim: string): string {
 
 const reasonOf = (error: unknown) => `invalid token: ${truncated((error as Error).message)}`;
 
-/** Returns the unverified username of an invalid token, for logging. */
-function claimed(name: () => string): string {
+/** Names the remedy if a provider's default settings are why its token selects no issuer, or does not fit its issuer. */
+function adviceFor({ iss, aud }: JWTPayload, issuer: TokenRules | undefined): string {
+  if (iss?.startsWith('https://sts.windows.net/') && !(issuer && hasIssuer(issuer, iss)))
+    return "; for Entra ID's version 2 tokens, set requestedAccessTokenVersion to 2 in the manifest of the API";
+  return aud === undefined && issuer?.expectedAudience.length ? '; add the claim aud at the provider' : '';
+}
+
+/** Returns a text from the unverified claims of an invalid token, or nothing if they cannot be read. */
+function claimed(text: () => string): string {
   try {
-    return name();
+    return text();
   } catch {
     return '';
   }

@@ -6,6 +6,9 @@ import { CONSOLE_SESSION_LIFETIME_MS } from '../apis/auth/console-sessions.ts';
 import { text, withoutBrackets } from '../config/listener-config.ts';
 import type { issuers } from '../config/oauth-config.ts';
 
+/** Stands for the ID token of a login in `logoutUrl`. */
+export const ID_TOKEN_PLACEHOLDER = '{idToken}';
+
 export const consoleLogin = z.strictObject({
   sessionLifetimeMs: z
     .int()
@@ -30,12 +33,14 @@ export const consoleLogin = z.strictObject({
     .array(text)
     .max(100)
     .default(['profile', 'email'])
-    .describe("The scopes to request besides `openid` and the issuer's `requiredScope`."),
+    .describe(
+      "The scopes to request besides `openid` and the issuer's `requiredScope`. A URI that ends with that scope, such as Entra ID's `api://ID/SCOPE`, is requested in its place.",
+    ),
   logoutUrl: z
     .url({ protocol: /^https?$/ })
     .optional()
     .describe(
-      "The page that opens after a user of single sign-on logs out, such as the provider's logout page.",
+      "The page that opens after a user of single sign-on logs out, such as the provider's logout page. `{idToken}` in it stands for the ID token of the login, which Okta requires as `id_token_hint`.",
     ),
 });
 
@@ -61,7 +66,18 @@ export function checkConsoleLogin(
     reject(['console', 'issuer'], `${name} is limited to end users, who cannot use the console`);
   else if (!isPrivateUrl(issuer.expectedIssuer ?? ''))
     reject(['issuers', name, 'expectedIssuer'], 'must be the https URL of the provider for single sign-on');
+  else if (logoutUrl?.includes(ID_TOKEN_PLACEHOLDER) && acceptsIdTokens(issuer, clientId))
+    reject(
+      ['console', 'logoutUrl'],
+      `${ID_TOKEN_PLACEHOLDER} would put a token that ${name} accepts into the browser's history; give ${name} a requiredScope, or an expectedAudience without the clientId`,
+    );
 }
+
+const acceptsIdTokens = (
+  { requiredScope, expectedAudience }: z.output<typeof issuers>[string],
+  clientId = '',
+): boolean =>
+  requiredScope === undefined && (expectedAudience.length === 0 || expectedAudience.includes(clientId));
 
 function isPrivateUrl(url: string): boolean {
   if (!URL.canParse(url)) return false;

@@ -31,8 +31,10 @@ export interface ProviderLogin {
   readonly idToken: string;
   readonly claims: oauth.IDToken;
   readonly grantedScopes: readonly string[];
-  /** Requests the claims that some providers leave out of the ID token. */
-  userInfo(): Promise<object>;
+  /** It can be opaque, or meant for another service. */
+  readonly accessToken: string;
+  /** Requests the claims that some providers leave out of the ID token. Returns undefined if the access token is rejected. */
+  userInfo(): Promise<object | undefined>;
 }
 
 /**
@@ -82,41 +84,58 @@ export class Provider {
   async finish({ redirectUri, verifier }: PendingLogin, query: string): Promise<ProviderLogin> {
     const [server, client, http] = [await this.#server(), this.#client, this.#http];
     const state = await derived('state', verifier);
-    const response = await oauth.authorizationCodeGrantRequest(
-      server,
-      client,
-      this.#authenticationAt(server),
-      oauth.validateAuthResponse(server, client, new URLSearchParams(query), state),
-      redirectUri,
-      verifier,
-      http,
-    );
-    const tokens = await oauth.processAuthorizationCodeResponse(server, client, response, {
-      expectedNonce: await derived('nonce', verifier),
-      requireIdToken: true,
+    const parameters = oauth.validateAuthResponse(server, client, new URLSearchParams(query), state);
+    const tokens = await this.#asClient(server, async (authentication) => {
+      const response = await oauth.authorizationCodeGrantRequest(
+        server,
+        client,
+        authentication,
+        parameters,
+        redirectUri,
+        verifier,
+        http,
+      );
+      return oauth.processAuthorizationCodeResponse(server, client, response, {
+        expectedNonce: await derived('nonce', verifier),
+        requireIdToken: true,
+      });
     });
     const claims = oauth.getValidatedIdTokenClaims(tokens);
     if (!claims || !tokens.id_token) throw new Error('the provider returned no ID token');
     return {
       idToken: tokens.id_token,
+      accessToken: tokens.access_token,
       claims,
       // A provider may omit the scopes if it has granted all of them (RFC 6749, section 5.1).
       grantedScopes: tokens.scope?.split(' ') ?? this.#options.scopes,
       userInfo: async () => {
         if (!server.userinfo_endpoint) return {};
         const info = await oauth.userInfoRequest(server, client, tokens.access_token, http);
-        return oauth.processUserInfoResponse(server, client, claims.sub, info);
+        if (info.status !== 401) return oauth.processUserInfoResponse(server, client, claims.sub, info);
+        await info.body?.cancel();
+        return undefined;
       },
     };
   }
 
-  /** Prefers the request body, because providers disagree on how a secret is escaped in HTTP Basic. */
-  #authenticationAt(server: oauth.AuthorizationServer): oauth.ClientAuth {
+  /**
+   * Prefers to send the secret in the request body, because providers disagree on how it is escaped in HTTP Basic. But
+   * the discovery document lists the methods of all clients, and this one may be registered for HTTP Basic only.
+   */
+  async #asClient<Result>(
+    { token_endpoint_auth_methods_supported: methods = [] }: oauth.AuthorizationServer,
+    request: (authentication: oauth.ClientAuth) => Promise<Result>,
+  ): Promise<Result> {
     const { clientSecret } = this.#options;
-    if (clientSecret === undefined) return oauth.None();
-    return server.token_endpoint_auth_methods_supported?.includes('client_secret_post')
-      ? oauth.ClientSecretPost(clientSecret)
-      : oauth.ClientSecretBasic(clientSecret);
+    if (clientSecret === undefined) return request(oauth.None());
+    if (methods.includes('client_secret_post'))
+      try {
+        return await request(oauth.ClientSecretPost(clientSecret));
+      } catch (error) {
+        // A code stays valid if the client was not authenticated.
+        if (!isClientRejected(error) || !methods.includes('client_secret_basic')) throw error;
+      }
+    return request(oauth.ClientSecretBasic(clientSecret));
   }
 
   #server(): Promise<oauth.AuthorizationServer> {
@@ -135,6 +154,10 @@ export class Provider {
     return server;
   }
 }
+
+const isClientRejected = (error: unknown): boolean =>
+  error instanceof oauth.WWWAuthenticateChallengeError ||
+  (error instanceof oauth.ResponseBodyError && error.error === 'invalid_client');
 
 /** Describes a failure, in the provider's words if it gave any. The library's errors also hold tokens, so log only this. */
 export function reasonOf(error: unknown): string {

@@ -7,10 +7,9 @@ import type { Logger } from '../../platform/ports.ts';
 import { textOf } from '../../protocol/access/scram.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
-import { claimOf, claimsOf } from '../../security/claims.ts';
-import { ANONYMOUS, type Principal, principalText } from '../../security/principal.ts';
+import { type Principal, principalText } from '../../security/principal.ts';
 import { BEARER } from '../../security/token-client.ts';
-import { type TokenCheck, tokenPrincipal } from '../../security/tokens.ts';
+import type { Issuer } from '../../security/tokens.ts';
 import type { HttpCall } from '../../transport/http/http-router.ts';
 import { addressOf } from '../../transport/limits/connection-limiter.ts';
 import { FailureLimiter, TooManyFailuresError } from '../apis/auth/failure-limiter.ts';
@@ -21,7 +20,9 @@ import { BROKER_METRICS } from '../apis/metrics.ts';
 import type { RequestContext } from '../apis/request-context.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { NODE_LISTENER } from '../config/listener-config.ts';
-import { Provider, type ProviderLogin, reasonOf } from './provider.ts';
+import { ID_TOKEN_PLACEHOLDER } from './config.ts';
+import { loginPrincipal, requestedScopes } from './identity.ts';
+import { Provider, reasonOf } from './provider.ts';
 
 const REQUEST = z.object({
   redirectUri: z.url({ protocol: /^https?$/ }),
@@ -35,7 +36,7 @@ const WAIT_MS_MAX = 10_000;
 
 export class SingleSignOn {
   readonly #context: BrokerContext;
-  readonly #issuer: TokenCheck['issuers'][number];
+  readonly #issuer: Issuer;
   readonly #provider: Provider;
   readonly #logoutUrl: string | undefined;
   readonly #limiter: FailureLimiter;
@@ -53,7 +54,7 @@ export class SingleSignOn {
       issuerUrl: issuer.expectedIssuer,
       clientId,
       clientSecret,
-      scopes: [...new Set(['openid', scopes, issuer.requiredScope ?? []].flat())],
+      scopes: requestedScopes(scopes, issuer),
       clock,
     });
     this.#limiter = new FailureLimiter(clock, limits.loginFailureRatePerAddressMax);
@@ -72,11 +73,17 @@ export class SingleSignOn {
     try {
       requireLevel(image(), FEATURE_LEVEL.sessions, 'single sign-on requires');
       if (step === 'begin') return [200, await this.#provider.begin(request.redirectUri)];
-      const principal = await this.#authenticate(request, call.remote);
+      const { principal, idToken } = await this.#authenticate(request, call.remote);
       caller.identify(principal);
       const session = await this.#createSession(from);
       authenticator.emit({ ...event, type: 'login', principal: principalText(principal) });
-      return [200, session];
+      return [
+        200,
+        {
+          ...session,
+          logoutUrl: this.#logoutUrl?.replaceAll(ID_TOKEN_PLACEHOLDER, encodeURIComponent(idToken)),
+        },
+      ];
     } catch (error) {
       const reason = reasonOf(error);
       this.#logger.warn(
@@ -91,31 +98,18 @@ export class SingleSignOn {
     }
   }
 
-  #authenticate(request: z.output<typeof REQUEST>, remote: string): Promise<Principal> {
+  #authenticate(
+    request: z.output<typeof REQUEST>,
+    remote: string,
+  ): Promise<{ principal: Principal; idToken: string }> {
     const { clock } = this.#context;
     const deadlineMs = clock.monotonicMs() + WAIT_MS_MAX;
     return this.#limiter.check(addressOf(remote), async () => {
       if (clock.monotonicMs() > deadlineMs)
         throw new KafkaError('REQUEST_TIMED_OUT', 'the provider is responding slowly; try again');
-      return this.#principalOf(await this.#provider.finish(request, request.query));
+      const login = await this.#provider.finish(request, request.query);
+      return { principal: await loginPrincipal(login, this.#issuer, this.#logger), idToken: login.idToken };
     });
-  }
-
-  /** The identity comes from the ID token, because the access token may be opaque or meant for another service. */
-  async #principalOf({ idToken, claims, grantedScopes, userInfo }: ProviderLogin): Promise<Principal> {
-    const { keys, requiredScope, subClaimName, groupsClaimName } = this.#issuer;
-    const { compactVerify } = await import('jose');
-    await compactVerify(idToken, keys);
-    if (requiredScope !== undefined && !grantedScopes.includes(requiredScope))
-      throw new Error(`the provider did not grant the scope ${requiredScope}`);
-    const holder = { ...ANONYMOUS, claims: claimsOf(claims) };
-    const isComplete = [subClaimName, groupsClaimName].every((name) => !name || claimOf(holder, name));
-    const all = isComplete ? claims : { ...(await userInfo()), ...claims };
-    try {
-      return tokenPrincipal(this.#issuer, all);
-    } catch (error) {
-      throw new Error(`invalid ID token: ${reasonOf(error)}`);
-    }
   }
 
   async #createSession(from: RequestContext): Promise<object> {
@@ -128,7 +122,7 @@ export class SingleSignOn {
       );
     const { session, password } = this.#context.authenticator.consoleSessions.issue(principal);
     await storeConsoleSession(this.#context, from, { added: session });
-    return { name: principal.name, username: session.username, password, logoutUrl: this.#logoutUrl };
+    return { name: principal.name, username: session.username, password };
   }
 }
 
