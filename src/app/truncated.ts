@@ -15,6 +15,18 @@ export async function firstTruncated(admin: Admin, topics: readonly string[]): P
   return undefined;
 }
 
+/** Returns an upper bound, because compaction and transactions leave gaps between offsets. */
+export async function countRecords(admin: Admin, topics: readonly string[]): Promise<number> {
+  if (topics.length === 0) return 0;
+  const partitions = (await admin.describeTopics(topics)).flatMap(({ name: topic, partitions }) =>
+    partitions.map(({ partition }) => ({ topic, partition })),
+  );
+  const sumOf = async (end: 'earliest' | 'latest') =>
+    (await admin.listOffsets(partitions, end)).reduce((sum, { offset }) => sum + offset, 0);
+  const first = await sumOf('earliest');
+  return (await sumOf('latest')) - first;
+}
+
 export const isPruned = (error: unknown): boolean =>
   error instanceof KafkaError &&
   ['UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED'].includes(error.code);

@@ -10,7 +10,7 @@ import { graphOf } from '../../streams/dsl/builder.ts';
 import { OverlapError, resetAdvice, StreamsError } from '../../streams/runtime/failures.ts';
 import { digestOf } from '../../streams/state/digest.ts';
 import { isKeyed, picked, STREAMS, type Step, stepsOf } from '../declaration.ts';
-import { firstTruncated, isPruned } from '../truncated.ts';
+import { countRecords, firstTruncated, isPruned } from '../truncated.ts';
 import { applicationIdOf, buildView, OF_HISTORY, outlineOf, skipRecords } from '../view-topology.ts';
 import type { PartContext } from './part.ts';
 import { findReplacedRows } from './replaced-rows.ts';
@@ -37,8 +37,10 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
   let isReplaced = await findReplacedRows(client, compactable, committed, signal);
   let isWaiting = false;
   for (let resets = 0; !signal.aborted; await sleep(timers, POLL_MS, signal)) {
+    const hasResult = (await countRecords(client.admin(), [view.name])) > 0;
     const app = streams(client, { applicationId, ...picked(view.options, STREAMS) });
     graphOf(app).revision = revision;
+    graphOf(app).withholdsOutputs = hasResult;
     buildView(declaration, view, app);
     skipRecords(app, compactable, isReplaced);
     app.on('state', ({ state }) => (state === 'restoring' || state === 'running') && report('running'));

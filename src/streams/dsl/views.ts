@@ -83,11 +83,13 @@ export function writeView(
   const sinkOf = (target?: Parameters<typeof sinkNode>[5]) =>
     sinkNode(rows, topic, options as SinkOptions<unknown, unknown>, table.hasWindows, graph.client, target);
   const owner = `${graph.applicationId} ${name}`;
+  // The gate of a consistent application already waits for the newest state of the database.
+  const withheld = graph.withholdsOutputs && !graph.consistent ? table.view : undefined;
   graph.add({
     ...sinkOf(),
     store: { ...store, isOutput: true },
     operator: viewOutput(
-      { topic, store: storeName, owner, isExclusive, types: table.types },
+      { topic, store: storeName, owner, isExclusive, types: table.types, withheld },
       (target) => sinkOf(target).operator,
     ),
   });

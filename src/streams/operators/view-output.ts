@@ -1,6 +1,13 @@
 /**
  * Keeps an output topic equal to a table. It remembers a digest of each row that it has written, and marks its records.
  * When that memory is new, as after a reset, it reads the topic once and deletes the marked rows that the table lacks.
+ * An output that is `withheld` then also keeps the former rows in the topic while its table is incomplete:
+ *
+ * 1. `withholding`: it ignores the changes of the table, until all input from before the task's start is processed.
+ * 2. `publishing`: it writes every row of the table, and the changes that arrive meanwhile.
+ * 3. `live`: it writes changes, and deletes the former rows that are left.
+ *
+ * A task that starts before that deletion has been committed begins at the first step again.
  */
 
 import { parseExact } from '../../client/exact-json.ts';
@@ -13,6 +20,7 @@ import { INTERNAL_IDS, idOf, type KeyTypes } from '../state/keys.ts';
 import type { Store } from '../state/store.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
+import { pendingScan, type TableView } from '../topology/refresh.ts';
 import type { RawRecord, TaskHost } from '../topology/types.ts';
 
 const MARK = /^(\S+ \S+) (\S+)(?: (.*))?$/s;
@@ -32,6 +40,8 @@ export interface ViewOutput {
   readonly owner: string;
   readonly isExclusive: boolean;
   readonly types: KeyTypes | undefined;
+  /** The table, if its rows are withheld while it is incomplete. */
+  readonly withheld: TableView | undefined;
 }
 
 /** The key is base64, or null if it is the row's ID as UTF-8. A tombstone gets `fields` as a header. */
@@ -59,6 +69,7 @@ class Output {
   /** The row that is being written, and whether the table had it before. */
   id = '';
   hadRow = false;
+  phase: 'withholding' | 'publishing' | 'live' = 'live';
   readonly #context: TaskContext;
   readonly #spec: ViewOutput;
   readonly #store: Store<Written>;
@@ -67,7 +78,8 @@ class Output {
   readonly #foreign = new Set<string>();
   #status: Status;
 
-  constructor(context: TaskContext, spec: ViewOutput) {
+  /** @param onChange The input of the operator */
+  constructor(context: TaskContext, spec: ViewOutput, onChange: Emit) {
     const { views } = context.host;
     this.#context = context;
     this.#spec = spec;
@@ -77,7 +89,8 @@ class Output {
       saved && views.isCurrent(spec.store) ? saved : this.#save([(saved?.[0] ?? -1) + 1, 'none']);
     const [epoch, swept] = this.#status;
     this.#generation = `${views.generationOf(spec.store)}.${epoch}`;
-    if (swept === 'none' || (swept === 'own' && spec.isExclusive)) this.#findStrays();
+    if (swept === 'none') this.#findStrays(spec.withheld && this.#withhold(spec.withheld, onChange));
+    else if (swept === 'own' && spec.isExclusive) this.#findStrays(undefined);
   }
 
   /** Receives the encoded row, and writes it if it has changed. */
@@ -125,7 +138,26 @@ class Output {
     return status;
   }
 
-  #findStrays(): void {
+  /** Returns the function `OutputRead.publish`. */
+  #withhold(table: TableView, onChange: Emit): () => boolean {
+    const context = this.#context;
+    const rows = pendingScan(context, table, this.#spec.store, context.guard(onChange));
+    this.phase = 'withholding';
+    return () => {
+      if (this.phase === 'withholding') {
+        this.phase = 'publishing';
+        context.chores.push(this.#publish(rows));
+      }
+      return this.phase === 'live';
+    };
+  }
+
+  *#publish(rows: Generator<void>): Generator<void> {
+    yield* rows;
+    this.phase = 'live';
+  }
+
+  #findStrays(publish: (() => boolean) | undefined): void {
     const context = this.#context;
     const { host } = context;
     const { topic, store } = this.#spec;
@@ -137,6 +169,7 @@ class Output {
       topic,
       store,
       route,
+      publish,
       visit: (record) => this.#visit(record, tasks),
       end: () => context.chores.push(this.#deleteStrays()),
     });
@@ -211,25 +244,25 @@ class Output {
  */
 export function viewOutput(spec: ViewOutput, sinkOf: (target: Pick<TaskHost, 'send'>) => Operator): Operator {
   return (context) => {
-    const output = new Output(context, spec);
+    const output = new Output(context, spec, onChange);
     const [sink] = sinkOf(output)(context);
     const write: Emit = (id, value, timestamp, old) => {
       output.id = id as string;
       output.hadRow = (old ?? null) !== null;
       sink(spec.types ? spec.types.restoreToken(id) : id, value, timestamp, old);
     };
-    return [
-      (id, value, timestamp, old) => {
-        const isWritten = () => context.store(spec.store).get(id as string) !== null;
-        if (value === null && (old ?? null) === null && !isWritten()) return;
-        try {
-          write(id, value, timestamp, old);
-        } catch (error) {
-          context.rowFailed(error, id, value, timestamp);
-          // The topic must not keep an outdated value, so a skipped row counts as deleted.
-          if (value !== null && isWritten()) write(id, null, timestamp, old);
-        }
-      },
-    ];
+    function onChange(id: string | null, value: unknown, timestamp: number, old?: unknown): void {
+      if (output.phase === 'withholding') return;
+      const isWritten = () => context.store(spec.store).get(id as string) !== null;
+      if (value === null && (old ?? null) === null && !isWritten()) return;
+      try {
+        write(id, value, timestamp, old);
+      } catch (error) {
+        context.rowFailed(error, id, value, timestamp);
+        // The topic must not keep an outdated value, so a skipped row counts as deleted.
+        if (value !== null && isWritten()) write(id, null, timestamp, old);
+      }
+    }
+    return [onChange];
   };
 }

@@ -453,7 +453,11 @@ export class ActiveTask {
       semantics,
       views: this.#upkeep,
       progress: this.#topicTimes?.inputs,
-      promise: outputs && ((topic, time) => outputs.promise(topic, time)),
+      promise:
+        outputs &&
+        ((topic, time) => {
+          if (!this.#upkeep.withholds(topic)) outputs.promise(topic, time);
+        }),
       partition: this.#parts.partition,
       budget: state.budget,
       inputs: new Map(

@@ -90,6 +90,12 @@ export class ViewUpkeep implements ViewHost {
     return this.#hasChores || this.#unread > 0;
   }
 
+  /** True while the output topic lacks rows that the task has computed, so that its watermark must not move. */
+  withholds(topic: string): boolean {
+    for (const { read } of this.#waiting) if (read.publish && read.topic === topic) return true;
+    return false;
+  }
+
   generationOf(store: string): string {
     // A reset deletes the changelog, and its successor has another topic id.
     return hashOf(this.#parts.replicas.find(({ name }) => name === store)?.checkpoint.topicId ?? '');
@@ -148,6 +154,7 @@ export class ViewUpkeep implements ViewHost {
       waiting.sinceMs ??= clock.wallMs();
       waiting.catchUp.step(true);
       if (!waiting.catchUp.coversTime(waiting.sinceMs)) continue;
+      if (read.publish?.() === false) continue;
       this.#waiting.delete(waiting);
       this.#readPersistently(read, signal).catch((error: unknown) => {
         if (!signal.aborted) this.#signals.fail(error);

@@ -68,6 +68,8 @@ export class Graph {
   streamsTables = false;
   /** Becomes part of the signature of each later store, so that another revision cannot continue its state. */
   revision: string | undefined;
+  /** Makes an output with new memory leave its topic alone until its table has caught up. See view-output.ts. */
+  withholdsOutputs = false;
   /** The name of the join behind each of `Topology.waitingTopics`. */
   readonly waitingJoins = new Map<string, string>();
   /** See `TableCode.functions`. */

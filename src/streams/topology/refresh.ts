@@ -42,6 +42,14 @@ export function scan(
   return views.isUnchanged ? [].values() : steps(context, tables, ownStore, handler, views.beginScan?.());
 }
 
+/** Returns a scan that is needed whatever the functions are. Until it ends, a restart scans too. */
+export const pendingScan = (
+  context: TaskContext,
+  table: TableView,
+  ownStore: string,
+  handler: Emit,
+): Generator<void> => steps(context, [table], ownStore, handler, context.host.views.beginScan?.());
+
 function* steps(
   context: TaskContext,
   tables: readonly TableView[],

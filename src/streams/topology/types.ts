@@ -167,6 +167,8 @@ export interface OutputRead {
   /** The memory of the output. */
   readonly store: string;
   readonly route: Route;
+  /** Set if the output withholds its rows. Once the route is processed, this is called until it has written them all. */
+  readonly publish?: (() => boolean) | undefined;
   /** Receives the committed records of each partition in order. After a failure, they start again. */
   visit(record: RawRecord): void;
   end(): void;
