@@ -30,6 +30,7 @@ import type {
   ViewInputs,
   Written,
 } from './types.ts';
+import type { ViewRevision } from './view-revision.ts';
 
 /**
  * Starts the declaration of an application. It connects to nothing.
@@ -193,6 +194,14 @@ export class App<in out D extends Declared> {
   describe(options?: CallOptions): Promise<AppModel> {
     const runtime = { clock: nodeClock, timers: nodeTimers };
     return bounded({ runtime }, options, () => modelOf(this.declaration));
+  }
+
+  /** @internal For `apply`. The CLI has its own copy of the library, which must not build the application's queries. */
+  async viewRevisions(): Promise<ViewRevision[]> {
+    const views = stepsOf(this.declaration, 'view');
+    if (views.length === 0) return [];
+    const loaded = await import('./view-revision.ts');
+    return views.map((view) => new loaded.ViewRevision(this.declaration, view));
   }
 
   /** Returns the config of the source, for functions such as `resyncSource`. Its `url` is empty if no database is set. */

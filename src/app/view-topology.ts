@@ -8,6 +8,7 @@ import { type Declaration, isKeyed, type Step, stepsOf } from './declaration.ts'
 import { AppError } from './errors.ts';
 import { declaredName } from './prefix.ts';
 import { parsed, serdeOf, UNCHECKED } from './schema.ts';
+import { OF_HISTORY } from './truncated.ts';
 
 type Input = Step<'topic' | 'table' | 'view'>;
 
@@ -18,10 +19,9 @@ interface Outline {
   readonly inputs: string[];
   /** Those of which only the newest record of each key matters. */
   readonly compactable: string[];
+  /** True if the result depends on past rows of a table. */
+  readonly usesHistory: boolean;
 }
-
-/** The name of the output of a view that depends on a table's history. A later version finds it in the stored topology. */
-export const OF_HISTORY = '_history';
 
 /** The suffix keeps the grant of the prefix `ID-` from covering another view. */
 export const applicationIdOf = ({ options }: Declaration, { name }: Step<'view'>): string =>
@@ -64,6 +64,7 @@ export function buildView(
   return {
     inputs: [...used.keys()].map(({ name }) => name),
     compactable: [...used.keys()].filter(isCompactable).map(({ name }) => name),
+    usesHistory,
   };
 }
 

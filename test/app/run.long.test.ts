@@ -205,8 +205,10 @@ describe('overlapping versions', () => {
     const v2 = empty
       .topic('sales', { value: z.string() })
       .view('totals', ({ sales }, { count }) => sales.groupByKey().aggregate('total', { n: count() }));
-    await apply(v2, { prune: true, deleteData: true });
-    await expect(run(v2)).rejects.toThrow(/was pruned.*give the view a new name/);
+    const pruning = { prune: true, deleteData: true };
+    await expect(apply(v2, pruning)).rejects.toThrow('prunes its former input orders');
+    await apply(v2, { ...pruning, revisions: [] });
+    await expect((await run(v2)).done).rejects.toThrow(/was pruned.*give the view a new name/);
   });
 
   test('state that cannot be computed again is kept', async () => {

@@ -20,8 +20,9 @@ export async function securedCluster() {
   const client = { bootstrap: cluster.bootstrap, sasl, logger };
   const apply = async (app: AnyApp, options?: ApplyOptions) => {
     const model = await app.describe();
-    await applyApp(root, model, options);
+    const plan = await applyApp(root, model, { revisions: await app.viewRevisions?.(), ...options });
     await prepareDatabase(model, app.sourceConfig());
+    return plan;
   };
   const run = async <D extends Declared>(app: App<D>, options?: Parameters<App<D>['run']>[0]) => {
     const running = await app.run({ client, ...options });

@@ -1,7 +1,12 @@
 import { expect, test } from 'vitest';
-import { defineApp, typed } from '../../src/app/index.ts';
+import * as z from 'zod';
+import { planApp } from '../../src/app/apply/apply.ts';
+import { planLines } from '../../src/app/apply/plan-text.ts';
+import { type AnyApp, defineApp, typed } from '../../src/app/index.ts';
+import type { Odradek } from '../../src/client/node.ts';
 import { json, string } from '../../src/client/serde.ts';
-import { rowOf, securedCluster } from './support.ts';
+import { digestOf } from '../../src/streams/state/digest.ts';
+import { rowOf, securedCluster, statesOf } from './support.ts';
 
 const ROWS = 3_000;
 
@@ -42,6 +47,113 @@ test.each([false, true])(
     expect(written.sort()).toEqual([`all ${2 * ROWS}`, 'new -2', 'old null']);
     await next.topics.rows.send({ key: 'later', value: 1 });
     await expect.poll(rowOf(next.views.totals, 'all')).toBe(2 * ROWS + 2);
-    expect(warnings.filter((line) => !line.includes('computed again'))).toEqual([]);
+    expect(warnings.filter((line) => !/computed again|stray-row/.test(line))).toEqual([]);
   },
 );
+
+const base = defineApp({ name: 'shop', edition: 2027 })
+  .topic('orders', { value: typed<number>(), partitions: 1 })
+  .queue('echo', { value: typed<number>() })
+  .worker('echo', ({ value }) => value);
+const ORDER = { key: 'ada', value: 1_000 };
+
+const totals = (price: (cents: number) => number, options: { revision?: string } = {}) =>
+  base.view('totals', ({ orders }, { sum }) => orders.groupByKey().aggregate('total', sum(price)), options);
+
+async function check(root: Odradek, app: AnyApp) {
+  const plan = await planApp(root, await app.describe(), { revisions: await app.viewRevisions?.() });
+  const text = planLines(plan).join('\n');
+  return { ...plan, text, revision: /totals has \{ revision: "(.+?)"/.exec(text)?.[1] as string };
+}
+
+test('a plan shows the revision and a rebuild, and rejects a change that would not start', async () => {
+  const { root, apply, deploy, run } = await securedCluster();
+  const [first, renamed] = [totals((a) => a), totals((attempt) => attempt)];
+  const old = await deploy(first);
+  await old.topics.orders.send(ORDER);
+  await expect.poll(rowOf(old.views.totals, 'ada')).toBe(1_000);
+  await old.close();
+  const { revision, steps } = await check(root, first);
+  expect(steps).toEqual([]);
+  const edited = await check(root, renamed);
+  expect(edited).toMatchObject({
+    steps: [{ type: 'revise', from: revision, to: edited.revision }],
+    problems: [],
+  });
+  expect(edited.text).toContain('will be rebuilt from up to 1 records');
+
+  await root.admin().deleteRecords([{ topic: 'orders', partition: 0, offset: 1 }]);
+  expect(await check(root, first)).toMatchObject({
+    problems: [],
+    notes: [expect.stringContaining(revision)],
+  });
+  const remedy = `declare { revision: "${revision}" }`;
+  await expect(apply(renamed)).rejects.toThrow(remedy);
+  const unapplied = await run(renamed);
+  await expect(unapplied.done).rejects.toThrow(remedy);
+  expect(statesOf(unapplied)).toEqual(['echo running', 'totals failed']);
+  await unapplied.close();
+
+  const pinned = totals((attempt) => attempt, { revision });
+  expect(await check(root, pinned)).toMatchObject({ steps: [], problems: [] });
+  const next = await run(pinned);
+  await next.topics.orders.send(ORDER);
+  await expect.poll(rowOf(next.views.totals, 'ada')).toBe(2_000);
+  const regrouped = base.view(
+    'totals',
+    ({ orders }, { count }) => orders.groupByKey().aggregate('total', count()),
+    { revision },
+  );
+  expect((await check(root, regrouped)).problems).toEqual([expect.not.stringContaining('declare')]);
+});
+
+test('instances that run another build of a declaration do not block its apply', async () => {
+  const { root, apply, run } = await securedCluster();
+  const [source, bundle] = [totals((cents) => cents), totals((c) => c)];
+  await apply(source);
+  const running = await run(bundle);
+  await running.topics.orders.send(ORDER);
+  await expect.poll(rowOf(running.views.totals, 'ada')).toBe(1_000);
+  await root.admin().deleteRecords([{ topic: 'orders', partition: 0, offset: 1 }]);
+  const { revision } = await check(root, bundle);
+  expect((await apply(source)).notes.join()).toMatch(new RegExp(`Warning: unless .*"${revision}"`));
+});
+
+test('a plan rejects the options and the partition counts that a view would reject', async () => {
+  const { root } = await securedCluster();
+  const value = typed<number>();
+  const app = defineApp({ name: 'shop', edition: 2027 })
+    .topic('a', { value, compact: true, partitions: 1 })
+    .topic('b', { value, compact: true, partitions: 2 })
+    .view('joined', ({ a, b }) => a.join('j', b, (x, y) => x + y))
+    .view('copy', ({ a }) => a, { standbyReplicas: -1 });
+  expect((await check(root, app)).problems).toEqual([
+    expect.stringContaining('a has 1 and b has 2'),
+    expect.stringContaining('standbyReplicas'),
+  ]);
+});
+
+test('a constant beside an unreadable helper counts, also for state that is named by the text of its query', async () => {
+  const { root, deploy } = await securedCluster();
+  const Cents = z.int();
+  const checked = (cents: number) => Cents.parse(cents);
+  const priced = (rate: number, options?: { revision: string }) =>
+    totals((cents) => rate * checked(cents), options);
+  const view = priced(1).declaration.steps.at(-1) as { options: { query: unknown } };
+  const revision = digestOf(String(view.options.query));
+  const released = await deploy(priced(1, { revision }));
+  await released.topics.orders.send(ORDER);
+  await expect.poll(rowOf(released.views.totals, 'ada')).toBe(1_000);
+  await released.close();
+
+  const upgrade = await check(root, priced(1));
+  expect(upgrade).toMatchObject({ revision, steps: [], text: expect.not.stringContaining('rebuilt') });
+  const upgraded = await deploy(priced(1));
+  await upgraded.topics.orders.send(ORDER);
+  await expect.poll(rowOf(upgraded.views.totals, 'ada')).toBe(2_000);
+  await upgraded.close();
+  expect(await check(root, priced(1))).toMatchObject({ revision, steps: [] });
+
+  expect((await check(root, priced(2))).text).toContain('will be rebuilt');
+  await expect.poll(rowOf((await deploy(priced(2))).views.totals, 'ada')).toBe(4_000);
+});

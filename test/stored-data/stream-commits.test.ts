@@ -1,7 +1,12 @@
 /** The first commit of a streams task that describes its internal topics and its table. A later release must read it. */
 import { expect, test } from 'vitest';
 import { semanticsOfCommit } from '../../src/client/admin/streams-semantics.ts';
-import { decodeMetadata, encodeWrittenTopics, tagOf } from '../../src/streams/runtime/commit-metadata.ts';
+import {
+  decodeMetadata,
+  encodeRevision,
+  encodeWrittenTopics,
+  tagOf,
+} from '../../src/streams/runtime/commit-metadata.ts';
 
 const COMMIT =
   'streams/1 owner k2:9x:4 >k2=7a #ab12 ^r1=cd34=7,0,9 ^r2=ef56 +partitions3 +table1800000000000 @n';
@@ -43,4 +48,15 @@ test('ends that do not fit are reported', () => {
   let reports = 0;
   for (const used of [0, 4_070]) encodeWrittenTopics(WRITTEN, used, () => reports++);
   expect(reports).toBe(1);
+});
+
+test('a commit keeps the revision of its view', () => {
+  const revision = { text: 'v 2/é', digest: 'a-_Z' };
+  const word = ' +revision?text=v+2%2F%C3%A9&digest=a-_Z';
+  expect(decodeMetadata(`streams/1 owner k2:9x:4 >${word} @n`)).toMatchObject({
+    revision,
+    stores: [{ name: 'k2' }],
+  });
+  expect(decodeMetadata(COMMIT)?.revision).toBeUndefined();
+  expect([revision, { text: 'x'.repeat(200) }].map(encodeRevision)).toEqual([word, '']);
 });

@@ -1,10 +1,10 @@
 /** Brings a cluster to the declaration of an application: observes, plans and executes. */
 
 import { isUnknownTopic } from '../../client/admin/retry.ts';
-import type { Admin, Odradek } from '../../client/node.ts';
+import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import type { AppModel } from '../model.ts';
-import { firstTruncated } from '../truncated.ts';
+import type { ViewRevision } from '../view-revision.ts';
 import { withCounts } from './counts.ts';
 import { slotConfigOf, slotNote } from './database.ts';
 import { declaredOf } from './declared.ts';
@@ -15,6 +15,7 @@ import { perform } from './perform.ts';
 import { planOf } from './plan.ts';
 import { ApplyError, type Consent, type Observed, type Plan, type Step } from './types.ts';
 import { rejectionsOf } from './validate.ts';
+import { withViews } from './views.ts';
 
 const STEPS_PER_REPORT = 100;
 const PLAN_ATTEMPTS = 10;
@@ -30,6 +31,8 @@ export interface ApplyOptions extends Consent {
   readonly issuer?: string | undefined;
   /** The connection to the database. It is used only to drop the slot of deleted tables. */
   readonly database?: Pick<SourceConfig, 'url'> | undefined;
+  /** The result of `app.viewRevisions()`. Without it, the plan does not examine the state of the views. */
+  readonly revisions?: readonly ViewRevision[] | undefined;
   /** Receives the plan once, before any change, and also if it has problems. */
   readonly onPlan?: (plan: Plan) => void;
   /** Receives a line when the run waits, and regularly during a long plan. */
@@ -56,12 +59,11 @@ async function planOnce(client: Odradek, model: AppModel, options: ApplyOptions)
   const plan = { ...draft, steps: await withCounts(client, draft.steps, observed, options.signal) };
   plan.problems.push(...(await rejectionsOf(client, plan.steps, options.signal)));
   plan.problems.push(...(await renameProblems(client, model, observed, options.signal)));
-  plan.notes.push(...(await rebuildWarnings(client.admin({ signal: options.signal }), model, observed)));
   const drop = plan.steps.find((step) => step.type === 'dropSlot');
   if (drop && options.database?.url)
     plan.notes.push(await slotNote(slotConfigOf(drop.part, options.database)));
   else if (drop) plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
-  return plan;
+  return withViews(plan, client.admin({ signal: options.signal }), model, observed, options);
 }
 
 /** Another source would miss the deletions that the old slot holds, repeat outbox messages, and leave that slot behind. */
@@ -80,19 +82,6 @@ async function renameProblems(
         `The source ${former} has already run, so it cannot be renamed to ${source}. Declare database: { sourceName: '${former}' }.`,
       ];
   return [];
-}
-
-/** Only `run` knows whether a query has changed, so the warning comes with every plan. */
-async function rebuildWarnings(admin: Admin, { views }: AppModel, { topics }: Observed): Promise<string[]> {
-  const warnings: string[] = [];
-  for (const topic of new Set(views.flatMap(({ inputs }) => inputs))) {
-    const isStream = topics.get(topic)?.configs?.get('cleanup.policy')?.value === 'delete';
-    if (isStream && (await firstTruncated(admin, [topic])))
-      warnings.push(
-        `Warning: ${topic} no longer has its first records. If you have changed the query of a view of it, the application will not start, unless that view has a new name or keeps its revision.`,
-      );
-  }
-  return warnings;
 }
 
 /** @throws ApplyError `BLOCKED` if the plan has problems */

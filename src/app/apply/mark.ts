@@ -50,6 +50,8 @@ export interface MarkedPart {
   readonly wasViewed?: true | undefined;
   /** The values from which retentions were raised, each as `NAME=VALUE`. A rollback declares one of them again. */
   readonly raisedFrom?: readonly string[] | undefined;
+  /** The revision of a view at the last run. Release 1.0.0 stored none. */
+  readonly revision?: string | undefined;
   /** The queue of a schedule. */
   readonly queue?: string | undefined;
   /** A schedule's options as JSON. Absent while the stored schedule may differ from them. */

@@ -35,6 +35,8 @@ export function stepLines(step: Step): string[] {
       return [
         `~ set ${part} of ${step.part.queue}: ${step.schedule.options.cron ?? `every ${step.schedule.options.everyMs} ms`}`,
       ];
+    case 'revise':
+      return [`~ record the revision of ${part}: ${step.from ?? 'none'} -> ${step.to}`];
     case 'unschedule':
       return [`- remove ${part} of ${step.part.queue}`];
     case 'grant':

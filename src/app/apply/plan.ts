@@ -137,7 +137,7 @@ class Planner {
     if (part.endUsers) checkExposure({ part, writer, had }, this.#declared, this.#observed, this.#found);
     const readers = this.#readersOf(part);
     changesOf({ declared, earlier, readers }, this.#observed, this.#consent, this.#found);
-    return { ...part, columns, topicId: topic?.topicId };
+    return { ...part, columns, topicId: topic?.topicId, revision: earlier?.revision };
   }
 
   #planSink(part: MarkedPart, earlier: MarkedPart | undefined): void {

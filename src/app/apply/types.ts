@@ -96,6 +96,7 @@ type PartStep =
   | { readonly type: 'grow'; readonly topic: string; readonly from: number; readonly to: number }
   | { readonly type: 'schedule'; readonly schedule: ScheduleModel }
   | { readonly type: 'unschedule' }
+  | { readonly type: 'revise'; readonly from: string | undefined; readonly to: string }
   | { readonly type: 'dropSlot'; readonly keepsSource: boolean }
   | {
       readonly type: 'delete';
@@ -103,7 +104,7 @@ type PartStep =
       readonly topics: readonly { readonly name: string; readonly topicId: string }[];
     };
 
-/** `copy`, `adopt` and `record` change only the mark. */
+/** `copy`, `adopt`, `revise` and `record` change only the mark. */
 export type Step =
   | (PartStep & {
       readonly part: MarkedPart;

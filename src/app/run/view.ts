@@ -1,19 +1,25 @@
 /** Runs a view, and takes it over from another version: after that has stopped, and if necessary with new state. */
 
-import type { StreamsSubtopology } from '../../client/node.ts';
-import { asError } from '../../platform/as-error.ts';
-import { portableFingerprintOf } from '../../platform/process/fingerprint.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { streams } from '../../streams/app.ts';
 import { graphOf } from '../../streams/dsl/builder.ts';
-import { OverlapError, resetAdvice, StreamsError } from '../../streams/runtime/failures.ts';
-import { digestOf } from '../../streams/state/digest.ts';
-import { isKeyed, picked, STREAMS, type Step, stepsOf } from '../declaration.ts';
-import { countRecords, firstTruncated, isPruned } from '../truncated.ts';
-import { applicationIdOf, buildView, OF_HISTORY, outlineOf, skipRecords } from '../view-topology.ts';
+import { OverlapError, StreamsError } from '../../streams/runtime/failures.ts';
+import { sourceConfigOf } from '../connector-configs.ts';
+import { type Declaration, isKeyed, picked, STREAMS, type Step, stepsOf } from '../declaration.ts';
+import {
+  countRecords,
+  firstTruncated,
+  formerStateOf,
+  isGone,
+  rebuildObstacle,
+  rebuildRejection,
+} from '../truncated.ts';
+import { ViewRevision } from '../view-revision.ts';
+import { applicationIdOf, buildView, outlineOf, skipRecords } from '../view-topology.ts';
 import type { PartContext } from './part.ts';
 import { findReplacedRows } from './replaced-rows.ts';
+import { firstUncaptured } from './uncaptured.ts';
 
 const POLL_MS = 1_000;
 /** The resets of several instances can undo each other's start. More than these mean that a reset does not help. */
@@ -22,24 +28,39 @@ const RESETS_MAX = 3;
 export async function runView(context: PartContext, view: Step<'view'>): Promise<void> {
   const { declaration, client, signal, logger, report } = context;
   const applicationId = applicationIdOf(declaration, view);
-  const { timers } = client.internalCluster().runtime;
-  const { inputs, compactable } = outlineOf(declaration, view);
-  // Otherwise, new functions would receive the totals and the joined rows that the old ones have stored.
-  const revision = view.options.revision ?? revisionOf(context, view);
-  logger.info({ view: view.name, revision }, 'The view starts');
-  const truncated = await firstTruncatedStream(context, inputs);
-  if (truncated && (await storedTopology(context, applicationId)).length === 0)
+  const cluster = client.internalCluster();
+  const admin = client.admin();
+  const { inputs, compactable, usesHistory } = outlineOf(declaration, view);
+  const keyed = keyedOf(declaration);
+  // Without one, new functions would receive the totals and the joined rows that the old ones have stored.
+  const revision = new ViewRevision(declaration, view);
+  if (revision.unreadable)
+    logger.warn(
+      { view: view.name, reason: revision.unreadable },
+      'The digest of the query can miss a change. Set the option revision, and change it with the code that the query uses',
+    );
+  const committed = await admin.fetchOffsets(applicationId);
+  logger.info({ view: view.name, revision: revision.given(committed).text }, 'The view starts');
+  const truncated = committed.length === 0 && (await firstTruncated(admin, inputs, keyed));
+  if (truncated)
     logger.warn(
       { view: view.name, topic: truncated },
       'The new view lacks the records that its input has already deleted',
     );
-  const committed = await client.admin().fetchOffsets(applicationId);
+  // A join would miss the rows for good, and a rebuild would replace its old result with a partial one.
+  if (usesHistory || (await countRecords(admin, [view.name])) > 0) {
+    const unread = inputs.filter((input) => !committed.some(({ topic }) => topic === input));
+    await awaitCapture(context, view, capturedOf(declaration, unread));
+  }
   let isReplaced = await findReplacedRows(client, compactable, committed, signal);
   let isWaiting = false;
-  for (let resets = 0; !signal.aborted; await sleep(timers, POLL_MS, signal)) {
-    const hasResult = (await countRecords(client.admin(), [view.name])) > 0;
+  for (let resets = 0; !signal.aborted; await sleep(cluster.runtime.timers, POLL_MS, signal)) {
+    const commits = await admin.fetchOffsets(applicationId);
+    const hasResult = (await countRecords(admin, [view.name])) > 0;
+    // A reset, also by another instance, gives the internal topics new ids.
+    cluster.requestUpdate();
     const app = streams(client, { applicationId, ...picked(view.options, STREAMS) });
-    graphOf(app).revision = revision;
+    graphOf(app).revision = revision.given(commits);
     graphOf(app).withholdsOutputs = hasResult;
     buildView(declaration, view, app);
     skipRecords(app, compactable, isReplaced);
@@ -58,7 +79,23 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
       if (signal.aborted) return;
       if (!(error instanceof OverlapError)) {
         if (resets === RESETS_MAX) throw error;
-        await checkRebuild(context, applicationId, inputs, error);
+        const obstacle = await rebuildObstacle(
+          admin,
+          await formerStateOf(admin, applicationId),
+          inputs,
+          keyed,
+        );
+        if (obstacle) {
+          const stored = revision.storedIn(commits);
+          const previous = stored !== undefined && revision.fits(stored, commits) ? stored : undefined;
+          // The view fails as a part that has started, so that the workers of this version run.
+          report('standby');
+          throw new StreamsError(
+            error.code,
+            rebuildRejection(applicationId, obstacle, { stored, previous }),
+            { cause: error },
+          );
+        }
         if (await reset(context, applicationId)) {
           resets++;
           logger.warn(
@@ -76,6 +113,23 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
   }
 }
 
+async function awaitCapture(
+  context: PartContext,
+  view: Step<'view'>,
+  tables: readonly string[],
+): Promise<void> {
+  const { client, signal, logger, report } = context;
+  for (let reported: string | undefined; !signal.aborted; ) {
+    const table = await firstUncaptured(client, tables);
+    if (!table) return;
+    if (table !== reported)
+      logger.info({ view: view.name, table }, 'The view waits until the source captures a new table');
+    reported = table;
+    report('standby', `the source has not captured the table ${table} yet`);
+    await sleep(client.internalCluster().runtime.timers, POLL_MS, signal);
+  }
+}
+
 function withSchemaAdvice(error: unknown): unknown {
   if (error instanceof Error && Object(error.cause).code === 'INVALID_VALUE')
     error.message +=
@@ -83,71 +137,17 @@ function withSchemaAdvice(error: unknown): unknown {
   return error;
 }
 
-function revisionOf({ logger }: PartContext, { name, options: { query } }: Step<'view'>): string {
-  try {
-    return portableFingerprintOf(query);
-  } catch (error) {
-    logger.warn(
-      { view: name, reason: asError(error).message },
-      'Only changes in the text of the query are detected. Set the option revision, and change it with the code that the query uses',
-    );
-    return digestOf(String(query));
-  }
-}
-
-async function storedTopology(
-  { client }: PartContext,
-  applicationId: string,
-): Promise<readonly StreamsSubtopology[]> {
-  try {
-    return (await client.admin().describeStreamsGroup(applicationId)).subtopologies;
-  } catch (error) {
-    if (isGone(error)) return [];
-    throw error;
-  }
-}
-
-const isGone = (error: unknown): boolean =>
-  error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND';
-
-/** Of a table, only the current rows matter. */
-function firstTruncatedStream(
-  { client, declaration }: PartContext,
-  topics: readonly string[],
-): Promise<string | undefined> {
-  const keyed = stepsOf(declaration, 'topic', 'table', 'view').filter(isKeyed);
-  return firstTruncated(
-    client.admin(),
-    topics.filter((topic) => !keyed.some(({ name }) => name === topic)),
+const keyedOf = (declaration: Declaration): Set<string> =>
+  new Set(
+    stepsOf(declaration, 'topic', 'table', 'view')
+      .filter(isKeyed)
+      .map(({ name }) => name),
   );
-}
 
-/** @throws StreamsError unless both the new results and, after a rollback, the present ones can be computed in full */
-async function checkRebuild(
-  context: PartContext,
-  applicationId: string,
-  inputs: readonly string[],
-  cause: StreamsError,
-): Promise<void> {
-  const rejection = (reason: string) =>
-    new StreamsError(
-      cause.code,
-      `the query has changed, but the view cannot be computed again, because ${reason}. Undo the change, or give the view a new name. ` +
-        `To apply changed functions only to later records, set its option revision to the previous one. To discard its state, ${resetAdvice(applicationId)}`,
-      { cause },
-    );
-  const stored = await storedTopology(context, applicationId).catch((error: unknown) => {
-    throw isPruned(error) ? rejection('a former input was pruned') : error;
-  });
-  const truncated = await firstTruncatedStream(context, [
-    ...inputs,
-    ...stored.flatMap(({ sourceTopics }) => sourceTopics),
-  ]);
-  const usesHistory = stored.some(({ changelogTopics }) =>
-    changelogTopics.some((topic) => topic.endsWith(`-to-${OF_HISTORY}-changelog`)),
-  );
-  if (truncated) throw rejection(`${truncated} no longer has its first records`);
-  if (usesHistory) throw rejection('its state depends on past rows of a table');
+/** A test without a database writes the topics of its tables itself, or leaves them empty. */
+function capturedOf(declaration: Declaration, inputs: readonly string[]): string[] {
+  if (declaration.testId && !sourceConfigOf(declaration)?.url) return [];
+  return inputs.filter((input) => stepsOf(declaration, 'table').some(({ name }) => name === input));
 }
 
 /** Returns false while other instances run. */

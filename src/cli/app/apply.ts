@@ -49,6 +49,7 @@ export async function runApply(options: Options): Promise<void> {
     ...options,
     // A declaration that has lost its last table no longer has a source.
     database: source ?? { url: process.env.DATABASE_URL ?? '' },
+    revisions: await app.viewRevisions?.(),
     signal,
     onPlan({ steps, problems, notes }) {
       print(...planLines({ steps, problems, notes }));

@@ -130,7 +130,12 @@ async function prepare(
       configs: model.compactedExternals?.includes(name) ? { 'cleanup.policy': 'compact' } : {},
     });
   // This node creates topics on use, so a page may have created one before it was declared.
-  await applyApp(client, model, { ...options, database, adopt: true });
+  await applyApp(client, model, {
+    ...options,
+    database,
+    adopt: true,
+    revisions: await app.viewRevisions?.(),
+  });
   await prepareDatabase(model, database);
 }
 

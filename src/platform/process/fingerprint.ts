@@ -32,6 +32,11 @@ const LITERAL = /(['"])[a-z]+\1|(?<=[{,] ?)\w+:/g;
 /** Bundlers write names in ASCII. */
 const ESCAPE = /\\u(?:([\da-f]{4})|\{([\da-f]{1,5})\})/gi;
 const ARROW = new RegExp(String.raw`^(?:async\s*)?(?:\(|${NAME}\s*=>)`, 'u');
+/** A variable that a function changes, such as a counter or a cache. The first group or the second is its name. */
+const CHANGED = new RegExp(
+  String.raw`(?<![.\p{ID_Continue}$])(${NAME})(?:\.${NAME}|\[[^\]\n]{0,200}\])*(?:\s*(?:\+\+|--|(?:[-+]|\?\?|\|\|)?=(?![=>]))|\.(?:set|add|push)\()|(?:\+\+|--)(${NAME})`,
+  'gu',
+);
 const RECEIVER = /\b(?:this|super)\b/;
 
 const sourceOf = (value: unknown): string => Function.prototype.toString.call(value);
@@ -57,6 +62,92 @@ export function portableFingerprintOf(root: unknown): string {
     walk.visit(root);
     return walk.hash.digest('base64url').slice(0, 16);
   });
+}
+
+/**
+ * Digests what is readable of a function that has no `portableFingerprintOf`: its text, and that of the functions and
+ * the plain data that its variables hold. Equal digests do not prove equal results. Undefined without an inspector.
+ */
+export function partialFingerprintOf(root: unknown): string | undefined {
+  const hash = createHash('sha256');
+  const add = (path: string, text: string) => hash.update(JSON.stringify([path, text]));
+  const seen = new Set<unknown>();
+  // Breadth first, so that the limit drops what is farthest from the root. An absent value, an empty container and an
+  // instance of a class add nothing, because the first use of a cache turns one into another.
+  const pending: [path: string, value: unknown, isVariable: boolean][] = [['', root, true]];
+  const visitAll = (scopesOf: ScopesOf): void => {
+    let functions = 0;
+    for (const [path, value, isVariable] of pending) {
+      if (value === undefined || value === null || seen.has(value)) continue;
+      if (typeof value === 'function') {
+        add(path, sourceOf(value));
+        // A member is often the function of a library, whose variables have caches and counters.
+        if (!isVariable || NATIVE.test(sourceOf(value)) || ++functions > LIMITS.functions) continue;
+        seen.add(value);
+        const changed = new Set(
+          Array.from(sourceOf(value).matchAll(CHANGED), ([, before, after]) => before ?? after),
+        );
+        for (const [used, start, members] of variablesOf(value, scopesOf)) {
+          const [name = ''] = used.split(/[?.]/);
+          // The globals differ between the versions of Node.js.
+          if (changed.has(name) || (start !== process && start === Reflect.get(globalThis, name))) continue;
+          pending.push([
+            used,
+            plainMemberOf(start, members),
+            members.length === 0 || typeof start === 'function',
+          ]);
+        }
+      } else if (typeof value === 'object') {
+        seen.add(value);
+        for (const [key, item] of plainEntriesOf(value).slice(0, Math.max(0, LIMITS.values - pending.length)))
+          pending.push([key, item, false]);
+      } else add(path, `${typeof value} ${String(value)}`);
+    }
+  };
+  try {
+    withClosures(visitAll);
+  } catch {
+    return undefined;
+  }
+  return hash.digest('base64url').slice(0, 16);
+}
+
+/** Follows a path without entering the instance of a class, other than `process.env`. */
+function plainMemberOf(start: unknown, members: readonly string[]): unknown {
+  if (start === process) return members[0] === 'env' ? process.env[members[1] ?? ''] : undefined;
+  let value = start;
+  for (const name of members) {
+    if (typeof value !== 'object' || value === null || !isPlain(value) || !Object.hasOwn(value, name)) break;
+    const member: unknown = Reflect.get(value, name);
+    if (typeof member === 'function' && RECEIVER.test(sourceOf(member))) break;
+    value = member;
+  }
+  return value;
+}
+
+const isPlain = (value: object): boolean =>
+  !types.isProxy(value) && [Object.prototype, Array.prototype, null].includes(Object.getPrototypeOf(value));
+
+function plainEntriesOf(value: object): [string, unknown][] {
+  if (types.isMap(value) || types.isSet(value))
+    return Array.from(value.entries(), ([key, item]) => [typeof key === 'object' ? '' : String(key), item]);
+  if (!isPlain(value) || types.isModuleNamespaceObject(value)) return [['', contentOf(value)]];
+  // Unlike `length`, the enumerable properties of an array are absent while it is empty.
+  return Object.keys(value).map((key) => [key, Object.getOwnPropertyDescriptor(value, key)?.value]);
+}
+
+/** Yields each path in the text of a function that starts with a variable, the value of that, and the further names. */
+function* variablesOf(closure: object, scopesOf: ScopesOf): Generator<[string, unknown, string[]]> {
+  const scopes = scopesOf(closure);
+  const code = sourceOf(closure)
+    .replace(LITERAL, ' ')
+    .replace(ESCAPE, (_, unit, point) => String.fromCodePoint(Number.parseInt(unit ?? point, 16)));
+  const paths = [...code.matchAll(PATH)].flatMap(([, dot, path]) => (dot ? [] : path));
+  for (const path of new Set(paths)) {
+    const [name = '', ...members] = path.split(/\??\./);
+    const scope = scopes.find((variables) => Object.hasOwn(variables, name));
+    if (scope) yield [path, Reflect.get(scope, name), members];
+  }
 }
 
 function contentOf(value: object): unknown {
@@ -141,18 +232,10 @@ class Walk {
       HIDDEN_INPUT.exec(source)?.[0] ?? (ARROW.test(source) ? RECEIVER.exec(source)?.[0] : undefined);
     if (hidden) this.#giveUp(hidden.endsWith('#') ? 'a private field' : `"${hidden}"`);
     this.#add('function', source);
-    const scopes = this.#scopesOf(closure);
-    const code = source
-      .replace(LITERAL, ' ')
-      .replace(ESCAPE, (_, unit, point) => String.fromCodePoint(Number.parseInt(unit ?? point, 16)));
-    const paths = [...code.matchAll(PATH)].flatMap(([, dot, path]) => (dot ? [] : path));
-    for (const path of new Set(paths)) {
-      const [name = '', ...members] = path.split(/\??\./);
-      const scope = scopes.find((variables) => Object.hasOwn(variables, name));
-      if (!scope) continue;
+    for (const [path, start, members] of variablesOf(closure, this.#scopesOf)) {
       this.#variables.push(path);
       this.#add('variable', path);
-      this.visit(memberOf(Reflect.get(scope, name), members));
+      this.visit(memberOf(start, members));
       this.#variables.pop();
     }
   }

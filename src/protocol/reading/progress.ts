@@ -106,10 +106,12 @@ const printed = (entry: object): string =>
     typeof value === 'number' && !Number.isFinite(value) ? `${value}` : value,
   );
 
+export const progressKeyOf = (topic: string, task: number): string => `topic ${topic} ${task}`;
+
 export const topicProgressRecord = (entry: TopicProgress): ProgressRecord => ({
   topic: progressTopicOf(entry.topic),
   partition: 0,
-  key: `topic ${entry.topic} ${entry.task}`,
+  key: progressKeyOf(entry.topic, entry.task),
   value: printed(entry),
 });
 

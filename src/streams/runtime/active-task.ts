@@ -14,6 +14,7 @@ import { CatchUp } from './catch-up.ts';
 import {
   decodeMetadata,
   encodeMetadata,
+  encodeRevision,
   encodeWrittenTopics,
   hashOf,
   type Sent,
@@ -215,15 +216,16 @@ export class ActiveTask {
   /** Returns the offsets to commit. The writer must be flushed. */
   commits(owner: string): Commit[] {
     const isMinimal = this.#context.commitsMinimalMetadata;
-    const metadata = encodeMetadata(
-      owner,
-      this.#parts.subtopology,
-      this.#changelogOffsets,
-      this.#context.semantics,
-      this.#upkeep.isOn && this.#upkeep.isRefreshed,
-      this.#context.settings.edition,
-      isMinimal ? undefined : this.#upkeep.evaluatedBy,
-    );
+    const metadata =
+      encodeMetadata(
+        owner,
+        this.#parts.subtopology,
+        this.#changelogOffsets,
+        this.#context.semantics,
+        this.#upkeep.isOn && this.#upkeep.isRefreshed,
+        this.#context.settings.edition,
+        isMinimal ? undefined : this.#upkeep.evaluatedBy,
+      ) + encodeRevision(isMinimal ? undefined : this.#context.topology.revision);
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
       // A clock may move while the commit is in flight. A commit that fails ends the task.

@@ -91,7 +91,14 @@ function problemOf(lineage: Lineage, topology: Topology, all: readonly Committed
 }
 
 /** @throws StreamsError unless each store fits the offsets, or the application accepts that it does not */
-export function checkLineages({ topology, settings, telemetry }: Context, all: readonly Committed[]): void {
+export function checkLineages(
+  {
+    topology,
+    settings,
+    telemetry,
+  }: Pick<Context, 'topology' | 'settings'> & { readonly telemetry: Pick<Context['telemetry'], 'warn'> },
+  all: readonly Committed[],
+): void {
   const lineages = new Set(topology.subtopologies.flatMap(({ feeds }) => feeds));
   const problems = [...lineages].flatMap((lineage) => problemOf(lineage, topology, all) ?? []);
   const startsEmpty = (store: string) =>

@@ -7,7 +7,7 @@ import { SEMANTICS_1_WORD, type Semantics } from '../../client/admin/streams-sem
 import { string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/keys/murmur2.ts';
 import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
-import type { StoreSpec, Subtopology } from '../topology/types.ts';
+import type { Revision, StoreSpec, Subtopology } from '../topology/types.ts';
 import { resetAdvice, StreamsError } from './failures.ts';
 import type { Settings } from './options.ts';
 
@@ -21,6 +21,9 @@ const REFRESHED = '+refreshed';
 const CODE = '+code';
 /** Precedes the edition of the client that has written the state. */
 const EDITION = '+edition';
+
+/** Precedes the fields of a `Revision` as a query string. A longer word is omitted. */
+const REVISION = { prefix: '+revision?', lengthMax: 120 };
 
 /** Precedes the tags of the task's changelogs. */
 const CHANGELOGS = '#';
@@ -74,6 +77,7 @@ export interface CommitMetadata extends InputFacts, WrittenTopics {
   readonly isRefreshed: boolean;
   readonly evaluatedBy: string | undefined;
   readonly edition: number | undefined;
+  readonly revision?: Revision | undefined;
 }
 
 export const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
@@ -90,6 +94,19 @@ export const encodeInputFacts = ({
   (firstPartitions === undefined ? '' : ` ${FIRST_PARTITIONS}${firstPartitions}`) +
   (tableReadAtMs === undefined ? '' : ` ${TABLE_READ_AT}${tableReadAtMs}`) +
   (tombstoneRetentionMs === undefined ? '' : ` ${TOMBSTONE_RETENTION}${tombstoneRetentionMs}`);
+
+export function encodeRevision(revision: Revision | undefined): string {
+  if (!revision) return '';
+  const { text, digest } = revision;
+  const word = ` ${REVISION.prefix}${new URLSearchParams({ text, ...(digest && { digest }) })}`;
+  return word.length <= REVISION.lengthMax ? word : '';
+}
+
+function decodeRevision(word: string | undefined): Revision | undefined {
+  if (word === undefined) return undefined;
+  const fields = new URLSearchParams(word);
+  return { text: fields.get('text') ?? '', digest: fields.get('digest') ?? undefined };
+}
 
 /** @param usedLength The length of the rest of the metadata */
 export function encodeWrittenTopics(
@@ -171,6 +188,7 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
     isRefreshed: words.includes(REFRESHED),
     evaluatedBy: after(CODE),
     edition: numberAfter(EDITION),
+    revision: decodeRevision(after(REVISION.prefix)),
     feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])),
   };
 }

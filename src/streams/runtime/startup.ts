@@ -141,7 +141,7 @@ async function createDeadLetterTopic(context: Context, name: string): Promise<vo
   await partitionCountOf(context, name);
 }
 
-function checkCopartitioning(
+export function checkCopartitioning(
   { copartitionGroups, repartitionSourceTopics }: Subtopology,
   counts: ReadonlyMap<string, number>,
 ): void {

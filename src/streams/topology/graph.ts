@@ -12,6 +12,7 @@ import type {
   GlobalTableSpec,
   InternalTopic,
   Lineage,
+  Revision,
   StoreSpec,
   Subtopology,
   Topology,
@@ -67,7 +68,7 @@ export class Graph {
   /** True once the changes of a table are used as a stream. */
   streamsTables = false;
   /** Becomes part of the signature of each later store, so that another revision cannot continue its state. */
-  revision: string | undefined;
+  revision: Revision | undefined;
   /** Makes an output with new memory leave its topic alone until its table has caught up. See view-output.ts. */
   withholdsOutputs = false;
   /** The name of the join behind each of `Topology.waitingTopics`. */
@@ -113,7 +114,7 @@ export class Graph {
     const changelog = { name: this.#topicName(name, 'changelog'), configs: { 'cleanup.policy': 'compact' } };
     // Records that wait in buffers would be lost without the option, and those of other versions have no commit time.
     const full = this.consistent ? `${signature}, consistent` : signature;
-    const revised = this.revision === undefined ? full : `${full}, revision ${this.revision}`;
+    const revised = this.revision === undefined ? full : `${full}, revision ${this.revision.text}`;
     return { name, signature: revised, changelog, ...(query && { query }) };
   }
 
@@ -194,6 +195,7 @@ export class Graph {
     const lineages = lineagesOf(nodes);
     this.#topology ??= {
       applicationId: this.applicationId,
+      revision: this.revision,
       views: this.views,
       consistent: this.consistent,
       subtopologies: this.#subtopologies(nodes, plan, lineages),

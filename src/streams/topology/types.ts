@@ -135,7 +135,15 @@ export interface ViewMode {
   readonly consistent: boolean;
 }
 
+/** The version of a declared view's query, which its commits record. */
+export interface Revision {
+  readonly text: string;
+  /** The digest of the code, if the text is an older and weaker one. */
+  readonly digest?: string | undefined;
+}
+
 export interface Topology extends ViewMode {
+  readonly revision?: Revision | undefined;
   readonly applicationId: string;
   readonly subtopologies: readonly Subtopology[];
   readonly globalTables: readonly GlobalTableSpec[];

@@ -374,13 +374,3 @@ test('another replication factor is reported with the command that changes it', 
   await apply(model(1));
   expect(await apply(model(3))).toMatch(/^Warning: .*"odradek topics move t --replication-factor 3"/);
 });
-
-test('a view that could not be computed again is reported before the deployment', async () => {
-  const { client, admin, apply } = await setUp();
-  const model = appOf('a', { topics: [topic('t')], views: [view('a', 'totals', 't')] });
-  await apply(model);
-  await client.producer().send({ topic: 't', partition: 0, value: '1' });
-  expect(await apply(model)).toBe('');
-  await admin.deleteRecords([{ topic: 't', partition: 0, offset: 1 }]);
-  expect(await apply(model)).toContain('Warning: t no longer has its first records');
-});
