@@ -10,6 +10,7 @@ import { type OutboxTransaction, outbox, type TransactionOutbox } from '../conne
 import { asError } from '../platform/as-error.ts';
 import { environment } from '../platform/process/environment.ts';
 import { environmentToken } from '../platform/process/token.ts';
+import { rowSchemaOf } from './captured-rows.ts';
 import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
@@ -79,7 +80,8 @@ function readerOf(
   client: Odradek<2027>,
   { kind, name, options }: Step<'topic' | 'table' | 'view'>,
 ): Reader<unknown> {
-  const value = serdeOf(kind === 'view' ? UNCHECKED : options.value, `a record of ${name}`);
+  const schema = kind === 'view' ? UNCHECKED : options.value;
+  const value = serdeOf(kind === 'table' ? rowSchemaOf(schema) : schema, `a record of ${name}`);
   return {
     get: (key, given) => client.get<string, unknown>(name, key, { ...given, key: string, value }),
     table: (given) => client.table(name, { ...given, value }),

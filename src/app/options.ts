@@ -135,7 +135,7 @@ export interface ViewDeclaration<Users = EndUsers>
   readonly onError?: 'stop' | 'skip';
   /**
    * The view is computed again when this text changes. It defaults to a digest of the query and of the
-   * variables and functions that it uses, which each start logs.
+   * variables and functions that it uses, which `odradek apply` prints. A comment changes that digest, so state it in production.
    */
   readonly revision?: string;
 }

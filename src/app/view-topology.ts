@@ -2,8 +2,10 @@
 
 import { asError } from '../platform/as-error.ts';
 import { graphOf } from '../streams/dsl/builder.ts';
+import { capturedTableOf } from '../streams/dsl/captured.ts';
 import * as operators from '../streams/dsl/index.ts';
 import type { Operator } from '../streams/topology/node.ts';
+import { RowInspector, rowSchemaOf, type Warn } from './captured-rows.ts';
 import { type Declaration, isKeyed, type Step, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 import { declaredName } from './prefix.ts';
@@ -27,18 +29,19 @@ interface Outline {
 export const applicationIdOf = ({ options }: Declaration, { name }: Step<'view'>): string =>
   `${options.name}.${name}.view`;
 
-/** Adds a view to `builder`. */
+/** Adds a view to `builder`. `warn` receives the disagreements between the rows of a table and their declared type. */
 export function buildView(
   declaration: Declaration,
   view: Step<'view'>,
   builder: operators.StreamsBuilder,
+  warn: Warn = () => {},
 ): Outline {
   const readable = stepsOf(declaration, 'topic', 'table', 'view');
   const used = new Map<Input, unknown>();
   const inputs = {};
   for (const input of readable.slice(0, readable.indexOf(view)))
     Object.defineProperty(inputs, declaredName(declaration, input.name), {
-      get: () => used.get(input) ?? used.set(input, read(builder, input)).get(input),
+      get: () => used.get(input) ?? used.set(input, read(builder, input, view, warn)).get(input),
     });
   const invalid = (problem: string, options?: ErrorOptions) =>
     new AppError('INVALID_CONFIG', `view "${view.name}": ${problem}`, options);
@@ -85,14 +88,19 @@ export function skipRecords(
   }
 }
 
-function read(builder: operators.StreamsBuilder, input: Input): unknown {
+function read(builder: operators.StreamsBuilder, input: Input, view: Step<'view'>, warn: Warn): unknown {
   const { name } = input;
   if (input.kind === 'view') return builder.table(name);
-  const schema = input.options.value;
+  const schema = input.kind === 'table' ? rowSchemaOf(input.options.value) : input.options.value;
   if (!isKeyed(input)) return builder.stream(name, { value: serdeOf(schema, `a record of ${name}`) });
+  const captured = (): unknown => {
+    const inspector = new RowInspector(name, schema, view.options.query, warn);
+    return capturedTableOf<Record<string, unknown>>(graphOf(builder), name, {}, (row) =>
+      inspector.inspect(row),
+    );
+  };
+  const rows = (input.kind === 'table' ? captured() : builder.table(name)) as operators.Table<unknown>;
   // As a function of the table, a changed schema also applies to the rows that are already stored.
-  const rows: operators.Table<unknown> =
-    input.kind === 'table' ? builder.captured(name) : builder.table(name);
   return schema === UNCHECKED ? rows : rows.map((row) => parsed(schema, row, `a row of ${name}`));
 }
 

@@ -62,7 +62,9 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
     const app = streams(client, { applicationId, ...picked(view.options, STREAMS) });
     graphOf(app).revision = revision.given(commits);
     graphOf(app).withholdsOutputs = hasResult;
-    buildView(declaration, view, app);
+    buildView(declaration, view, app, (fields, message) =>
+      logger.warn({ view: view.name, ...fields }, message),
+    );
     skipRecords(app, compactable, isReplaced);
     app.on('state', ({ state }) => (state === 'restoring' || state === 'running') && report('running'));
     app.on('recovery', ({ error }) => report(undefined, error.message));

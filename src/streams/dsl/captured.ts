@@ -6,9 +6,11 @@ import { capturedSourceOf } from '../operators/captured-source.ts';
 import { toIds } from '../operators/key-conversion.ts';
 import { repartition } from '../operators/repartition.ts';
 import { storeLookup } from '../operators/tables.ts';
+import { copy } from '../state/codec.ts';
 import { KeyTypes } from '../state/keys.ts';
 import { keyValueReader } from '../state/queries.ts';
 import type { Graph } from '../topology/graph.ts';
+import type { Operator } from '../topology/node.ts';
 import { checkOptions } from './options.ts';
 import { StreamChain } from './stream-chain.ts';
 import { TableChain } from './table-chain.ts';
@@ -36,7 +38,13 @@ const primaryKey = rule('the name of a column, or a list of names', (value) => {
   return names.length > 0 && names.every((name) => typeof name === 'string');
 });
 
-export function capturedTableOf<Row>(graph: Graph, topic: string, options: CapturedOptions<Row>): TableChain {
+/** @param inspect Receives each copy of a row before a function does. Unlike a `map`, it leaves the topology as it is. */
+export function capturedTableOf<Row>(
+  graph: Graph,
+  topic: string,
+  options: CapturedOptions<Row>,
+  inspect?: (row: Row) => void,
+): TableChain {
   checkOptions('captured', options, { name: checkedLater, primaryKey });
   const { name = topic } = options;
   const source = { ...capturedSourceOf(topic, options, graph.client), isTable: true };
@@ -51,15 +59,28 @@ export function capturedTableOf<Row>(graph: Graph, topic: string, options: Captu
   });
   const types = new KeyTypes();
   const inputs = [step(graph, repartition(graph, changes, name), toIds(types, name))];
-  const port = graph.add({ label: 'table', inputs, store, operator: capturedTable(name) });
-  return new TableChain(graph, port, storeLookup(name), {
-    types,
-    hasWindows: false,
-    order: 'timestamps',
-    isUnstable: false,
-    untimedTombstones: false,
-    streamOf: (at, traits) => new StreamChain(graph, at, traits),
-  });
+  const inspected = (row: unknown): unknown => {
+    if (row) inspect?.(row as Row);
+    return row;
+  };
+  const operator: Operator = (context, emit) =>
+    capturedTable(name)(context, (key, row, timestamp, old, oldTimestamp) =>
+      emit(key, inspected(row), timestamp, inspected(old), oldTimestamp),
+    );
+  const port = graph.add({ label: 'table', inputs, store, operator });
+  return new TableChain(
+    graph,
+    port,
+    storeLookup(name, (row) => inspected(copy(row))),
+    {
+      types,
+      hasWindows: false,
+      order: 'timestamps',
+      isUnstable: false,
+      untimedTombstones: false,
+      streamOf: (at, traits) => new StreamChain(graph, at, traits),
+    },
+  );
 }
 
 export function capturedStreamOf<Row>(

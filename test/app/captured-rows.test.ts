@@ -1,0 +1,44 @@
+import * as v from 'valibot';
+import { expect, test } from 'vitest';
+import { RowInspector, rowSchemaOf } from '../../src/app/captured-rows.ts';
+import { parsed, UNCHECKED } from '../../src/app/schema.ts';
+
+type Row = Record<string, unknown>;
+
+/** Returns the result of a query over a `typed` row, and the fields that were reported. */
+function evaluate(query: (row: Row) => unknown): [unknown, ...unknown[]] {
+  const reported: unknown[] = [];
+  const inspector = new RowInspector('orders', UNCHECKED, query, (fields) =>
+    reported.push(Object(fields).field),
+  );
+  const row = { id: 1, tenant_id: 'acme' };
+  inspector.inspect(row);
+  return [query(row), ...reported];
+}
+
+test('a watched row behaves like a plain one', () => {
+  expect(evaluate((row) => ({ tenantId: row.tenant_id }))).toEqual([{ tenantId: 'acme' }]);
+  expect(evaluate((row) => row instanceof Object && structuredClone(row))).toStrictEqual([
+    { id: 1, tenant_id: 'acme' },
+  ]);
+  expect(evaluate((row) => ('price' in row ? row.price : 0))).toEqual([0]);
+  expect(evaluate((row) => JSON.stringify(Object.assign(row, { price: 2 })))).toEqual([
+    '{"id":1,"tenant_id":"acme","price":2}',
+  ]);
+});
+
+test('a missing field fails only if it can be nothing but a misspelled column', () => {
+  const tenantOf = (row: Row) => row.tenantId;
+  expect(() => evaluate(({ tenantId }) => tenantId)).toThrow('its column is "tenant_id"');
+  expect(evaluate((row) => row.tenantId ?? row.tenant_id)).toEqual(['acme', 'tenantId']);
+  expect(evaluate((row) => tenantOf(row))).toEqual([undefined, 'tenantId']);
+  expect(evaluate((row) => row.price ?? row.price)).toEqual([undefined, 'price']);
+});
+
+test('only a NULL that its field rejects gets the default', () => {
+  const schema = rowSchemaOf(
+    v.object({ id: v.number(), a: v.optional(v.number(), 7), b: v.optional(v.nullable(v.number()), 8) }),
+  );
+  expect(parsed(schema, { id: 1, a: null, b: null }, 'a row')).toEqual({ id: 1, a: 7, b: null });
+  expect(() => parsed(schema, { id: null }, 'a row')).toThrow(/id: .*null/);
+});
