@@ -157,3 +157,31 @@ test('a constant beside an unreadable helper counts, also for state that is name
   expect((await check(root, priced(2))).text).toContain('will be rebuilt');
   await expect.poll(rowOf((await deploy(priced(2))).views.totals, 'ada')).toBe(4_000);
 });
+
+test('a rebuild that is interrupted keeps the old result, and the next instance completes it', async () => {
+  const { root, deploy, run } = await securedCluster();
+  const stop = new AbortController();
+  const old = await deploy(totals(() => 1, { revision: '1' }));
+  // A task takes turns of 10 ms, and these records need longer.
+  await Promise.all(Array.from({ length: 200 }, () => old.topics.orders.send(ORDER)));
+  await expect.poll(rowOf(old.views.totals, 'ada')).toBe(200);
+  await old.close();
+  const pause = new Int32Array(new SharedArrayBuffer(4));
+  const slow = () => {
+    stop.abort();
+    Atomics.wait(pause, 0, 0, 5);
+    return 2;
+  };
+  const interrupted = await deploy(totals(slow, { revision: '2' }), { only: [] });
+  await run(totals(slow, { revision: '2' }), { signal: stop.signal, only: ['views'] }).then(
+    ({ done }) => done,
+    (error: unknown) => expect(error).toMatchObject({ code: 'ABORTED' }),
+  );
+  const [{ offset }] = (await root.admin().fetchOffsets('shop.totals.view')).filter(
+    ({ topic }) => topic === 'orders',
+  );
+  expect([offset > 0, offset < 200]).toEqual([true, true]);
+  expect(await rowOf(interrupted.views.totals, 'ada')()).toBe(200);
+  await run(totals(() => 2, { revision: '2' }));
+  await expect.poll(rowOf(interrupted.views.totals, 'ada')).toBe(400);
+});
