@@ -30,7 +30,7 @@ import type {
   ViewInputs,
   Written,
 } from './types.ts';
-import type { ViewRevision } from './view-revision.ts';
+import type { RevisionCheck } from './view-revision.ts';
 
 /**
  * Starts the declaration of an application. It connects to nothing.
@@ -197,7 +197,7 @@ export class App<in out D extends Declared> {
   }
 
   /** @internal For `apply`. The CLI has its own copy of the library, which must not build the application's queries. */
-  async viewRevisions(): Promise<ViewRevision[]> {
+  async viewRevisions(): Promise<RevisionCheck[]> {
     const views = stepsOf(this.declaration, 'view');
     if (views.length === 0) return [];
     const loaded = await import('./view-revision.ts');

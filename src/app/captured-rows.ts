@@ -1,7 +1,7 @@
 /** Reads the rows of a captured table with their declared type, and reports where that disagrees with the database. */
 
 import { AppError } from './errors.ts';
-import { parsed, type Schema, type SchemaResult, UNCHECKED } from './schema.ts';
+import { parsed, type Schema, type SchemaResult, UNCHECKED, validate } from './schema.ts';
 
 type Row = Record<string, unknown>;
 export type Warn = (fields: object, message: string) => void;
@@ -14,12 +14,12 @@ const FIELD = /(?<=\w\??\.)[A-Za-z_]\w*(?![\w(])|(?<=[{,]\s*)[A-Za-z_]\w*(?=\s*[
 const WATCHED_MAX = 32;
 
 /** In SQL, NULL is the absence of a value. A field that rejects null therefore gets its default, as a missing one does. */
-export function rowSchemaOf(schema: Schema): Schema {
+export function rowSchemaOf(schema: Schema, table: string): Schema {
   if (schema === UNCHECKED) return schema;
-  const standard = schema['~standard'];
-  const validate = (row: unknown): SchemaResult | Promise<SchemaResult> => {
-    const result = standard.validate(row);
-    if ('then' in result || !result.issues || typeof row !== 'object' || row === null) return result;
+  const what = `a row of ${table}`;
+  const withDefaults = (row: unknown): SchemaResult => {
+    const result = validate(schema, row, what);
+    if (!result.issues || typeof row !== 'object' || row === null) return result;
     const rejected = result.issues.map(({ path: [step] = [] }) =>
       typeof step === 'object' ? step.key : step,
     );
@@ -27,10 +27,10 @@ export function rowSchemaOf(schema: Schema): Schema {
       ([column, value]) => value !== null || !rejected.includes(column),
     );
     if (kept.length === Object.keys(row).length) return result;
-    const second = standard.validate(Object.fromEntries(kept));
-    return 'then' in second || !second.issues ? second : result;
+    const second = validate(schema, Object.fromEntries(kept), what);
+    return second.issues ? result : second;
   };
-  return { '~standard': { validate } };
+  return { '~standard': { validate: withDefaults } };
 }
 
 /** Returns the column that an ORM would map to a field, such as `tenant_id` for `tenantId`. */

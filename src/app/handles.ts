@@ -81,7 +81,7 @@ function readerOf(
   { kind, name, options }: Step<'topic' | 'table' | 'view'>,
 ): Reader<unknown> {
   const schema = kind === 'view' ? UNCHECKED : options.value;
-  const value = serdeOf(kind === 'table' ? rowSchemaOf(schema) : schema, `a record of ${name}`);
+  const value = serdeOf(kind === 'table' ? rowSchemaOf(schema, name) : schema, `a record of ${name}`);
   return {
     get: (key, given) => client.get<string, unknown>(name, key, { ...given, key: string, value }),
     table: (given) => client.table(name, { ...given, value }),

@@ -61,7 +61,7 @@ function validateWithYup(schema: YupSchema, value: unknown): SchemaResult | unde
   }
 }
 
-function validate(schema: Schema, value: unknown, what: string): SchemaResult {
+export function validate(schema: Schema, value: unknown, what: string): SchemaResult {
   const result = isYup(schema) ? validateWithYup(schema, value) : schema['~standard'].validate(value);
   if (result && !('then' in result)) return result;
   result?.catch(() => {});

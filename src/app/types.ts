@@ -27,7 +27,7 @@ import type { Meter } from '../platform/ports.ts';
 import type { Stream, Table as StreamTable } from '../streams/dsl/api.ts';
 import type { AppModel } from './model.ts';
 import type { ConnectOptions } from './options.ts';
-import type { ViewRevision } from './view-revision.ts';
+import type { RevisionCheck } from './view-revision.ts';
 
 /** The kinds of declared topics. */
 export type TopicKind = 'topic' | 'compacted' | 'external topic' | 'external compacted';
@@ -232,7 +232,7 @@ export interface AnyApp {
   /** See `App.describe`. */
   describe(options?: CallOptions): Promise<AppModel>;
   /** @internal See `App.viewRevisions`. An application of release 1.0.0 lacks it. */
-  viewRevisions?(): Promise<ViewRevision[]>;
+  viewRevisions?(): Promise<RevisionCheck[]>;
   /** See `App.sourceConfig`. */
   sourceConfig(): SourceConfig | undefined;
   /** See `App.sinkConfigs`. */

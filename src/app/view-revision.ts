@@ -15,6 +15,9 @@ import { applicationIdOf, buildView, type Position } from './view-topology.ts';
 
 type Commits = readonly (Position & { readonly metadata: string | null })[];
 
+/** The class without its private fields, which differ between the copies of the library in the CLI and the application. */
+export type RevisionCheck = Pick<ViewRevision, keyof ViewRevision>;
+
 export class ViewRevision {
   readonly view: string;
   /** True if the declaration has the option `revision`. */

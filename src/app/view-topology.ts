@@ -91,7 +91,7 @@ export function skipRecords(
 function read(builder: operators.StreamsBuilder, input: Input, view: Step<'view'>, warn: Warn): unknown {
   const { name } = input;
   if (input.kind === 'view') return builder.table(name);
-  const schema = input.kind === 'table' ? rowSchemaOf(input.options.value) : input.options.value;
+  const schema = input.kind === 'table' ? rowSchemaOf(input.options.value, name) : input.options.value;
   if (!isKeyed(input)) return builder.stream(name, { value: serdeOf(schema, `a record of ${name}`) });
   const captured = (): unknown => {
     const inspector = new RowInspector(name, schema, view.options.query, warn);

@@ -38,6 +38,7 @@ test('a missing field fails only if it can be nothing but a misspelled column', 
 test('only a NULL that its field rejects gets the default', () => {
   const schema = rowSchemaOf(
     v.object({ id: v.number(), a: v.optional(v.number(), 7), b: v.optional(v.nullable(v.number()), 8) }),
+    'orders',
   );
   expect(parsed(schema, { id: 1, a: null, b: null }, 'a row')).toEqual({ id: 1, a: 7, b: null });
   expect(() => parsed(schema, { id: null }, 'a row')).toThrow(/id: .*null/);

@@ -4,7 +4,7 @@ import { isUnknownTopic } from '../../client/admin/retry.ts';
 import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import type { AppModel } from '../model.ts';
-import type { ViewRevision } from '../view-revision.ts';
+import type { RevisionCheck } from '../view-revision.ts';
 import { withCounts } from './counts.ts';
 import { slotConfigOf, slotNote } from './database.ts';
 import { declaredOf } from './declared.ts';
@@ -32,7 +32,7 @@ export interface ApplyOptions extends Consent {
   /** The connection to the database. It is used only to drop the slot of deleted tables. */
   readonly database?: Pick<SourceConfig, 'url'> | undefined;
   /** The result of `app.viewRevisions()`. Without it, the plan does not examine the state of the views. */
-  readonly revisions?: readonly ViewRevision[] | undefined;
+  readonly revisions?: readonly RevisionCheck[] | undefined;
   /** Receives the plan once, before any change, and also if it has problems. */
   readonly onPlan?: (plan: Plan) => void;
   /** Receives a line when the run waits, and regularly during a long plan. */

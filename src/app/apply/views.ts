@@ -10,12 +10,12 @@ import {
   rebuildObstacle,
   rebuildRejection,
 } from '../truncated.ts';
-import type { ViewRevision } from '../view-revision.ts';
+import type { RevisionCheck } from '../view-revision.ts';
 import type { Mark, MarkedPart } from './mark.ts';
 import type { Consent, Observed, Plan } from './types.ts';
 
 interface Options extends Consent {
-  readonly revisions?: readonly ViewRevision[] | undefined;
+  readonly revisions?: readonly RevisionCheck[] | undefined;
 }
 
 /** Returns the plan with the revision of each view in its marks. */
@@ -67,7 +67,7 @@ class ViewPlanner {
   }
 
   /** Returns the revision of the view, unless it is invalid. */
-  async plan(revision: ViewRevision): Promise<string | undefined> {
+  async plan(revision: RevisionCheck): Promise<string | undefined> {
     const { steps, problems, notes, claim } = this.#plan;
     const view = this.#model.views.find(({ name }) => name === revision.view) as ViewModel;
     const { name, applicationId } = view;
