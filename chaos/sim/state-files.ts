@@ -14,7 +14,7 @@ export class StateFiles implements CacheFiles {
   readonly counts = { read: 0, written: 0, open: 0 };
   /** Runs before each change, and may throw. */
   beforeChange = (): void => {};
-  freeBytes = (): number => Number.POSITIVE_INFINITY;
+  freeBytes = async (): Promise<number> => Number.POSITIVE_INFINITY;
 
   /** Returns a value for the option `storage`. */
   storage({ cache, block, buffers } = SIZES): StateStorage {

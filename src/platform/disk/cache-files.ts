@@ -1,5 +1,6 @@
-/** A directory of files that can be rebuilt. All calls block, and nothing is synced, so readers must verify what they get. */
+/** A directory of files that can be rebuilt. Reads and writes block, and nothing is synced, so readers must verify what they get. */
 
+import { randomInt } from 'node:crypto';
 import {
   closeSync,
   mkdirSync,
@@ -9,14 +10,14 @@ import {
   readSync,
   renameSync,
   rmSync,
-  statfsSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
 import { homedir } from 'node:os';
-import { delimiter, join, resolve } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { DiskError } from '../ports.ts';
 import { lockDirectory } from './directory-lock.ts';
+import { diskSpace } from './disk-space.ts';
 import { FILE_MODE } from './file-modes.ts';
 
 export interface CacheFile {
@@ -34,7 +35,7 @@ export interface CacheFiles {
   /** If the process dies, the file has either its old or its new content. */
   replace(name: string, bytes: Uint8Array): void;
   remove(name: string): void;
-  freeBytes(): number;
+  freeBytes(): Promise<number>;
   /** Lets another process use the directory. */
   release(): void;
 }
@@ -57,13 +58,13 @@ export async function openCacheFiles(directory: string, owner: string): Promise<
     create(path);
     const release = await lockIfFree(path);
     if (!release) continue;
-    const files = filesIn(path, release);
+    const files = filesIn(new OwnDirectory(path, release));
     try {
       // An existing directory may be read-only.
       files.replace('probe', Uint8Array.of(0));
       files.remove('probe');
     } catch (error) {
-      release();
+      files.release();
       throw error;
     }
     return files;
@@ -102,27 +103,69 @@ const lockIfFree = (path: string): Promise<(() => void) | undefined> =>
     throw error;
   });
 
-/** Writes create the directory again, because people delete caches at any time. */
-function filesIn(path: string, release: () => void): CacheFiles {
+/** The lock keeps the directory open, so no other directory can get its inode. */
+function inodeOf(path: string): bigint | undefined {
+  return statSync(path, { bigint: true, throwIfNoEntry: false })?.ino;
+}
+
+/**
+ * The directory that only this process uses. People delete caches at any time. The lock goes with the directory, and the
+ * next process may take its name, so this one moves to a random number, which the search for a free one never reaches.
+ */
+class OwnDirectory {
+  #path: string;
+  #inode: bigint | undefined;
+  #unlock: () => void;
+  #hasMoved = false;
+
+  constructor(path: string, unlock: () => void) {
+    this.#path = path;
+    this.#inode = inodeOf(path);
+    this.#unlock = unlock;
+  }
+
+  path(): string {
+    if (this.#inode === undefined || inodeOf(this.#path) !== this.#inode) this.#move();
+    return this.#path;
+  }
+
+  release(): void {
+    this.#unlock();
+    // No later process would open it.
+    if (this.#hasMoved) rmSync(this.#path, { recursive: true, force: true });
+  }
+
+  #move(): void {
+    const path = join(dirname(this.#path), `odradek-state-${randomInt(2 ** 32, 2 ** 47)}`);
+    create(path);
+    this.#unlock();
+    this.#path = path;
+    this.#inode = inodeOf(path);
+    this.#hasMoved = true;
+    // This lock only keeps `removeAbandoned` away, so writes need not wait for it.
+    const locking = lockIfFree(path).catch(() => undefined);
+    this.#unlock = () => void locking.then((unlock) => unlock?.());
+  }
+}
+
+function filesIn(directory: OwnDirectory): CacheFiles {
+  const pathOf = (name: string): string => join(directory.path(), name);
   return {
-    path,
-    release,
-    list: () => readdirSync(path).filter((name) => !name.startsWith('.')),
-    readAll: (name) => readFileSync(join(path, name)),
-    remove: (name) => rmSync(join(path, name), { force: true }),
-    freeBytes() {
-      create(path);
-      const { bavail, bsize } = statfsSync(path);
-      return bavail * bsize;
+    get path() {
+      return directory.path();
     },
+    release: () => directory.release(),
+    list: () => readdirSync(directory.path()).filter((name) => !name.startsWith('.')),
+    readAll: (name) => readFileSync(pathOf(name)),
+    remove: (name) => rmSync(pathOf(name), { force: true }),
+    freeBytes: async () => (await diskSpace(directory.path())).usableBytes,
     replace(name, bytes) {
-      create(path);
-      writeFileSync(join(path, `${name}.new`), bytes, { mode: FILE_MODE });
-      renameSync(join(path, `${name}.new`), join(path, name));
+      const path = pathOf(name);
+      writeFileSync(`${path}.new`, bytes, { mode: FILE_MODE });
+      renameSync(`${path}.new`, path);
     },
     open(name, mode) {
-      if (mode === 'create') create(path);
-      const descriptor = openSync(join(path, name), mode === 'create' ? 'w+' : 'r', FILE_MODE);
+      const descriptor = openSync(pathOf(name), mode === 'create' ? 'w+' : 'r', FILE_MODE);
       return {
         read(position, length) {
           const bytes = Buffer.allocUnsafeSlow(length);

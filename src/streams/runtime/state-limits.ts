@@ -1,6 +1,7 @@
 /** Warns while there is still time to give the state more memory or disk space. */
 
 import type { Context } from './context.ts';
+import { reasonOf } from './failures.ts';
 import { usableHeapBytes } from './storages.ts';
 
 const DISK_CHECK_MS = 60_000;
@@ -32,12 +33,20 @@ export function stateLimitWarner({ cluster, settings, state, telemetry }: Contex
     const usage = nowMs >= checkAtMs && state.diskUsage();
     if (!usage) return;
     checkAtMs = nowMs + DISK_CHECK_MS;
-    const freeBytes = usage.freeBytes();
-    // A merge writes its output before it deletes its inputs.
-    if (freeBytes < FREE_BYTES_MIN + 2 * usage.bytes)
-      telemetry.warn(
-        { directory: usage.directory, stateDiskBytes: usage.bytes, freeBytes },
-        'The disk of the state is filling up, and the instance stops once it is full. Keep twice the size of the state free',
-      );
+    usage.freeBytes().then(
+      (freeBytes) => {
+        // A merge writes its output before it deletes its inputs.
+        if (freeBytes < FREE_BYTES_MIN + 2 * usage.bytes)
+          telemetry.warn(
+            { directory: usage.directory, stateDiskBytes: usage.bytes, freeBytes },
+            'The disk of the state is filling up, and the instance stops once it is full. Keep twice the size of the state free',
+          );
+      },
+      (error: unknown) =>
+        telemetry.warn(
+          { directory: usage.directory, reason: reasonOf(error) },
+          'The free space on the disk of the state is unknown',
+        ),
+    );
   };
 }

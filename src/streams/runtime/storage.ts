@@ -36,7 +36,7 @@ export interface LocalStore extends StoreBackend {
 interface DiskUsage {
   readonly directory: string;
   readonly bytes: number;
-  freeBytes(): number;
+  freeBytes(): Promise<number>;
 }
 
 export interface OpenStorage {

@@ -86,7 +86,7 @@ test.each([
 
 test('a disk that fills up is reported, then stops the instance, and loses nothing', async () => {
   const t = await view();
-  t.files.freeBytes = () => 1_000_000;
+  t.files.freeBytes = async () => 1_000_000;
   expect((await t.deploy(1)).warnings).toContain('is filling up');
   t.files.beforeChange = () => expect.fail('ENOSPC');
   await t.send(KEYS, 5);

@@ -27,7 +27,7 @@ export class DiskTables {
     for (const name of unused) files.remove(name);
   }
 
-  usage(): { directory: string; bytes: number; freeBytes(): number } {
+  usage(): { directory: string; bytes: number; freeBytes(): Promise<number> } {
     const { path, freeBytes } = this.#host.files;
     return {
       directory: path,
