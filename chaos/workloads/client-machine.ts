@@ -1,6 +1,11 @@
 // A module that loads on demand would race virtual time.
 import '../../src/client/admin/operations.ts';
-import { type ClientEvents, OdradekClient, type SaslOptions } from '../../src/client/index.ts';
+import {
+  type ClientEvents,
+  type ClientPorts,
+  OdradekClient,
+  type SaslOptions,
+} from '../../src/client/index.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';
@@ -47,11 +52,12 @@ export class ClientMachine {
     sasl: SaslOptions | null = this.#sasl ?? null,
     clientId = this.machine.name,
     edition?: number,
+    morePorts: Partial<ClientPorts> = {},
   ): OdradekClient {
     const { network, clock, timers, random, logger } = this.machine.platform;
     const options = { bootstrap: this.#bootstrap, clientId, edition, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
-    const client = new OdradekClient(options, ports);
+    const client = new OdradekClient(options, { ...ports, ...morePorts });
     const { onTruncated, recoveries, mayMove } = this.#losses;
     let resets = 0;
     client.on('truncated', (lost) => {

@@ -1,6 +1,7 @@
 /** The stream processing application, and a machine that runs one instance of it. */
 
 import { json } from '../../../src/client/index.ts';
+import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
 import { type StreamsApp, streams } from '../../../src/streams/app.ts';
 import { count, type Stream, session, sum, tumbling } from '../../../src/streams/dsl/index.ts';
 import type { StreamsOptions } from '../../../src/streams/runtime/options.ts';
@@ -196,7 +197,11 @@ export class AppMachine {
 
   #start(): StreamsApp {
     const { world, random, coverage, recorder } = this.#context;
-    const app = streams(this.#client.client(undefined, undefined, this.#application.edition), {
+    const { incarnation, platform } = this.#client.machine;
+    // As in Node.js, a pause of the process does not count toward timeouts, such as that of a `mapAsync` call.
+    const runningTime = new RunningTime(new LoopClock(platform));
+    const client = this.#client.client(undefined, undefined, this.#application.edition, { runningTime });
+    const app = streams(client, {
       applicationId: APPLICATION_ID,
       standbyReplicas: this.#standbyReplicas,
       storage: this.#files?.storage(),
@@ -204,7 +209,6 @@ export class AppMachine {
       compression: 'none',
       ...this.#application.options(random),
     });
-    const { incarnation, platform } = this.#client.machine;
     const lookUp = () => new Promise<void>((resolve) => platform.timers.set(random.exponential(3), resolve));
     this.#application.define(app, lookUp, () => {
       if (this.#ambush) world.schedule(random.exponential(COMMIT_MS), 'ambush', this.#ambush);

@@ -89,6 +89,32 @@ test('a commit waits for mapAsync, and a call that hangs stops the application w
   expect((await t.read()).map(({ key }) => key)).toEqual(KEYS);
 });
 
+test('a pause of the process during a commit does not count as the time of a mapAsync call', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  let finish: (() => void) | undefined;
+  const call = new Promise<void>((resolve) => {
+    finish = resolve;
+  });
+  let calls = 0;
+  const instance = t.launch((app) =>
+    app
+      .stream('in')
+      .mapAsync((value) => {
+        calls++;
+        return call.then(() => value);
+      })
+      .to('out'),
+  );
+  await t.send(['a']);
+  await instance.reaches(() => calls > 0);
+  await t.wait(500);
+  await t.run(instance.block(12_000));
+  await t.wait(500);
+  finish?.();
+  await instance.processed(1);
+  expect((await t.read()).map(({ key }) => key)).toEqual(['a']);
+});
+
 test('a bad record stops the application, is skipped, or becomes a dead letter', async () => {
   const t = await setUp({ in: 1, out: 1 });
   await t.run(t.producer.sendMany(['1', '{', '1'].map((value) => ({ topic: 'in', key: 'a', value }))));
