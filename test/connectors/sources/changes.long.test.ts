@@ -239,6 +239,14 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     expect(new Set((await f.records()).map(({ value }) => value))).toEqual(new Set(['{"id":1,"n":1}']));
   });
 
+  test('an excluded column stays hidden if it takes the name, type and position of another', async () => {
+    const f = await fixture('CREATE TABLE t (id int PRIMARY KEY, n int, pin int)');
+    await f.follow({ tables: [{ table: 't', exclude: ['pin'] }] });
+    await f.sql(`ALTER TABLE t DROP n; ALTER TABLE t RENAME pin TO n; ALTER TABLE t ADD pin int;
+      INSERT INTO t VALUES (1, 42, 0)`);
+    expect(new Set((await f.records()).map(({ value }) => value))).toEqual(new Set(['{"id":1}']));
+  });
+
   test('a source reconnects after an excluded column was dropped', async () => {
     const f = await fixture(TEXTS);
     await f.follow({ tables: [{ table: 't', exclude: ['body'] }] });

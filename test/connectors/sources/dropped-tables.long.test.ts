@@ -94,7 +94,7 @@ describe.skipIf(!hasPostgres)('the backlog of a table that is gone (needs Postgr
   test('reveals no excluded column under any name', async () => {
     const rename = (from: string, to: string) => `ALTER TABLE t RENAME ${from} TO ${to};`;
     const f = await afterBacklog(
-      'CREATE TABLE t (id int PRIMARY KEY, n int, pin int)',
+      'CREATE TABLE t (id int PRIMARY KEY, n int, pin bigint)',
       `INSERT INTO t VALUES (1, 1, 42);
       ${rename('pin', 'old')} ALTER TABLE t ADD pin int; INSERT INTO t VALUES (2, 2, 42, 42);
       ALTER TABLE t DROP pin; ${rename('n', 'pin')} ${rename('old', 'n')} INSERT INTO t VALUES (3, 3, 42);
@@ -105,6 +105,17 @@ describe.skipIf(!hasPostgres)('the backlog of a table that is gone (needs Postgr
       ['1', { id: 1, n: 1 }],
       ['2', { id: 2, n: 2 }],
     ]);
+    await f.logged('Skipping changes of public.t');
+  });
+
+  test('reveals no excluded column that has taken the name, type and position of another', async () => {
+    const f = await afterBacklog(
+      'CREATE TABLE t (id int PRIMARY KEY, n int, pin int)',
+      `ALTER TABLE t DROP n; ALTER TABLE t RENAME pin TO n; ALTER TABLE t ADD pin int;
+      INSERT INTO t VALUES (1, 42, 0); DROP TABLE t`,
+      { tables: [{ table: 't', exclude: ['pin'] }] },
+    );
+    expect(await f.entries()).toEqual([]);
     await f.logged('Skipping changes of public.t');
   });
 

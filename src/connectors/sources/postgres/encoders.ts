@@ -44,6 +44,8 @@ export class Encoders {
   readonly #untilVisible: (xid: number) => Promise<void>;
   readonly #relations = new Map<number, Relation>();
   readonly #typeNames = new Map<number, TypeName>();
+  /** The descriptions whose columns were identified in the catalog. The stream sends a new one after each migration. */
+  readonly #identified = new WeakSet<Relation>();
   /** Null for a table whose changes are skipped. */
   readonly #routes = new Map<number, Route | null>();
   #version = 0;
@@ -96,11 +98,14 @@ export class Encoders {
     const hasPartition = (table: Table | undefined): boolean =>
       partition === undefined || table?.parts.some((part) => part.oid === partition) === true;
     const known = this.#tables.find(relation)?.table;
-    if (!hasLayout(known) || !hasPartition(known)) await this.#catchUp(xid);
+    // Migrations can give an excluded column the name of another, and leave the same layout.
+    const isTrusted = (table: Table | undefined): boolean =>
+      hasLayout(table) && (table?.hidden.length === 0 || this.#identified.has(relation));
+    if (!isTrusted(known) || !hasPartition(known)) await this.#catchUp(xid);
     const captured = this.#tables.find(relation);
     const table = captured?.table;
     const mismatch =
-      table && captured.isHalted && !hasLayout(table)
+      table && captured.isHalted && !isTrusted(table)
         ? this.#mismatchOf(captured, table, relation)
         : undefined;
     if (!captured || !table || mismatch) {
@@ -112,6 +117,7 @@ export class Encoders {
       this.#routes.set(oid, null);
       return null;
     }
+    if (!captured.isHalted) this.#identified.add(relation);
     const route = this.routeOf(oid) ?? (await this.#newRoute(captured, table, relation.columns));
     this.#routes.set(oid, route);
     const included = relation.columns.filter(({ name }) => route.encoder.included.includes(name));
@@ -123,7 +129,8 @@ export class Encoders {
   }
 
   #mismatchOf({ problems }: CapturedTable, table: Table, relation: Relation): string | undefined {
-    return problems.some(({ cause }) => cause === 'publication')
+    const mayBeFiltered = problems.some(({ cause }) => cause === 'publication');
+    return mayBeFiltered && layoutOf(replicatedColumns(table)) !== layoutOf(relation.columns)
       ? 'the publication may omit columns'
       : mismatchOf(table, relation);
   }

@@ -5,7 +5,7 @@
 
 import type { TableSettings } from '../settings.ts';
 import type { TableState } from '../state.ts';
-import type { Relation } from './pgoutput.ts';
+import type { Column, Relation } from './pgoutput.ts';
 import { configOf } from './plan.ts';
 import { replicatedColumns, type Table } from './row-key.ts';
 import { keyColumnsOf } from './table-encoder.ts';
@@ -83,7 +83,23 @@ export function mismatchOf(table: Table, { oid, columns }: Relation): string | u
   const positions = replicatedColumns(table)
     .filter(({ name, id }) => names.includes(name) || table.hidden.some((each) => each.id === id))
     .map(({ name }) => names.indexOf(name));
-  return positions.every((position, at) => position > (positions[at - 1] ?? -1))
+  const isInOrder = positions.every((position, at) => position > (positions[at - 1] ?? -1));
+  return isInOrder && !hasLookalike(table, columns)
     ? undefined
     : 'an excluded column may have another name in them';
+}
+
+/**
+ * True if an excluded column could stand in for a captured one, whose name it has taken. A column can only move forward,
+ * when earlier ones are dropped, and the stream shows nothing but its name and type.
+ */
+function hasLookalike(table: Table, columns: Relation['columns']): boolean {
+  const keys = keyColumnsOf(table);
+  const mayBe = (hidden: Column, { name, type }: Column): boolean =>
+    type === hidden.type && !keys.includes(name) && table.captured.some((each) => each.name === name);
+  return replicatedColumns(table).some(
+    (known, at) =>
+      table.hidden.some(({ id }) => id === known.id) &&
+      columns.slice(0, at + 1).some((column) => mayBe(known, column)),
+  );
 }
