@@ -16,7 +16,7 @@ test('alter warns when it adds partitions to a compacted topic', async () => {
   ).toEqual({
     status: 0,
     stdout: 'Altered topic t.\n',
-    stderr: expect.stringMatching(/warning: .*unless you set keep.tombstones=true/),
+    stderr: expect.stringMatching(/warning: .*the topic gets keep.tombstones=true/),
   });
 });
 

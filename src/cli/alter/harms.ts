@@ -4,7 +4,7 @@
 export interface Effects {
   readonly wasCompacted: boolean;
   readonly movesKeys: boolean;
-  /** True if a deleted key that has moved can return. */
+  /** True if the topic is compacted and removes its tombstones, which added partitions put an end to. */
   readonly expiresTombstones: boolean;
   readonly startsCompacting: boolean;
   /** Set if retention deletes records sooner than before. A limit that is not lower than before is Infinity. */
@@ -45,7 +45,7 @@ export function effectsOf(before: Configs, after: Configs, movesKeys: boolean): 
   return {
     wasCompacted: has(before, 'compact'),
     movesKeys,
-    // Adding partitions sets keep.tombstones on a topic with a key index.
+    // A topic with a key index is meant for lookups, for which kept tombstones are the expected cost.
     expiresTombstones:
       has(after, 'compact') &&
       after.get('keep.tombstones') !== 'true' &&
@@ -71,7 +71,7 @@ export function harmsOf(topic: string, effects: Effects, dependents: readonly De
     ...listed('table', topic, [
       movesKeys &&
         expiresTombstones &&
-        'keys move to other partitions, and their older values stay behind. A deleted key reappears when its tombstone expires, unless you set keep.tombstones=true',
+        'keys move to other partitions, and their older values stay behind. To keep deleted keys deleted, the topic gets keep.tombstones=true, so its tombstones no longer expire',
       retention &&
         wasCompacted &&
         'tables and lookups lose each row that does not change within the retention',

@@ -380,7 +380,7 @@ async function addPartitions(admin: Admin, topic: string, total: number): Promis
   const has = (key: string, text: string) =>
     configs.some(({ name, value }) => name === key && value?.includes(text));
   await admin.createPartitions(topic, total);
-  if (has('cleanup.policy', 'compact') && has('key.index.enable', 'true') && !has('keep.tombstones', 'true'))
+  if (has('cleanup.policy', 'compact') && !has('keep.tombstones', 'true'))
     note(
       'keys move to other partitions, and their older values stay behind. The topic now has keep.tombstones=true, so that deleted keys stay deleted.',
     );

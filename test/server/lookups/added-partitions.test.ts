@@ -11,8 +11,6 @@ const COMPACTED = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': 1000, 
 /** Writes the keys, adds a partition and deletes the keys. */
 async function deletedAfterGrowth(configs: Record<string, string>) {
   const world = new SimWorld({ seed: 1 });
-  const warnings: string[] = [];
-  world.onLogLine.push(({ level, message }) => void (level === 'warn' && warnings.push(message)));
   const cluster = new SimCluster(world, 3, { limits: { compactionCheckMs: 1000 } });
   cluster.startAll();
   await world.runUntil(() => cluster.isReady, 10_000);
@@ -31,7 +29,6 @@ async function deletedAfterGrowth(configs: Record<string, string>) {
   await world.run(world.nowMs + 500);
   await send(KEYS.map((key) => ({ key, value: null })));
   return {
-    warnings,
     send,
     keepTombstones: (value: string) => world.settle(admin.alterConfigs('t', { 'keep.tombstones': value })),
     /** Lets the tombstones expire, and counts the keys that have a value. */
@@ -47,18 +44,14 @@ async function deletedAfterGrowth(configs: Record<string, string>) {
   };
 }
 
-test('a topic with a key index keeps its tombstones, until the config is reset', async () => {
-  const { visible, keepTombstones, send } = await deletedAfterGrowth({ 'key.index.enable': 'true' });
-  expect(await visible()).toBe(0);
-  await keepTombstones('false');
-  expect(await visible()).toBe(6);
-  await send(KEYS.flatMap((key) => [0, 1].map((partition) => ({ key, partition, value: null }))));
-  expect(await visible()).toBe(0);
-});
-
-test('another compacted topic causes a warning, whose remedy works', async () => {
-  const { visible, keepTombstones, warnings } = await deletedAfterGrowth({});
-  expect(warnings).toContainEqual(expect.stringContaining('a deleted key can reappear'));
-  await keepTombstones('true');
-  expect(await visible()).toBe(0);
-});
+test.each(['true', 'false'])(
+  'a topic with key.index.enable=%s keeps its tombstones, until the config is reset',
+  async (isIndexed) => {
+    const { visible, keepTombstones, send } = await deletedAfterGrowth({ 'key.index.enable': isIndexed });
+    expect(await visible()).toBe(0);
+    await keepTombstones('false');
+    expect(await visible()).toBe(6);
+    await send(KEYS.flatMap((key) => [0, 1].map((partition) => ({ key, partition, value: null }))));
+    expect(await visible()).toBe(0);
+  },
+);

@@ -2,6 +2,7 @@
 
 import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type {
   CreatePartitionsRequest,
   CreatePartitionsResponse,
@@ -466,12 +467,12 @@ function describeConfig({ definition: { name }, value, source }: EffectiveTopicC
 }
 
 /**
- * Added partitions move keys, whose older values stay behind. Once the tombstone of such a key expires, lookups and
- * tables would return its older value again. A topic without a key index keeps Kafka's behavior, with a warning.
+ * Added partitions move keys, whose older values stay behind. Once the tombstone of such a key expires, lookups,
+ * tables and sinks would return its older value again. A cluster that has not finished its upgrade can only warn.
  */
 function protectDeletions(draft: Draft, { id, name, config }: TopicImage): void {
   if (config.keepsTombstones) return;
-  if (config.hasKeyIndex) {
+  if (config.hasKeyIndex || (config.isCompacted && draft.image.featureLevel >= FEATURE_LEVEL.keyLookups)) {
     const record = { type: 'Config', topicId: id, name: 'keep.tombstones', value: 'true' } as const;
     draft.push(record, ...markImplied(draft.image, [record]));
     draft.note({ topic: name }, 'Set keep.tombstones, because added partitions move keys');
