@@ -59,8 +59,6 @@ export interface Application {
   afterDrift?(site: Site): Promise<unknown>;
   /** The manual's steps after a restore, while the application is stopped. */
   afterRestore?(site: Site): unknown;
-  /** Likewise after a forced promotion. A planned switch requires none. */
-  afterForcedPromotion?(): unknown;
   /** The manual's steps before partitions can be added, while the application runs. */
   beforeNewPartitions?(site: Site): Promise<unknown>;
   /** The manual's steps for more partitions, before which the readers must stop. */

@@ -37,6 +37,12 @@ export const SINK_METRICS = {
     help: 'Deletes in `mode: upsert` that found no row or document',
     worry: 'it grows other than while a compacted topic is read from its start',
   },
+  outdated: {
+    name: 'odradek_sink_outdated_records_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Values that were skipped because their key has a newer tombstone in another partition',
+  },
   conflicts: {
     name: 'odradek_sink_version_conflicts_total',
     type: 'counter',

@@ -30,9 +30,11 @@ import {
 } from './assigned-partition.ts';
 import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
+import { DestinationChecks } from './destination-checks.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
 import { DeletionWatch } from './missed-deletions.ts';
+import { MovedKeys } from './moved-keys.ts';
 import { isolated, PATIENCE_MS, PartitionFailure, pauseAfter } from './pauses.ts';
 import { GenerationStore } from './restored-topics.ts';
 import { hasLostMembership, retrying } from './retrying.ts';
@@ -41,6 +43,9 @@ import type { RejectedRecord, SinkRecord, Store, Written } from './store.ts';
 
 const POLL_MS = 1_000;
 const COMMIT_INTERVAL_MS = 1_000;
+/** How often a partition's destination is checked, so that an idle partition also notices a dropped table. */
+const CHECK_INTERVAL_MS = 30_000;
+const OFFSETS_LOGGED_MAX = 100;
 /** Limits the consumer's prefetch buffer. One or two batches are enough to keep the store busy. */
 const PREFETCH_BYTES_MAX = 4_194_304;
 /**
@@ -76,6 +81,8 @@ export class Sink {
   readonly #consumer: BytesConsumer;
   readonly #deadLetters: DeadLetters | undefined;
   readonly #deletions: DeletionWatch | undefined;
+  readonly #movedKeys: MovedKeys | undefined;
+  readonly #checks: DestinationChecks;
   readonly #loop: TaskLoop<AssignedPartition>;
   /** The topics that have ever been assigned to this process. */
   readonly #topics = new Set<string>();
@@ -102,10 +109,12 @@ export class Sink {
       maxPollIntervalMs: retryMs + GRACE_MS,
     });
     this.#loop = new TaskLoop(this.#consumer, nodeClock, COMMIT_INTERVAL_MS);
+    this.#checks = new DestinationChecks(ports.client, this.#consumer, ports.store);
     this.#deadLetters = deadLetterTopic ? new DeadLetters(ports, this.#consumer, deadLetterTopic) : undefined;
     this.#deletions = ports.store.appliesTombstones
       ? new DeletionWatch(ports.client.internalCluster(), settings)
       : undefined;
+    this.#movedKeys = ports.store.appliesTombstones ? new MovedKeys(ports.client, ports.logger) : undefined;
     ports.meter.onScrape((sample) => {
       for (const owned of this.#loop.partitions) {
         const lag =
@@ -169,6 +178,7 @@ export class Sink {
       this.#failure ??= error;
     }
     await this.#deadLetters?.close();
+    await this.#movedKeys?.closeUnused(Number.POSITIVE_INFINITY);
     await this.#ports.store.close().catch((error: unknown) => {
       this.#ports.logger.warn({ error }, 'Failed to close the store');
     });
@@ -228,10 +238,13 @@ export class Sink {
       mark: null,
       recheckEnd: 0,
       notFound: null,
+      checkAtMs: nodeClock.monotonicMs() + CHECK_INTERVAL_MS,
+      isRewound: false,
     };
     this.#store.assign(owned, lineage, group?.offset);
     let offset = group?.offset;
     await this.#pausingOnFailure(owned, async () => {
+      await this.#callStore(owned, () => this.#checks.beforeStart(owned));
       const own = await this.#callStore(owned, () => this.#store.position(owned));
       if (at.pause && own === undefined) owned.notFound = owned.metadata;
       if (group?.metadata === markOf(own)) owned.mark = group.metadata;
@@ -243,6 +256,7 @@ export class Sink {
         );
       owned.recheckEnd = recheck?.end ?? 0;
       offset = recheck?.start ?? (owned.mark === null ? (own ?? offset) : offset);
+      if (own === 0 && offset === 0 && group?.offset) await this.#rewindGroup(owned);
       if (!group) await this.#retrying(async () => this.#deletions?.adopt(owned, own));
       await this.#retrying(async () => this.#deletions?.refresh());
     });
@@ -252,6 +266,15 @@ export class Sink {
     else if (this.#settings.from === 'latest' && !this.#topics.has(topic)) this.#consumer.seekToEnd([at]);
     this.#loop.add(Object.assign(owned, { read: offset ?? 0, stored: offset ?? 0 }));
     return offset;
+  }
+
+  /** The group's offset shows the lag, holds back compaction, and decides which dead letters were already sent. */
+  async #rewindGroup(owned: AssignedPartition): Promise<void> {
+    owned.committed = undefined;
+    await this.#retrying(() => owned.commit(0, SINK_COMMIT)).catch((error: unknown) => {
+      // The next owner finds the same position.
+      if (!hasLostMembership(error)) throw error;
+    });
   }
 
   async #pausingOnFailure(owned: AssignedPartition, work: () => Promise<unknown>): Promise<void> {
@@ -271,11 +294,11 @@ export class Sink {
     }
   }
 
-  /** Starts paused partitions again as a new owner would, because a failed write may have taken effect. */
+  /** Starts paused and rewound partitions again as a new owner would, because their positions may have changed. */
   async #restartDue(): Promise<void> {
     const nowMs = nodeClock.monotonicMs();
-    const due = this.#loop.partitions.filter(
-      ({ pause }) => pause?.dueMs !== undefined && pause.dueMs <= nowMs,
+    const due = this.#loop.partitions.filter(({ pause, isRewound }) =>
+      pause?.dueMs === undefined ? isRewound : pause.dueMs <= nowMs,
     );
     if (due.length === 0) return;
     const assigned = new Set(this.#consumer.assignment().map(keyOf));
@@ -363,6 +386,7 @@ export class Sink {
     decoder: Decoder,
   ): Promise<void> {
     this.#deletions?.refreshIfDue();
+    await this.#movedKeys?.closeUnused();
     const active = this.#loop.partitions.filter(({ pause }) => pause?.dueMs === undefined);
     await all(
       active.map((owned) =>
@@ -379,19 +403,55 @@ export class Sink {
     const last = sources.at(-1);
     if (last) owned.read = last.offset + 1;
     this.#deletions?.check(owned);
+    if (await this.#isRewound(owned)) return this.#rewind(owned);
     if (store.retryDeferred) await this.#callStore(owned, async () => store.retryDeferred?.(owned));
     try {
       // If the store has buffered records, call it even without new ones, so that it can flush on time.
-      if (last || owned.stored !== owned.read) {
-        const records = await this.#retrying(() => decoder.decode(sources));
-        await this.#write(owned, await this.#recheck(owned, records));
-      }
+      if (last || owned.stored !== owned.read) await this.#apply(owned, sources, decoder);
       if (owned.pause && (last || this.#consumer.lag(owned) === 0)) await this.#endPause(owned);
     } catch (error) {
       if (!hasLostMembership(error)) throw error;
       this.#warn(error, 'The group rebalanced without this process, rejoining');
       await this.#resumeAt(owned, owned.stored);
     }
+  }
+
+  /** Writes records, except the values of keys that were deleted in another partition. */
+  async #apply(owned: AssignedPartition, sources: PolledRecord[], decoder: Decoder): Promise<void> {
+    const { topic, partition, topicId, read } = owned;
+    const deletedAmong = async (records: readonly PolledRecord[]): Promise<PolledRecord[]> =>
+      (await this.#retrying(async () => this.#movedKeys?.deletedAmong(topicId, records))) ?? [];
+    const deleted = new Set(await deletedAmong(sources));
+    const current = deleted.size > 0 ? sources.filter((source) => !deleted.has(source)) : sources;
+    const records = await this.#retrying(() => decoder.decode(current));
+    await this.#write(owned, await this.#recheck(owned, records));
+    // The sink resumes elsewhere.
+    if (owned.read !== read) return;
+    if (deleted.size > 0) {
+      // A store that applies tombstones buffers nothing.
+      owned.stored = Math.max(owned.stored, read);
+      this.#ports.meter.counter(SINK_METRICS.outdated, topic).add(deleted.size);
+    }
+    const offsets = (await deletedAmong(current)).map(({ offset }) => offset);
+    if (offsets.length > 0)
+      this.#ports.logger.warn(
+        { topic, partition, offsets: offsets.slice(0, OFFSETS_LOGGED_MAX), records: offsets.length },
+        'Keys were deleted in another partition while the sink wrote their older values, which may have brought them back. Send their tombstones again',
+      );
+  }
+
+  async #isRewound(owned: AssignedPartition): Promise<boolean> {
+    const nowMs = nodeClock.monotonicMs();
+    if (nowMs < owned.checkAtMs) return false;
+    owned.checkAtMs = nowMs + CHECK_INTERVAL_MS;
+    const isAtStart = await this.#callStore(owned, () => this.#checks.isRewound(owned));
+    // Dead letters do not advance the position.
+    return isAtStart && owned.stored > 0 && owned.mark !== markOf(0);
+  }
+
+  #rewind(owned: AssignedPartition): Promise<void> {
+    owned.isRewound = true;
+    return this.#resumeAt(owned, 0);
   }
 
   /** Flushes first, because records that the store only buffers do not show that it works again. */
@@ -439,8 +499,9 @@ export class Sink {
     }
   }
 
-  /** Skips ahead after another process has written this partition's records while this one was stalled. */
+  /** Skips ahead after another process has written this partition's records while this one was stalled, or starts again. */
   #onOvertaken(owned: AssignedPartition, offset: number): Promise<void> {
+    if (offset === 0) return this.#rewind(owned);
     const { logger, meter } = this.#ports;
     const { topic, partition } = owned;
     meter.counter(SINK_METRICS.overtaken).add();

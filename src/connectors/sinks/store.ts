@@ -2,6 +2,7 @@
 
 import type { JsonContext } from '../../client/json-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../../client/node.ts';
+import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
 import type { Decoded } from '../../schemas/serdes/typed.ts';
 import type { Typed } from '../../values/type.ts';
 
@@ -17,6 +18,17 @@ export interface SinkPartition extends TopicPartition {
    * @throws ClientError `COMMIT_FAILED` if the partition has been reassigned. The store must propagate it.
    */
   commit(offset: number, metadata: string): Promise<void>;
+}
+
+/** What a store must know about a topic to tell whether its destination is complete. */
+export interface CopiedTopic extends Pick<TopicLineage, 'origins'> {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partitions: number;
+  /** True if a sink, and not an operator, has committed an offset above 0 for any partition. */
+  readonly hasProgress: boolean;
+  /** True if retention may have deleted the newest record of a key. */
+  mayLackKeys(): Promise<boolean>;
 }
 
 /**
@@ -101,6 +113,12 @@ export interface Store {
   checkTopics?(topics: readonly string[]): void;
   /** Throws if the destination as a whole is unusable, so that a failure is not that of one partition. */
   checkAvailable?(): Promise<void>;
+  /**
+   * Checks that the destination still has what the group has read, before a partition starts and regularly afterwards.
+   * A store with positions can set them to 0 to get the topic again. It returns the partitions whose position is 0.
+   * @throws SinkError if the destination is gone, and the store cannot get the topic again
+   */
+  reconcile?(topic: CopiedTopic): Promise<readonly number[]>;
   /**
    * Returns the offset to resume at, for stores that keep it with their data. If undefined, the group's
    * committed offset is used.

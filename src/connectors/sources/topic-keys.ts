@@ -2,27 +2,9 @@
 
 import type { Odradek } from '../../client/node.ts';
 import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import { endOffsets } from '../runtime/topic-offsets.ts';
 
 const POLL_MS = 100;
-
-/** Returns the high watermark of each partition. */
-export const endOffsets = (client: Odradek, topic: string): Promise<number[]> =>
-  offsets(client, topic, 'latest');
-
-/** True if retention has removed records, whose keys `liveKeys` cannot find. Compaction keeps every live key. */
-export async function hasLostKeys(client: Odradek, topic: string): Promise<boolean> {
-  if ((await offsets(client, topic, 'earliest')).every((offset) => offset === 0)) return false;
-  const configs = await client.admin().describeConfigs({ topic });
-  return configs.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('delete'));
-}
-
-async function offsets(client: Odradek, topic: string, at: 'earliest' | 'latest'): Promise<number[]> {
-  const admin = client.admin();
-  const [described] = await admin.describeTopics([topic]);
-  const partitions = described?.partitions.map(({ partition }) => ({ topic, partition })) ?? [];
-  const found = await admin.listOffsets(partitions, at);
-  return found.sort((a, b) => a.partition - b.partition).map(({ offset }) => offset);
-}
 
 /**
  * Yields the keys whose newest committed record is not a tombstone and, if `below` is given, precedes that offset

@@ -19,13 +19,13 @@ import { ValueError } from '../../values/errors.ts';
 import type { JobMessage } from '../outbox/message.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';
 import type { OutboxStatus } from '../runtime/status.ts';
+import { endOffsets } from '../runtime/topic-offsets.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';
 import { OutboxQueue } from './outbox-queue.ts';
 import type { SourceProgress, TopicState } from './progress.ts';
 import type { Settings, TableSettings } from './settings.ts';
-import { endOffsets } from './topic-keys.ts';
 
 export interface SourceContext {
   readonly client: Odradek;

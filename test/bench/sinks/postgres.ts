@@ -26,7 +26,13 @@ export async function benchPostgres(): Promise<SinkBench> {
     valueAt: (id) =>
       `{"id":${id},"customer":"customer ${id % 1000}","cents":${id * 7},"at":"2026-12-24T09:00:00.000Z","paid":true}`,
     stored: async () =>
-      Number((await server.sql('SELECT sum(next_offset) FROM odradek_positions').catch(() => []))[0]),
+      Number(
+        (
+          await server
+            .sql('SELECT sum(next_offset) FROM odradek_positions WHERE partition >= 0')
+            .catch(() => [])
+        )[0],
+      ),
     byHand: (client, topic, records) => copyByHand(server.url, client, topic, records),
     stop: () => server.stop(),
   };

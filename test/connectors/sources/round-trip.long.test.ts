@@ -90,15 +90,13 @@ describe.skipIf(!hasPostgres)('a table through a source and a sink (needs Postgr
     await expect((await startSink(f)).done).rejects.toThrow('primary key ("owner", "id")');
   });
 
-  test('a dropped copy stops its sink instead of returning with only the later rows', async () => {
+  test('a dropped copy returns with all rows', async () => {
     const f = await fixture(`${PLAIN} INSERT INTO t VALUES (1), (2)`);
     await f.follow();
     const { done } = await startSink(f, { mode: 'copy' });
     await expectCopy(f, done);
     await f.sql('DROP TABLE copy; INSERT INTO t VALUES (3)');
-    await expect(done).rejects.toThrow('a new group');
-    await expect((await startSink(f, { mode: 'copy' })).done).rejects.toThrow('a new group');
-    await expectCopy(f, (await startSink(f, { mode: 'copy', group: `${f.name}-new` })).done);
+    await expectCopy(f, done);
   });
 
   test('a sink with another role gets the grant for the table of positions', async () => {

@@ -2,6 +2,7 @@ import pg from 'pg';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { type Odradek, string, text } from '../../../src/client/node.ts';
 import type { SourceStatus } from '../../../src/connectors/runtime/status.ts';
+import { endOffsets } from '../../../src/connectors/runtime/topic-offsets.ts';
 import {
   type RunningSource,
   removeSource,
@@ -12,7 +13,6 @@ import { lsnOf } from '../../../src/connectors/sources/postgres/pgoutput.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import type { Position, TableState } from '../../../src/connectors/sources/state.ts';
 import { StateStore } from '../../../src/connectors/sources/state-store.ts';
-import { endOffsets } from '../../../src/connectors/sources/topic-keys.ts';
 import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
 import { nodeClock } from '../../../src/platform/time/clock.ts';

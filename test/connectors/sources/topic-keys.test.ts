@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { endOffsets, liveKeys } from '../../../src/connectors/sources/topic-keys.ts';
+import { endOffsets } from '../../../src/connectors/runtime/topic-offsets.ts';
+import { liveKeys } from '../../../src/connectors/sources/topic-keys.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('the live keys include those behind a transaction that is still open', async () => {

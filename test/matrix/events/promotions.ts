@@ -87,7 +87,6 @@ export const forcedPromotion: Event = async (cell) => {
   cell.ledger.mayLoseItemsAfter(recoveryPointMs - 1);
   cell.ledger.mayRepeatWorkAfter(recoveryPointMs - 1);
   await cell.connect(accessTo(standby));
-  await cell.app.afterForcedPromotion?.();
   await cell.resend();
   await cell.startReaders();
   // Without a gap, new records would reach the offsets of all lost ones.

@@ -135,13 +135,7 @@ testRow('pipeline', {
       walRetentionMs: 3_600_000,
     };
     let page: Table<unknown>[];
-    let isRestored = false;
     let stopReleased: () => Promise<unknown>;
-    // A replay need not repeat a row that has existed only for a while, so a sink may get no tombstone for it.
-    const rebuildSinks = async () => {
-      await pool.query('TRUNCATE totals, large');
-      isRestored = true;
-    };
     const removeViews = async ({ admin }: Site) => {
       await admin.resetStreamsGroup('visits');
       await admin.resetStreamsGroup('released');
@@ -167,9 +161,11 @@ testRow('pipeline', {
           const running = await sink(site.client('sink'), {
             kind: 'postgres',
             topics: view,
-            group: isRestored ? `${view}-restored` : view,
+            group: view,
             url,
             mode: 'upsert',
+            // A replay need not repeat a row that has existed only for a while, so it may get no tombstone.
+            onLostRecords: 'rebuild',
           });
           site.run(`the sink of ${view}`, running.done, () => running.stop());
         }
@@ -198,12 +194,7 @@ testRow('pipeline', {
         return problems;
       },
 
-      async afterRestore(site) {
-        await replaySource(site.client('cdc'), config);
-        await rebuildSinks();
-      },
-
-      afterForcedPromotion: rebuildSinks,
+      afterRestore: (site) => replaySource(site.client('cdc'), config),
 
       async afterNewPartitions(site) {
         await removeViews(site);

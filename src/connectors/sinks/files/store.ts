@@ -4,11 +4,11 @@
  */
 
 import type { Logger } from '../../../platform/ports.ts';
-import type { SinkPartition, SinkRecord, Store, Written } from '../store.ts';
+import type { CopiedTopic, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { directoryOf, parquetLibrary } from './directory.ts';
 import { checkExclusiveCreate, PROBE } from './exclusive-create.ts';
 import type { Directory } from './format.ts';
-import { pathIn } from './names.ts';
+import { pathIn, topicDirectory } from './names.ts';
 import { PartitionFiles } from './partition-files.ts';
 import type { FileSinkSettings } from './settings.ts';
 import { AccessDenied, type WriteOnceStore } from './write-once-store.ts';
@@ -20,6 +20,7 @@ export class FileStore implements Store {
   readonly #logger: Logger;
   readonly #files = new Map<string, PartitionFiles>();
   readonly #directories = new Map<string, Promise<Directory>>();
+  readonly #checkedTopics = new Set<string>();
 
   constructor(objectStore: WriteOnceStore, settings: FileSinkSettings, logger: Logger) {
     this.forwardsJson = settings.format === 'json';
@@ -46,6 +47,24 @@ export class FileStore implements Store {
     });
   }
 
+  /** Only warns, because a lifecycle rule or a loader that removes its input leaves the same empty directory. */
+  async reconcile({ topic, hasProgress }: CopiedTopic): Promise<never[]> {
+    const { group, folder, from } = this.#settings;
+    const directory = topicDirectory(folder, topic);
+    if (
+      hasProgress &&
+      from !== 'latest' &&
+      !this.#checkedTopics.has(topic) &&
+      (await this.#isEmpty(directory))
+    )
+      this.#logger.warn(
+        { group, topic, directory },
+        'The directory has no files, although the group has already read records. The sink writes only later ones. To copy all again, give it a new group, or a new name in a declaration',
+      );
+    this.#checkedTopics.add(topic);
+    return [];
+  }
+
   async position(partition: SinkPartition): Promise<number | undefined> {
     return (await this.#filesOf(partition)).position();
   }
@@ -67,6 +86,17 @@ export class FileStore implements Store {
   async close(): Promise<void> {
     await Promise.all(Array.from(this.#files.values(), (files) => files.drop()));
     await this.#objectStore.close();
+  }
+
+  async #isEmpty(directory: string): Promise<boolean> {
+    try {
+      for await (const _ of this.#objectStore.list(directory)) return false;
+      return true;
+    } catch (error) {
+      // Writing does not require the permission to list.
+      if (error instanceof AccessDenied) return false;
+      throw error;
+    }
   }
 
   async #filesOf(partition: SinkPartition): Promise<PartitionFiles> {

@@ -73,7 +73,7 @@ export function operationOf(
   }
 }
 
-function indexOf(template: string, topic: string, time: string): string {
+export function indexOf(template: string, topic: string, time: string): string {
   const date = time.slice(0, 10).replaceAll('-', '.');
   const parts: Readonly<Record<string, string>> = {
     topic,

@@ -3,10 +3,10 @@ import { addTo } from '../../../client/grouping.ts';
 import type { Logger, Meter } from '../../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { SINK_METRICS } from '../metrics.ts';
-import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
+import type { CopiedTopic, RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { UnmatchedDeletes } from '../unmatched-deletes.ts';
 import { Bulk } from './bulk.ts';
-import { type Operation, operationOf, type Target } from './operations.ts';
+import { HAS_TIME, indexOf, type Operation, operationOf, type Target } from './operations.ts';
 import { failureOf, isConflict, statusOf, verdictOf } from './responses.ts';
 
 /** The maximum number of hits that one search returns. */
@@ -14,6 +14,7 @@ const FOUND_MAX = 10_000;
 
 interface Settings extends Target {
   readonly batchRecords: number;
+  readonly from: 'earliest' | 'latest';
   readonly shardWaitMs?: number | undefined;
 }
 
@@ -42,8 +43,13 @@ export class OpenSearchStore implements Store {
    * searching.
    */
   readonly #new = new Map<string, number>();
+  readonly #startsAtLatest: boolean;
+  /** The topics whose index must exist, because the group has written to it. */
+  readonly #indexed = new Set<string>();
+  /** False for indexes with a time in their name, which are meant to expire, and if the user may not look for an index. */
+  #checksIndex: boolean;
 
-  constructor(ports: Ports, { batchRecords, shardWaitMs, ...target }: Settings) {
+  constructor(ports: Ports, { batchRecords, from, shardWaitMs, ...target }: Settings) {
     this.appliesTombstones = target.mode === 'upsert';
     this.#ports = ports;
     this.#bulk = new Bulk(ports.client, shardWaitMs);
@@ -54,6 +60,8 @@ export class OpenSearchStore implements Store {
     );
     this.#target = target;
     this.#batchRecords = batchRecords;
+    this.#startsAtLatest = from === 'latest';
+    this.#checksIndex = !HAS_TIME.test(target.index);
   }
 
   async checkAvailable(): Promise<void> {
@@ -64,6 +72,13 @@ export class OpenSearchStore implements Store {
       // endpoint.
       if (![403, 404].includes(statusOf(error) ?? 0)) throw failureOf(error);
     }
+  }
+
+  async reconcile({ topic, hasProgress }: CopiedTopic): Promise<never[]> {
+    // With `from: latest`, the group has offsets before the first document.
+    if (hasProgress && !this.#startsAtLatest) this.#indexed.add(topic);
+    await this.#checkIndex(topic);
+    return [];
   }
 
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
@@ -79,6 +94,7 @@ export class OpenSearchStore implements Store {
       if ('reason' in operation) rejected.push(operation);
       else operations.push(operation);
     }
+    if (operations.length > 0) await this.#checkIndex(partition.topic);
     if (this.#target.mode === 'stream') await this.#findWritten(key, operations, written);
 
     const failed = new Map<Operation, Error>();
@@ -95,6 +111,7 @@ export class OpenSearchStore implements Store {
       else if (result instanceof Error || !isConflict(result)) applied.push(operation);
       else conflicts.set(operation, result.error?.reason);
     });
+    if (applied.length > 0) this.#indexed.add(partition.topic);
     const superseded = supersededAmong([...failed.keys(), ...conflicts.keys()], applied);
     for (const { record } of [...applied, ...conflicts.keys(), ...superseded]) written.add(record.offset);
     for (const operation of superseded) {
@@ -127,6 +144,32 @@ export class OpenSearchStore implements Store {
 
   close(): Promise<void> {
     return this.#ports.client.close();
+  }
+
+  /**
+   * A write would create a missing index, and so hide that the earlier documents are gone. The store has no positions
+   * through which the processes of a group could agree to start again.
+   * @throws SinkError if the index is gone
+   */
+  async #checkIndex(topic: string): Promise<void> {
+    if (!this.#checksIndex || !this.#indexed.has(topic)) return;
+    const index = indexOf(this.#target.index, topic, '');
+    try {
+      if ((await this.#ports.client.indices.exists({ index })).body) return;
+    } catch (error) {
+      if (statusOf(error) !== 403) throw failureOf(error);
+      if (this.#checksIndex)
+        this.#ports.logger.warn(
+          { index },
+          'The user may not look for the index, so the sink cannot notice its loss',
+        );
+      this.#checksIndex = false;
+      return;
+    }
+    throw new SinkError(
+      'STORE_REFUSES',
+      `the index ${index} does not exist, but the group has already read records of ${topic}. To copy them again, give the sink a new group, or a new name in a declaration. To continue without them, create the index`,
+    );
   }
 
   #report(conflicts: ReadonlyMap<Operation, string | undefined>): void {

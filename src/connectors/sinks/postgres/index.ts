@@ -48,6 +48,12 @@ const keys = {
       'For `upsert`: a text column that stores the record key, so that a tombstone finds its row whatever the primary key is',
     ),
   columns: names.optional().describe('The fields to write; defaults to all fields'),
+  onLostRecords: z
+    .enum(['keep', 'rebuild'])
+    .optional()
+    .describe(
+      'For `upsert` and `copy`, if a restore or a forced promotion has lost records that the table has: `rebuild` deletes all rows of the table and copies the topic again, and `keep` only warns; defaults to `rebuild` for a copy that the sink has created, and otherwise to `keep`',
+    ),
   valueTypes: z
     .enum(['auto', 'logical', 'legacy'])
     .default('auto')
@@ -69,6 +75,8 @@ export const postgres = kindOf({
       );
     if (settings.keyColumn !== undefined && mode !== 'upsert')
       throw new SinkError('INVALID_CONFIG', 'keyColumn requires mode: upsert');
+    if (settings.onLostRecords === 'rebuild' && mode === 'insert')
+      throw new SinkError('INVALID_CONFIG', 'onLostRecords: rebuild requires mode: upsert or mode: copy');
     const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
     const lockTimeoutMs = settings.onFailure === 'pause' ? STORE_WAIT_MS : undefined;
     const database = new Database(new ClientFactory(pg.Client, settings), logger, lockTimeoutMs);

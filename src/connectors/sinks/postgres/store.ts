@@ -8,12 +8,13 @@ import { SinkError } from '../errors.ts';
 import { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
 import { KEY_COLUMN_HINT } from '../source-keys.ts';
-import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
+import type { CopiedTopic, RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { UnmatchedDeletes } from '../unmatched-deletes.ts';
 import { type Batch, batchOf, isDeferrable } from './batch.ts';
 import { follow, type Layout } from './copies.ts';
 import { createMissingTable } from './create-table.ts';
 import { type DeferredRecord, DeferredRecords } from './deferred.ts';
+import { Destination } from './destination.ts';
 import { LongNames } from './long-names.ts';
 import { isTombstone } from './rows.ts';
 import {
@@ -45,9 +46,8 @@ export class PostgresStore implements Store {
   readonly #logger: Logger;
   readonly #positionsTable: string;
   readonly #positions = new Map<string, number | undefined>();
-  /** The ids of each topic. A restored topic has several. */
-  readonly #topicIds = new Map<string, Set<string>>();
   readonly #tables: Tables;
+  readonly #destination: Destination;
   readonly #deferred: DeferredRecords;
   readonly #unmatched: UnmatchedDeletes;
   readonly #deferredStates: readonly string[];
@@ -65,12 +65,13 @@ export class PostgresStore implements Store {
     this.#settings = settings;
     this.#logger = logger;
     this.#unmatched = new UnmatchedDeletes(logger, meter, KEY_COLUMN_HINT);
-    this.#tables = new Tables(database, settings, new LongNames(database, settings.group, logger), (topic) =>
-      this.#hasWritten(topic),
-    );
+    this.#tables = new Tables(database, settings, new LongNames(database, settings.group, logger));
     this.#positionsTable = this.#tables.qualified('odradek_positions');
     const deferred = this.#tables.qualified('odradek_deferred');
     this.#deferred = new DeferredRecords(database, deferred, settings.group, logger, meter);
+    const tableOf = (topic: string): string => this.#tables.qualified(settings.table ?? topic);
+    const names = { positions: this.#positionsTable, deferred, tableOf };
+    this.#destination = new Destination(database, settings, names, logger);
     // An upsert sink may rely on a constraint of its own to divert records to its dead letters.
     const conflicts = settings.deadLetterTopic ? [] : CONFLICTS;
     this.#deferredStates = settings.mode === 'copy' ? ROW_FAULTS : [OUT_OF_ORDER, ...conflicts];
@@ -93,17 +94,18 @@ export class PostgresStore implements Store {
     this.#tables.checkDistinct(topics);
   }
 
+  reconcile(topic: CopiedTopic): Promise<number[]> {
+    return this.#destination.reconcile(topic).catch((error: unknown) => this.#rethrow(error));
+  }
+
   async position(partition: SinkPartition): Promise<number | undefined> {
-    const { topic, topicId } = partition;
-    this.#topicIds.set(topic, (this.#topicIds.get(topic) ?? new Set<string>()).add(topicId));
+    const { topicId } = partition;
     const [row] = await this.#database
       .query<{ readonly next_offset: string }>(
         `SELECT next_offset FROM ${this.#positionsTable}
         WHERE (sink, topic_id, partition) ${EQUALS} (${stringOf(this.#settings.group)}, ${stringOf(topicId)}, ${partition.partition})`,
       )
       .catch((error: unknown) => (stateOf(error) === '42501' ? this.#rethrow(error) : Promise.reject(error)));
-    // A copy that was dropped is reported now, and not only with the next record.
-    if (row && this.#settings.mode === 'copy') await this.#tables.of(topic);
     const position = row && Number(row.next_offset);
     if (this.#settings.mode !== 'insert') await this.#deferred.load(partition);
     this.#positions.set(keyOf(partition), position);
@@ -162,6 +164,10 @@ export class PostgresStore implements Store {
   ): Promise<Written | undefined> {
     const { topic } = partition;
     const table = await this.#tables.of(topic);
+    if (!(await this.#destination.confirm(topic, table.oid))) {
+      this.#tables.forget(topic);
+      return undefined;
+    }
     const isCopy = this.#settings.mode === 'copy';
     const deferral = this.#deferred.has(partition)
       ? this.#deferralOf(partition, defers ? 'defer' : 'replace')
@@ -203,15 +209,6 @@ export class PostgresStore implements Store {
     if (rejected && isCopy && (await mayDefer(records.slice(0, 1))))
       return this.#step(partition, records, true);
     return rejected && rejection(rejected);
-  }
-
-  async #hasWritten(topic: string): Promise<boolean> {
-    const ids = [...(this.#topicIds.get(topic) ?? [])].map(stringOf);
-    const found = await this.#database.query(
-      `SELECT FROM ${this.#positionsTable} WHERE sink ${EQUALS} ${stringOf(this.#settings.group)}
-        AND topic_id ${EQUALS} ANY (ARRAY[${ids}]::pg_catalog.text[]) LIMIT 1`,
-    );
-    return found.length > 0;
   }
 
   /** The sinks of a schema share two tables, which belong to the role that needed them first. */

@@ -11,6 +11,7 @@ export interface TableSettings {
   readonly primaryKey?: readonly string[] | undefined;
   readonly keyColumn?: string | undefined;
   readonly columns?: readonly string[] | undefined;
+  readonly onLostRecords?: 'keep' | 'rebuild' | undefined;
   readonly valueTypes: 'auto' | 'logical' | 'legacy';
 }
 

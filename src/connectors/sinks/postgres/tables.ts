@@ -83,15 +83,8 @@ export class Tables {
   readonly #settings: TableSettings;
   readonly #known = new Map<string, Table>();
   readonly #longNames: LongNames;
-  readonly #hasWritten: (topic: string) => Promise<boolean>;
 
-  constructor(
-    database: Database,
-    settings: TableSettings,
-    longNames: LongNames,
-    hasWritten: (topic: string) => Promise<boolean>,
-  ) {
-    this.#hasWritten = hasWritten;
+  constructor(database: Database, settings: TableSettings, longNames: LongNames) {
     this.#longNames = longNames;
     this.#database = database;
     this.#settings = settings;
@@ -118,7 +111,8 @@ export class Tables {
     const name = this.qualified(bareName);
     await this.#longNames.check(name, this.#settings.schema, bareName);
     let found = await this.#read(name);
-    if (!found && this.#settings.mode === 'copy') found = await this.#createCopy(topic, name);
+    if (!found && this.#settings.mode === 'copy')
+      found = await this.#create(name, `${KEY_COLUMN} pg_catalog.uuid PRIMARY KEY`, COPY_COMMENT);
     const table = found ? await this.#existing(name, found) : plannedTable(name, this.#settings);
     this.#known.set(bareName, table);
     return table;
@@ -169,18 +163,6 @@ export class Tables {
     }
   }
 
-  /** @throws SinkError if the copy would lack the records that the sink has already read */
-  async #createCopy(topic: string, name: string): Promise<CatalogTable> {
-    if (!(await this.#hasWritten(topic)))
-      return this.#create(name, `${KEY_COLUMN} pg_catalog.uuid PRIMARY KEY`, COPY_COMMENT);
-    // Another process may have created the table and written to it just now.
-    const found = await this.#read(name);
-    if (found) return found;
-    throw fatalError(
-      `the table ${name} does not exist, but this group has already copied records of ${topic}. Restore the table, or give the sink a new group to copy the whole topic again`,
-    );
-  }
-
   async #create(name: string, columns: string, comment: string, more = ''): Promise<CatalogTable> {
     // Create the table and its comment in one transaction, because other processes use the comment to
     // recognize a table that the sink created.
@@ -202,9 +184,13 @@ export class Tables {
 
   /** @throws SinkError if PostgreSQL would truncate the names of two topics to the name of one table */
   checkDistinct(topics: readonly string[]): void {
-    const { table: shared, mode } = this.#settings;
+    const { table: shared, mode, onLostRecords } = this.#settings;
     if (shared !== undefined && mode === 'copy' && new Set(topics).size > 1)
       throw fatalError('mode: copy requires a table for each topic; remove table, or run a sink for each');
+    if (shared !== undefined && onLostRecords === 'rebuild' && new Set(topics).size > 1)
+      throw fatalError(
+        'onLostRecords: rebuild would delete the rows of the other topics in the table; remove it',
+      );
     if (shared !== undefined) return;
     const owners = new Map<string, string>();
     for (const topic of topics) {

@@ -9,7 +9,7 @@ import { backoffMs, sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
 import { WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
-import { endOffsets } from '../topic-keys.ts';
+import { endOffsets } from '../../runtime/topic-offsets.ts';
 import type { SourceContext } from '../writer.ts';
 import type { CapturedTable, Staleness } from './captured-table.ts';
 import type { CapturedTables } from './captured-tables.ts';

@@ -2,9 +2,10 @@
 
 import { warnOfDefault } from '../../../platform/editions.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
+import { endOffsets, hasLostKeys } from '../../runtime/topic-offsets.ts';
 import { KeySweep, type StaleKey } from '../key-sweep.ts';
 import type { SourceProgress } from '../progress.ts';
-import { endOffsets, hasLostKeys, liveKeys } from '../topic-keys.ts';
+import { liveKeys } from '../topic-keys.ts';
 import type { SourceContext, SourceRecord, Writer } from '../writer.ts';
 import type { CapturedTable } from './captured-table.ts';
 import type { Encoders } from './encoders.ts';

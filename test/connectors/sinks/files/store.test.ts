@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
 import { sinkRecord } from '../records.ts';
 import { at, Group, MemoryObjectStore, recordOf, recordsOf, storeOn } from './support.ts';
 
@@ -19,6 +20,23 @@ test('records are buffered until the file is full, and flushed on shutdown', asy
   await store.write(partition, recordsOf(5, 6));
   expect(await store.finish(partition)).toEqual({ stored: 6 });
   expect(objectStore.texts).toEqual({ [name(0)]: lines(0, 5), [name(5)]: lines(5, 6) });
+});
+
+test('an empty directory is reported if the group has already read records', async () => {
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const warn = vi.fn();
+  const start = async (hasProgress: boolean) => {
+    const store = storeOn(objectStore, {}, { ...silentLogger, warn });
+    const copied = { ...partition, partitions: 1, origins: [], mayLackKeys: async () => false };
+    await store.reconcile({ ...copied, hasProgress });
+    return store;
+  };
+  await start(false);
+  const store = await start(true);
+  await store.write(partition, recordsOf(5, 6));
+  await store.finish(partition);
+  await start(true);
+  expect(warn.mock.calls).toEqual([[expect.anything(), expect.stringContaining('has no files')]]);
 });
 
 test('a record of a later hour ends the file, a late one stays in it', async () => {

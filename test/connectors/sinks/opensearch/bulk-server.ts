@@ -24,6 +24,8 @@ export class BulkServer {
   readonly authorizations: (string | undefined)[] = [];
   /** Ids in older backing indexes of a data stream. Searches find them, but they cause no conflict. */
   readonly older: string[] = [];
+  /** The response to a request that looks for an index. */
+  indexStatus = 200;
   /** Set to an error status to fail whole requests. */
   status = 200;
   error: object = { type: 'refused' };
@@ -56,10 +58,11 @@ export class BulkServer {
     this.#server.closeAllConnections();
   }
 
-  #handle({ url = '', headers }: IncomingMessage, body: string): [number, object] {
+  #handle({ url = '', method, headers }: IncomingMessage, body: string): [number, object] {
     this.authorizations.push(headers.authorization);
     const errorResponse = (status: number): [number, object] => [status, { error: this.error, status }];
     if (this.status !== 200) return errorResponse(this.status);
+    if (method === 'HEAD') return [this.indexStatus, {}];
     if (url.includes('_search'))
       return [200, { hits: { hits: this.older.filter((id) => body.includes(id)).map((_id) => ({ _id })) } }];
     if (!url.startsWith('/_bulk')) return [200, {}];

@@ -57,6 +57,39 @@ describe('documents', () => {
     ]);
   });
 
+  const copied = {
+    ...partition,
+    partitions: 1,
+    origins: [],
+    hasProgress: true,
+    mayLackKeys: async () => false,
+  };
+  const GONE = { code: 'STORE_REFUSES', message: expect.stringContaining('index orders does not exist') };
+
+  test('are not written to a new index once the group has read records, or after earlier ones', async () => {
+    server.indexStatus = 404;
+    await expect((await open()).reconcile?.(copied)).rejects.toMatchObject(GONE);
+    const store = await open();
+    await store.reconcile?.({ ...copied, hasProgress: false });
+    await store.write(partition, [recordAt(0, '{}')]);
+    await expect(store.write(partition, [recordAt(1, '{}')])).rejects.toMatchObject(GONE);
+    server.indexStatus = 200;
+    await store.write(partition, [recordAt(1, '{}')]);
+    expect(server.requests).toEqual([1, 1]);
+  });
+
+  test.each([
+    [{ index: 'orders-{date}' }, 404, 0],
+    [{ from: 'latest' }, 404, 0],
+    [{}, 403, 1],
+  ])('are written with %j although the index responds with %i', async (config, status, warnings) => {
+    server.indexStatus = status;
+    const store = await open(config);
+    await store.reconcile?.(copied);
+    await store.write(partition, [recordAt(0, '{}')]);
+    expect([server.documents.size, warn.mock.calls.length]).toEqual([1, warnings]);
+  });
+
   test('have the id of their record, so that a repeated batch changes nothing', async () => {
     const records = [recordAt(0, '{"n":1}'), recordAt(1, null), recordAt(2, '{"n":3}')];
     const store = await open();
