@@ -5,6 +5,7 @@ import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import type { AppModel } from '../model.ts';
 import type { RevisionCheck } from '../view-revision.ts';
+import { type Connectors, connectorProblems } from './connectors.ts';
 import { withCounts } from './counts.ts';
 import { slotConfigOf, slotNote } from './database.ts';
 import { declaredOf } from './declared.ts';
@@ -33,6 +34,8 @@ export interface ApplyOptions extends Consent {
   readonly database?: Pick<SourceConfig, 'url'> | undefined;
   /** The result of `app.viewRevisions()`. Without it, the plan does not examine the state of the views. */
   readonly revisions?: readonly RevisionCheck[] | undefined;
+  /** The application. Without it, the plan does not check the configs of the source and the sinks. */
+  readonly connectors?: Connectors | undefined;
   /** Receives the plan once, before any change, and also if it has problems. */
   readonly onPlan?: (plan: Plan) => void;
   /** Receives a line when the run waits, and regularly during a long plan. */
@@ -58,6 +61,7 @@ async function planOnce(client: Odradek, model: AppModel, options: ApplyOptions)
   const draft = planOf(declaredOf(model, principal, issuer), observed, options);
   const plan = { ...draft, steps: await withCounts(client, draft.steps, observed, options.signal) };
   plan.problems.push(...(await rejectionsOf(client, plan.steps, options.signal)));
+  if (options.connectors) plan.problems.push(...(await connectorProblems(options.connectors, model)));
   plan.problems.push(...(await renameProblems(client, model, observed, options.signal)));
   const drop = plan.steps.find((step) => step.type === 'dropSlot');
   if (drop && options.database?.url)

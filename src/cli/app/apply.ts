@@ -50,6 +50,7 @@ export async function runApply(options: Options): Promise<void> {
     // A declaration that has lost its last table no longer has a source.
     database: source ?? { url: process.env.DATABASE_URL ?? '' },
     revisions: await app.viewRevisions?.(),
+    connectors: app,
     signal,
     onPlan({ steps, problems, notes }) {
       print(...planLines({ steps, problems, notes }));

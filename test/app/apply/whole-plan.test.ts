@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { type ApplyOptions, applyApp, planApp } from '../../../src/app/apply/apply.ts';
 import { planLines } from '../../../src/app/apply/plan-text.ts';
-import { type AppModel, defineApp, typed } from '../../../src/app/index.ts';
+import { type AnyApp, type AppModel, defineApp, typed } from '../../../src/app/index.ts';
 import { UnrecoverableError } from '../../../src/client/node.ts';
 import { startApp } from '../../../src/testing/index.ts';
 import { securedCluster } from '../support.ts';
@@ -55,6 +55,32 @@ test('the plan names every step that the cluster would reject, and nothing chang
   ]);
   await expect(apply(model, { moveKeys: true })).rejects.toMatchObject({ code: 'BLOCKED' });
   expect(await admin.listTopics()).toEqual(before);
+});
+
+test('the plan rejects a connector that could not start, but not one whose variables are unset here', async () => {
+  const { client } = await setUp();
+  const value = typed<{ id: number }>();
+  const valid = defineApp({
+    name: 'shop',
+    edition: 2027,
+    database: { url: '', passwordFile: '/only/in/production' },
+  })
+    .table('people', { value })
+    .topic('dead', { value })
+    .outbox({ topics: ['dead'] })
+    .sink('copy', { from: 'people', postgres: {}, deadLetterTopic: 'dead' })
+    .sink('search', { from: 'people', opensearch: { url: '' } })
+    .sink('files', { from: 'people', s3: { bucket: '' } });
+  const problemsOf = async (app: AnyApp) =>
+    (await planApp(client, await app.describe(), { connectors: app })).problems;
+  expect(await problemsOf(valid)).toEqual([]);
+  const invalid = valid
+    .table('lines', { value, onTruncate: 'never' as never })
+    .sink('report', { from: 'people', postgres: { tabel: 'a' } as never });
+  expect(await problemsOf(invalid)).toEqual([
+    expect.stringMatching(/^The source shop could not start: .*onTruncate/),
+    expect.stringMatching(/^The sink report could not start: .*tabel/),
+  ]);
 });
 
 test('a test runs a declaration that is sized for three nodes on one', async () => {
