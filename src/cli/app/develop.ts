@@ -20,7 +20,7 @@ import { DEFAULT_BOOTSTRAP as bootstrap } from '../options.ts';
 import { note, say } from '../output.ts';
 import { MultilineError, run, UsageError } from '../run.ts';
 import { onStopSignal } from '../stop-requests.ts';
-import { loadTarget, targetText } from './environment.ts';
+import { loadTarget, readEnvFile, targetText, withoutCredentials } from './environment.ts';
 import { loadApp } from './load.ts';
 import { type DevReport, STOP_TIMEOUT_MS } from './reloader.ts';
 import { remoteStores } from './remote-stores.ts';
@@ -41,7 +41,8 @@ export async function develop([, file = '', ...flags]: readonly string[]): Promi
   const signal = stopSignal();
   const stopping = once(signal, 'abort');
   await run('odradek', async () => {
-    const target = await loadTarget(() => loadApp(file), bootstrap);
+    // The node has no users, so it would reject the credentials of another cluster.
+    const target = await loadTarget(() => loadApp(file), bootstrap, withoutCredentials(readEnvFile()));
     const { app, database, conflict } = target;
     try {
       signal.throwIfAborted();

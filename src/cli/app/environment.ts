@@ -108,10 +108,11 @@ function applicable(file: Variables, env: Variables): Variables {
   if (isOfAnotherCluster(file, env)) return {};
   const hasPrincipal = CREDENTIALS.some((name) => name !== 'ODRADEK_PASSWORD' && env[name]);
   const isOwnUser = Boolean(env.ODRADEK_USER) && (file.ODRADEK_USER ?? env.ODRADEK_USER) === env.ODRADEK_USER;
-  return Object.fromEntries(
-    Object.entries(file).filter(([name]) => !hasPrincipal || isOwnUser || !CREDENTIALS.includes(name)),
-  );
+  return hasPrincipal && !isOwnUser ? withoutCredentials(file) : file;
 }
+
+export const withoutCredentials = (file: Variables): Variables =>
+  Object.fromEntries(Object.entries(file).filter(([name]) => !CREDENTIALS.includes(name)));
 
 function isOfAnotherCluster(
   { [BOOTSTRAP_ENV]: own }: Variables,

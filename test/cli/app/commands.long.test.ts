@@ -99,14 +99,14 @@ test.skipIf(!hasPostgres)(
       'base.json': '{}',
       'tsconfig.json': '{ "extends": ["./base.json"] }',
       'app.ts': declaration(
-        `.table('people', { value }).queue('jobs', { value }).outbox({ queues: ['jobs'] })
+        `.table('people', { value }).queue('jobs', { value, replicationFactor: 3 }).outbox({ queues: ['jobs'] })
        .worker('jobs', () => new Promise(() => console.log('working')))`,
       ),
     }).link();
     const dev = project.start(DEV);
     const client = connect(await dev.printed(/bootstrap: (\S+)/));
     await dev.printed(/set DATABASE_URL in the shell or in \.env/);
-    project.save('.env', `DATABASE_URL=${postgres.url}`);
+    project.save('.env', `DATABASE_URL=${postgres.url}\nODRADEK_USER=shop\nODRADEK_PASSWORD=elsewhere`);
     await dev.printed(/the database postgres at 127\.0\.0\.1.*until a migration creates public\.people/s);
     await postgres.sql('CREATE TABLE people (id text PRIMARY KEY)');
     await dev.printed(RUNNING);
