@@ -44,14 +44,12 @@ export type KeyOfTemplate<T extends string> = T extends `${infer Before}{${strin
   ? `${Before}${string}${KeyOfTemplate<After>}`
   : T;
 
-/** The output `V` of a schema, in which the fields that its `Input` may omit are optional. A codec also accepts its `Input`. */
+/** The output `V` of a schema, in which the fields that its `Input` may omit are optional. */
 export type Written<V, Input> = unknown extends Input
   ? V
-  : [V] extends [Input]
-    ? [Input] extends [Shape<V>]
-      ? V
-      : V | (Input & Sparse<V>)
-    : V | Input;
+  : [Input] extends [Shape<V>]
+    ? V
+    : V | (Input & Sparse<V>);
 
 /** Any value with the required fields of `V`. */
 export type Shape<V> = V extends Date

@@ -271,7 +271,6 @@ async function _types(): Promise<void> {
 
   const { events } = base.queue('events', { value: z.object({ at: DateText }) }).connect().queues;
   await events.add({ at: new Date() });
-  await events.add({ at: '2027-01-01T00:00:00Z' });
   // @ts-expect-error
   await events.add({ at: 5 });
 

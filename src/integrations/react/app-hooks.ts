@@ -38,11 +38,15 @@ export interface AppHooks<D extends Declared> {
  * import type app from './app.ts';
  * const { useTable, useJob } = hooksOf<typeof app>();
  * ```
- * @param prefix the `prefix` of the application, if it has one
  */
+export function hooksOf<A extends Record<'declared', Declared>>(): AppHooks<
+  Exclude<A['declared'], Record<'endUsers', undefined>>
+>;
+/** Returns the hooks of an application that has a `prefix`. */
 export function hooksOf<A extends Record<'declared', Declared>>(
-  prefix = '',
-): AppHooks<Exclude<A['declared'], Record<'endUsers', undefined>>> {
+  prefix: string | undefined,
+): AppHooks<Exclude<A['declared'], Record<'endUsers', undefined>>>;
+export function hooksOf(prefix = ''): AppHooks<Declared<'table' | 'queue'>> {
   return {
     useTable: (name, options) => useTable(name && prefix + name, options),
     useSubscription: (name, options) => useSubscription(name && prefix + name, options),
