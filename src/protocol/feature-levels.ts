@@ -168,6 +168,8 @@ export const FEATURE_LEVEL = {
   redundancyReports: 26,
   /** The cluster remembers which groups have missed tombstones, and their sinks stop. */
   missedDeletions: 26,
+  /** The owner of tracked jobs writes its dead letters in transactions. */
+  letterNotices: 26, // An older owner would ignore the notice, and write the letter again.
 };
 
 /** The start of a message, such as "backups require". */

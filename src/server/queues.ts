@@ -110,6 +110,7 @@ export function createQueues(
     hasLease: () => lifecycle.sessionAgeMs < leaseMs,
     confirmImage: () => catchUp.confirm(),
     stateWriter,
+    writer: (name) => scheduler.writer(name),
     sendDiscard: (leaderId, request) =>
       sender.on('produce')(leaderId, DiscardShareRecords, request, PEER_TIMEOUT_MS),
   });

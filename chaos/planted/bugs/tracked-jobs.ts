@@ -50,6 +50,17 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     trips: 'tracked job',
   },
   {
+    name: 'tracked job gets a second dead letter, because the first has no notice',
+    row: 'the owner writes only the dead letters that are still unsent',
+    file: 'src/queues/jobs/letter-writer.ts',
+    replace: '[record, this.#noticeOf(ticket)]',
+    by: '[record]',
+    scenario: 'jobModel',
+    seedsMax: 100,
+    trips: 'job model',
+    test: { file: 'test/queues/jobs/letter-writer.test.ts', title: 'the response to its commit is lost' },
+  },
+  {
     name: 'tracked job in the model takes an outcome without the lease',
     row: 'only the holder of the lease reports an outcome',
     file: 'src/queues/jobs/ticket-commands.ts',

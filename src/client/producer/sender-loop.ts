@@ -21,7 +21,7 @@ import { DelayReporter, delayCauseOf } from './delay-reporter.ts';
 import type { ProducerSettings } from './options.ts';
 import type { RecordBuffer } from './record-buffer.ts';
 import { SenderCore } from './sender.ts';
-import type { LeaderView, ProduceWork, Settled } from './sender-types.ts';
+import { type LeaderView, MAYBE_WRITTEN, type ProduceWork, type Settled } from './sender-types.ts';
 import type { ProducerStats } from './stats.ts';
 
 type RequestTopic = ProduceRequest['topicData'][number];
@@ -356,7 +356,13 @@ function deliver({ batch, offset, appendTimeMs, error, skipped }: Settled): void
     if (error !== undefined) delivery.failed(tag, error);
     else if (skip?.errorCode) {
       const cause = errorFor(skip.errorCode, skip.errorMessage);
-      const details = { topic, partition, maybeWritten: false, retriable: false, cause };
+      const details = {
+        topic,
+        partition,
+        maybeWritten: MAYBE_WRITTEN.has(cause.code),
+        retriable: false,
+        cause,
+      };
       delivery.failed(tag, new DeliveryError('DELIVERY_FAILED', cause.message, details));
     } else
       delivery.delivered(tag, topic, partition, offset < 0 ? -1 : offset + i, appendTimeMs, skip && true);

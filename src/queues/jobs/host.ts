@@ -9,6 +9,7 @@ import type { Disk, Random } from '../../platform/ports.ts';
 import type { KafkaError } from '../../protocol/errors/errors.ts';
 import type { PageCache } from '../../storage/trees/page-cache.ts';
 import type { FollowerHost } from '../scheduler/log-follower.ts';
+import type { TransactionalWriter } from '../scheduler/transactional-writer.ts';
 import type { JobMemory } from './memory-budget.ts';
 import type { RelayHost } from './relay.ts';
 
@@ -22,6 +23,8 @@ export interface JobPorts extends RelayHost, FollowerHost {
     LeaderClient,
     'produce' | 'retry' | 'lookupKeys' | 'fetch' | 'listOffset' | 'leaderOf'
   >;
+  /** Returns a transactional writer that fences the earlier ones of the same name. */
+  writer(name: string): TransactionalWriter;
   /** False if this broker's session may have expired, so that another node may lead the partition. */
   hasLease(): boolean;
   /** Resolves once this node's image has every change that the controller had made before the call. */

@@ -3,6 +3,7 @@
  * leader epoch, or until its store is closed.
  */
 
+import { isolate } from '../../platform/isolation.ts';
 import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
 import { mayStartDelay } from '../../platform/time/job-time.ts';
@@ -20,6 +21,7 @@ import { ClaimService } from './claims/claim-service.ts';
 import { measureOutcomes } from './claims/statistics.ts';
 import { checkCommand, checkTargets, isAdding } from './command-checks.ts';
 import type { JobHost } from './host.ts';
+import { LetterWriter } from './letter-writer.ts';
 import { Placements } from './placements.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { RELAY_WAIT_MS, Relay } from './relay.ts';
@@ -79,7 +81,14 @@ export class QueueOwner {
       later: (delayMs, run) => this.#later(delayMs, run),
       onDoubt: (...where) => this.#strayTickets.onDoubt(...where),
     });
-    this.#relay = new Relay(host, this.#placements);
+    const letters = new LetterWriter(
+      () => host.writer(`letters.${replica.log.topicId}`),
+      this,
+      this.#placements,
+    );
+    this.#relay = new Relay(host, this.#placements, {
+      write: (...args) => isolate(host.isolationOf(replica.log.topicId), () => letters.write(...args)),
+    });
     this.writer = new StatusWriter(host, partition, replica, this.#relay);
     this.claims = new ClaimService(
       replica.jobs.claimable,
@@ -102,6 +111,7 @@ export class QueueOwner {
       this.claims.close();
       this.#deadlines.clear();
       this.#relay.close();
+      letters.close();
     };
     this.catchUp.start();
   }

@@ -1,15 +1,18 @@
 /**
  * Writes the tickets of one status topic to their queues, in order and at least once. It needs no transaction, because
- * the job table lets only one copy of a ticket run.
+ * the job table lets only one copy of a ticket run. It hands dead letters to `LetterWriter`, which does need one.
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
+import { isFatal } from '../../platform/isolation.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import {
   type DiscardShareRecords,
@@ -29,6 +32,7 @@ import { END } from '../../storage/trees/keys.ts';
 import { StoreClosedError } from '../../storage/trees/page-file.ts';
 import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
+import type { LetterWriter } from './letter-writer.ts';
 import { JOB_METRICS } from './metrics.ts';
 import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
@@ -103,8 +107,13 @@ export class Relay {
   #planned: Ticket[] = [];
   #readsMax = CYCLE_READS.first;
   #isBlocked = false;
+  readonly #letters: Pick<LetterWriter, 'write'>;
+  /** A transaction of dead letters outlasts its cycle, so that it delays no ticket. Once it has `ended`, a cycle is due. */
+  #letterState: 'idle' | 'writing' | 'ended' = 'idle';
+  #haveLettersFailed = false;
 
-  constructor(host: RelayHost, source: RelaySource) {
+  constructor(host: RelayHost, source: RelaySource, letters: Pick<LetterWriter, 'write'>) {
+    this.#letters = letters;
     this.#host = host;
     this.#source = source;
   }
@@ -115,7 +124,7 @@ export class Relay {
 
   /** True if tickets are issued faster than their topics accept them. */
   get isBehind(): boolean {
-    return this.size > BACKLOG_MAX && !this.#isBlocked;
+    return this.size > BACKLOG_MAX && !this.#isBlocked && !this.#haveLettersFailed;
   }
 
   /** Starts to write the tickets up to an order, whose statuses are now durable. */
@@ -252,15 +261,18 @@ export class Relay {
   }
 
   #schedule(waitMs: number): void {
-    const { timers, crash } = this.#host;
+    const { timers } = this.#host;
     if (this.#isRunning || this.#isClosed) return;
     if (this.#timer) timers.clear(this.#timer);
     this.#timer = undefined;
-    const run = () =>
-      void this.#run().catch((error: unknown) => error instanceof StoreClosedError || crash(asError(error)));
+    const run = () => void this.#run().catch(this.#onBug);
     if (waitMs <= 0) run();
     else this.#timer = timers.set(Math.ceil(waitMs), run);
   }
+
+  readonly #onBug = (error: unknown): void => {
+    if (!(error instanceof StoreClosedError)) this.#host.crash(asError(error));
+  };
 
   async #run(): Promise<void> {
     const { clock } = this.#host;
@@ -268,7 +280,12 @@ export class Relay {
     this.#isRunning = true;
     this.#startedAtMs = clock.monotonicMs();
     const order = this.#durableOrder;
-    const { writes, unread, blocked, hasSkipped, hasMore } = this.#plan();
+    if (this.#letterState === 'ended') this.#letterState = 'idle';
+    const { writes: all, unread, blocked, hasSkipped, hasMore } = this.#plan();
+    const hasNotices = this.#host.image().featureLevel >= FEATURE_LEVEL.letterNotices;
+    const letters = all.filter(({ items }) => hasNotices && items[0]?.job.state === 'failed');
+    const writes = all.filter((write) => !letters.includes(write));
+    if (letters.length > 0) this.#sendLetters(letters).catch(this.#onBug);
     if (blocked !== undefined) this.#warn(blocked);
     const [hasRead, ...isSent] = await Promise.all([
       this.#read(unread),
@@ -278,12 +295,37 @@ export class Relay {
     this.#pin(unread);
     this.#isBlocked = blocked !== undefined || isSent.includes(false) || (unread.length > 0 && !hasRead);
     for (const check of this.#waiters) check();
-    const isUrgent = hasMore || unread.length > 0;
+    const isUrgent = hasMore || unread.length > 0 || this.#hasLetterEnded;
     if (this.#isBlocked && !isSent.includes(true) && (hasSkipped || !hasRead)) this.#schedule(RETRY_MS);
     else if (isUrgent || this.#isBlocked || order < this.#durableOrder)
       this.#schedule(
         isUrgent || this.#waiters.size > 0 ? 0 : this.#startedAtMs + INTERVAL_MS - clock.monotonicMs(),
       );
+  }
+
+  get #hasLetterEnded(): boolean {
+    return this.#letterState === 'ended';
+  }
+
+  async #sendLetters(writes: readonly PartitionWrite<Ticket>[]): Promise<void> {
+    const letters = writes.flatMap(({ topic, partition, items }) =>
+      items.map((ticket) => ({
+        ticket,
+        record: { topic: topic.name, partition, ...this.#recordOf(ticket, topic) },
+      })),
+    );
+    this.#letterState = 'writing';
+    try {
+      await this.#letters.write(letters, ({ errorCode }) => REJECTIONS.has(errorCode));
+      this.#haveLettersFailed = false;
+    } catch (error) {
+      if (isFatal(error)) throw error;
+      this.#haveLettersFailed = true;
+      this.#warn(`their dead letters cannot be written: ${asError(error).message}`);
+      if (!this.#isClosed) await sleep(this.#host.timers, RETRY_MS);
+    }
+    this.#letterState = 'ended';
+    this.#schedule(0);
   }
 
   /** Groups the oldest tickets by partition. Those that cannot be written or lack their content stay, in order. */
@@ -305,7 +347,8 @@ export class Relay {
       }
       let [count, reads, bytes] = [0, 0, 0];
       for (const ticket of this.#ticketsFor(destination, this.#durableOrder)) {
-        const { content } = ticket.job;
+        const { content, state } = ticket.job;
+        if (state === 'failed' && this.#letterState === 'writing') break;
         if (bytes * destinations.length >= CYCLE_READS.bytes) {
           hasMore = true;
           break;

@@ -136,6 +136,12 @@ export class TicketCommands {
       machine.save(job);
       return APPLIED;
     }
+    if (type === JOB_COMMAND.placed && command.topic === `dlq.${command.queue}`) {
+      if (job?.unsent?.destination !== command.topic || job.turn !== turnOf(command)) return IGNORED;
+      machine.place(job, { partition: -1, offset: -1 });
+      machine.save(job);
+      return APPLIED;
+    }
     // A job that was replaced while its ticket was moved has no record any more.
     if (type === JOB_COMMAND.placed && !job)
       return this.#outdated(machine.store.removed(command.token), command);

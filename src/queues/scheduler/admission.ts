@@ -25,6 +25,8 @@ const TOO_NEW = levelMessage(
 );
 const TRACKING_TOO_NEW = levelMessage(FEATURE_LEVEL.jobRecords, 'tracked schedules require');
 const ID_IN_USE = 'a job or an open transaction has this id, and the role adder may not replace it';
+const COMPACTED =
+  'the outcome of the record is unknown, because it was compacted before its retry arrived; raise min.compaction.lag.ms of the delay topic above the delivery timeout';
 const NO_ID = new Uint8Array(0);
 
 export interface Candidate {
@@ -102,14 +104,14 @@ export function admit(candidates: readonly Candidate[], context: AdmissionContex
 }
 
 /** Reconstructs the outcome of a batch from its records in the log, for a producer that retries it. */
-export function skippedIn(records: Iterable<DelayRecord>, baseOffset: number): SkippedRecord[] {
-  return [...records]
-    .filter(({ key }) => key.length === 0)
-    .map(({ offset, headers: [error] }) => ({
-      batchIndex: offset - baseOffset,
-      errorCode: error?.value ? Number(readUtf8(error.value)) : ERROR_CODE.NONE,
-      errorMessage: null,
-    }));
+export function skippedIn(records: readonly (DelayRecord | undefined)[]): SkippedRecord[] {
+  return records.flatMap((record, batchIndex): SkippedRecord[] => {
+    // It may have been a placeholder, so a success could be a lie.
+    if (!record) return [{ batchIndex, errorCode: ERROR_CODE.REQUEST_TIMED_OUT, errorMessage: COMPACTED }];
+    if (record.key.length > 0) return [];
+    const error = record.headers[0]?.value;
+    return [{ batchIndex, errorCode: error ? Number(readUtf8(error)) : ERROR_CODE.NONE, errorMessage: null }];
+  });
 }
 
 function statusOf(id: Digest, { index, transaction, nowMs }: AdmissionContext): IdStatus {

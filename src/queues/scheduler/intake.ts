@@ -205,9 +205,9 @@ export class Intake {
     // The batch is a retry, whose records would look like duplicates of themselves.
     const stored = await this.#log.read(candidates.map((_, at) => baseOffset + at));
     const messages = new Map(skipped.map(({ batchIndex, errorMessage }) => [batchIndex, errorMessage]));
-    const skippedRecords = skippedIn(stored.values(), baseOffset).map((each) => ({
+    const skippedRecords = skippedIn(candidates.map((_, at) => stored.get(baseOffset + at))).map((each) => ({
       ...each,
-      errorMessage: messages.get(each.batchIndex) ?? null,
+      errorMessage: each.errorMessage ?? messages.get(each.batchIndex) ?? null,
     }));
     return { ...produced, skippedRecords };
   }

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { json } from '../../../src/client/index.ts';
 import type { AddManyError } from '../../../src/client/queue/adding/add-types.ts';
 import { DELAY_HEADER as H } from '../../../src/protocol/queues/delay-headers.ts';
@@ -165,6 +166,29 @@ describe('deduplication', () => {
       world.network.heal();
       expect(await results).toMatchObject([{ duplicate: false }, { duplicate: true }, true]);
     }),
+  );
+
+  test(
+    'a retry whose outcome was compacted away fails as unknown, instead of reporting a success',
+    simulated(
+      async ({ queue, world, cluster, sleep }) => {
+        await queue.add('old', { id: 'old', delayMs: DAY });
+        world.network.cutOneWay('n1', 'client');
+        const duplicate = queue.add('x', { id: 'old' }).catch((error: unknown) => error);
+        const other = new ClientMachine(world, 'other', cluster.bootstrap).client().queue('jobs');
+        for (let count = 0; count < 10; count++) await sleep(500).then(() => other.add('y', { id: 'old' }));
+        world.network.resetConnections('client', 'n1');
+        world.network.heal();
+        expect(await duplicate).toMatchObject({
+          maybeWritten: true,
+          message: expect.stringContaining('compacted'),
+        });
+      },
+      {
+        config: { limits: { compactionCheckMs: 200 } },
+        configs: { 'min.compaction.lag.ms': 0, 'max.compaction.lag.ms': 500 },
+      },
+    ),
   );
 
   test.each(['commit', 'abort'] as const)(

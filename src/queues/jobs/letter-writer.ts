@@ -1,0 +1,105 @@
+/**
+ * Writes the dead letters that no share partition can, exactly once: those of failed parents, and of jobs whose ticket
+ * shows the wrong content or attempts. A second copy of a ticket is skipped, but a second dead letter would be listed.
+ *
+ * 1. Beginning a transaction fences the former owner's writer, and ends its last transaction.
+ * 2. The owner applies the notices of all committed transactions, and proves with a barrier that it still leads.
+ * 3. The transaction writes each letter that is still unsent, and a notice `placed` for it to the status topic.
+ */
+
+import { KafkaError } from '../../protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
+import { commandRecord, statusTopicOf, trackingText } from '../../protocol/queues/job-tracking.ts';
+import type { OutgoingRecord } from '../scheduler/routing.ts';
+import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
+import type { CatchUp } from './catch-up.ts';
+import type { RelaySource } from './relay.ts';
+import type { StatusWriter } from './status-writer.ts';
+import type { Ticket } from './tracked-job.ts';
+
+export interface Letter {
+  readonly ticket: Ticket;
+  readonly record: OutgoingRecord;
+}
+
+interface Owner {
+  readonly writer: StatusWriter;
+  readonly catchUp: CatchUp;
+}
+
+export class LetterWriter {
+  readonly #open: () => TransactionalWriter;
+  readonly #owner: Owner;
+  readonly #source: RelaySource;
+  /** Most queues never need it. */
+  #transactions: TransactionalWriter | undefined;
+
+  constructor(open: () => TransactionalWriter, owner: Owner, source: RelaySource) {
+    this.#open = open;
+    this.#owner = owner;
+    this.#source = source;
+  }
+
+  /**
+   * Resolves once the letters are no longer unsent.
+   * @param isRejection returns true for an error that a retry cannot cure
+   * @throws KafkaError if some must be tried again
+   */
+  async write(letters: readonly Letter[], isRejection: (error: KafkaError) => boolean): Promise<void> {
+    try {
+      await this.#transact(letters);
+    } catch (error) {
+      if (!(error instanceof UndeliverableRecords && isRejection(error))) throw error;
+      const rejected = letters.filter(({ record }) => error.records.includes(record));
+      if (rejected.length === 0) throw error;
+      // A topic can reject a whole batch for one record.
+      if (letters.length > 1) {
+        const half = letters.length >> 1;
+        await this.write(letters.slice(0, half), isRejection);
+        return await this.write(letters.slice(half), isRejection);
+      }
+      this.#owner.writer.checkLeading();
+      const ticket = this.#unsent(rejected[0] as Letter);
+      if (ticket) this.#source.onRejected(ticket, error.message);
+    }
+  }
+
+  close(): void {
+    this.#transactions?.close();
+  }
+
+  async #transact(letters: readonly Letter[]): Promise<void> {
+    const { writer, catchUp } = this.#owner;
+    writer.checkWritable();
+    this.#transactions ??= this.#open();
+    let unsent = letters;
+    await this.#transactions
+      .transact(async ({ send }) => {
+        await catchUp.untilCommitted();
+        writer.checkWritable();
+        await writer.append(true);
+        writer.checkLeading();
+        unsent = letters.filter((letter) => this.#unsent(letter));
+        if (unsent.length === 0)
+          throw new KafkaError('INVALID_RECORD_STATE', 'no dead letter is left to write');
+        await send(unsent.flatMap(({ ticket, record }) => [record, this.#noticeOf(ticket)]));
+      })
+      .catch((error: unknown) => (unsent.length === 0 ? undefined : Promise.reject(error)));
+    await catchUp.untilCommitted();
+  }
+
+  /** The job is read again, because it may have left the cache. */
+  #unsent({ ticket: { job, turn, destination } }: Letter): Ticket | undefined {
+    const unsent = this.#source.store.byToken(job.token)?.unsent;
+    return unsent?.turn === turn && unsent.destination === destination ? unsent : undefined;
+  }
+
+  #noticeOf({ job: { id, token, queue, children }, turn, destination }: Ticket): OutgoingRecord {
+    const { owner, incarnation } = this.#source;
+    const tracking = trackingText({ owner, incarnation, turn, token, children, wasDead: true });
+    const command = { type: JOB_COMMAND.placed, id, token, tracking, queue, topic: destination };
+    const record = commandRecord(`letter:${token}:${turn}`, command, FEATURE_LEVEL.jobRecords);
+    return { topic: statusTopicOf(owner), partition: 0, ...record };
+  }
+}
