@@ -26,13 +26,6 @@ export interface JobHistory {
   isDeadLetter?: boolean;
   /** True if its dead letter may have been redriven, so that `failed` was not final. */
   isRedriven?: boolean;
-  /** True if a handler added it in a transaction. */
-  isFollowUp?: boolean;
-  /**
-   * True if its add was pending during a quorum recovery, after which the client resends it. The second add is a
-   * duplicate of the first, or starts the job again if it has finished.
-   */
-  isResent?: boolean;
   /** True if the transaction that added it was aborted on purpose. */
   isAborted?: boolean;
   /** True if a client may have cancelled it under an erasure deadline, which then removes its status. */
@@ -49,8 +42,7 @@ export function checkTrackedJobs(jobs: readonly JobHistory[]): [rule: string, me
 }
 
 function checkIdentity(job: JobHistory, jobs: readonly JobHistory[]) {
-  const { id, added, starts, sharesId, followUps, isResent } = job;
-  if (isResent) return undefined;
+  const { id, added, starts, sharesId, followUps } = job;
   if (added?.duplicate) {
     if (!sharesId) return 'was reported as a duplicate of itself';
     return starts.length > 0 ? 'ran although it was a duplicate' : undefined;
@@ -84,7 +76,7 @@ function checkStatus(job: JobHistory): string | undefined {
       !(job.isRedriven && state === 'failed') &&
       !(isFailedFlow && state === 'cancelled'),
   );
-  if (other && !job.isResent) return `was ${other}, and is now ${status.state}`;
+  if (other) return `was ${other}, and is now ${status.state}`;
   if (status.state === 'failed') return isDeadLetter ? undefined : 'failed without a dead letter';
   if (status.state === 'cancelled') return undefined;
   if (status.state !== 'completed') return `is still ${status.state}`;

@@ -63,9 +63,6 @@ class TrackedJobs implements Workload {
     this.#context = context;
     this.#machine = context.machine('tracked-app');
     this.#queue = this.#open(this.#machine);
-    context.cluster.onRecovered.push(() => {
-      for (const job of this.#jobs.values()) if (!job.added && !job.isFollowUp) job.isResent = true;
-    });
     // The long backoff moves jobs through the delay topic.
     this.#backoffMs = context.random.pick([100, 100, 11_000]);
     const workers = [1, 2].map((number) => context.machine(`tracked-worker${number}`));
@@ -265,7 +262,6 @@ class TrackedJobs implements Workload {
     { transaction }: JobContext,
   ): Promise<void> {
     const next = this.#newJob('own');
-    next.isFollowUp = true;
     job.followUps.push(next);
     await transaction(async (tx) => {
       await queue.add(next.name, { jobId: next.id, transaction: tx });

@@ -32,8 +32,7 @@ export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
     ...reorderedKeys(unique),
     ...jobsFinishedTwice(unique),
     ...missedDuplicates(history),
-    // A cancellation removes only one copy of a resent job.
-    ...withdrawnJobsDelivered(without(history, new Set(resentJobs(history)))),
+    ...withdrawnJobsDelivered(history),
     ...prematureDeadLetters(history),
     ...lostJobs(history),
     ...skippedTicks(history),

@@ -96,14 +96,26 @@ const UNSTORED_LEASE_MS_MAX = 4_000;
 /** After a fault, a worker needs this long to reconnect, and to start or return the jobs that it had fetched. */
 const RECOVERY_MS = 3_000;
 
+/** True if a fault, or a pause of one of the two workers, can have cost the first run its lock. */
+function wasDisturbed(first: Handler, { worker, calmSinceMs = 0, pausedMs = {} }: Handler): boolean {
+  return (
+    Math.max(calmSinceMs, pausedMs[first.worker] ?? 0, pausedMs[worker] ?? 0) + RECOVERY_MS > first.trueMs
+  );
+}
+
 /** Finds jobs that started again although their worker stayed alive, could reach the cluster and had not failed them. */
 export function* repeatedRuns({ events, isAlwaysReachable }: QueueHistory): Iterable<QueueAnomaly> {
   const runs = new Map<string, Handler>();
+  /** The deliveries of each job that no start has used. No fault excuses a start without one. */
+  const unused = new Map<string, number>();
   for (const event of events) {
+    if (event.type === 'deliver') unused.set(event.job, (unused.get(event.job) ?? 0) + 1);
     if (event.type === 'start') {
       const first = runs.get(event.job);
+      const deliveries = unused.get(event.job) ?? 0;
+      unused.set(event.job, Math.max(0, deliveries - 1));
       const text = ({ worker, trueMs }: Handler) => `${worker} at ${Math.round(trueMs)} ms`;
-      if (first && (isAlwaysReachable || (event.calmSinceMs ?? 0) + RECOVERY_MS <= first.trueMs))
+      if (first && (isAlwaysReachable || deliveries === 0 || !wasDisturbed(first, event)))
         yield { rule: 'ran twice', message: `${event.job}, on ${text(first)} and on ${text(event)}` };
       runs.set(event.job, event);
     }

@@ -21,6 +21,8 @@ export interface Add {
   readonly after?: string;
   /** True if the add was pending during a quorum recovery, after which its client resends it. */
   isResent?: boolean;
+  /** True if a resent job was due before its add returned. Its first copy may have left the delay topic by then. */
+  mayHaveCopy?: boolean;
 }
 
 /** An attempt to cancel or replace a delayed job. */
@@ -81,8 +83,10 @@ export interface Handler {
   readonly job: string;
   readonly worker: string;
   readonly trueMs: number;
-  /** The last time at which a fault was active, a node was not ready, or a worker was paused. */
+  /** The last time at which a fault was active or a node was not ready. */
   readonly calmSinceMs?: number;
+  /** The last time at which each worker was paused. */
+  readonly pausedMs?: Readonly<Record<string, number>>;
 }
 
 /** `exit`: a worker was killed or told to close. `pause`: its event loop stopped, for less than a lock. */

@@ -96,10 +96,19 @@ export function* jobsFinishedTwice(history: QueueHistory): Iterable<QueueAnomaly
 
 /** Finds deliveries of jobs that were cancelled, replaced, aborted, dropped as duplicates or never added. */
 export function* withdrawnJobsDelivered(history: QueueHistory): Iterable<QueueAnomaly> {
-  const outcomes = new Map<string, string>(eventsOf(history, 'add').map((add) => [add.job, add.outcome]));
+  const adds = eventsOf(history, 'add');
+  // A resent job can be a duplicate of itself, and a cancellation removes only one of its copies.
+  const outcomes = new Map<string, string>(
+    adds.map(({ job, outcome, isResent }) => [
+      job,
+      isResent && outcome === 'duplicate' ? 'unknown' : outcome,
+    ]),
+  );
+  const copied = jobsOf(adds.filter(({ mayHaveCopy }) => mayHaveCopy));
   const retrying = withdrawnRetries(history, ['ok']);
   for (const { job, outcome } of eventsOf(history, 'withdraw'))
-    if (outcome === 'ok' && !retrying.has(job)) outcomes.set(job, 'cancelled or replaced');
+    if (outcome === 'ok' && !retrying.has(job) && !copied.has(job))
+      outcomes.set(job, 'cancelled or replaced');
   for (const delivery of eventsOf(history, 'deliver')) {
     const outcome = outcomes.get(delivery.job) ?? 'never added';
     if (delivery.tick || outcome === 'ok' || outcome === 'unknown') continue;

@@ -66,6 +66,8 @@ const codeIn = (codes: readonly string[]) => (error: { code?: string }) =>
 
 class Driver implements Workload {
   readonly #hasSteps: boolean;
+  /** True if the cluster begins with an old release. */
+  readonly #startsOld: boolean;
   readonly #run: ModelRun;
   readonly #handlers: Handlers;
   /** The calls with an unknown outcome, and the times at which they failed. */
@@ -79,6 +81,7 @@ class Driver implements Workload {
 
   constructor(context: WorkloadContext, hasSteps = false) {
     this.#hasSteps = hasSteps;
+    this.#startsOld = context.cluster.nodes.some(({ config }) => config.catalogueVersion !== undefined);
     this.#run = new ModelRun(context);
     this.#handlers = new Handlers(this.#run);
     this.#producer = this.#newProducer();
@@ -279,8 +282,9 @@ class Driver implements Workload {
     return letters;
   }
 
-  /** The owner writes some dead letters itself, at least once. Only lost workers fail a job with the same error again. */
+  /** At an earlier feature level, the owner can write a dead letter twice. Only lost workers fail a job with the same error again. */
   #isCopy({ position, error, headers }: DeadJob<string>): boolean {
+    if (!this.#startsOld) return false;
     const key = JSON.stringify([trackingOf(headers), error]);
     if (!this.#firstPositions.has(key)) this.#firstPositions.set(key, position);
     return this.#firstPositions.get(key) !== position && !error.startsWith(`the ${WORKER_LOST}`);

@@ -10,7 +10,7 @@ import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';
 import { clientErrorOf } from '../member-history.ts';
 import type { Workload } from '../workload.ts';
-import { COMPACTION_LAG_MS, type QueueRun, type TextQueue, tolerate } from './queue-run.ts';
+import { type QueueRun, type TextQueue, tolerate } from './queue-run.ts';
 
 const KEYS = 6;
 const BURST_MAX = 4;
@@ -103,23 +103,13 @@ export class Adder implements Workload {
   }
 
   async #add(add: Add, options: AddOptions): Promise<void> {
-    const startMs = this.#run.clocks.trueMs;
     const { duplicate } = await this.#sending(
       options.transaction ? [] : [add],
       this.#queue.add(add.job, { ...this.#route(), ...options }),
     );
     // A resent job with an id of its own can be a duplicate only of itself.
     if (duplicate) add.outcome = add.isResent && !add.sharedId ? 'ok' : 'duplicate';
-    else if (!options.transaction) add.outcome = add.sharedId ? this.#effectSince(startMs) : 'ok';
-  }
-
-  /**
-   * Returns the outcome of a write that was not reported as ignored. For a retry, the leader reads that fact
-   * from the log, where it is guaranteed to be only for `min.compaction.lag.ms`.
-   */
-  #effectSince(startMs: number): 'ok' | 'unknown' {
-    const { latestMs, behindMs } = this.#run.clocks;
-    return latestMs + behindMs - startMs < COMPACTION_LAG_MS ? 'ok' : 'unknown';
+    else if (!options.transaction) add.outcome = 'ok';
   }
 
   async #addBurst(): Promise<void> {
@@ -155,15 +145,15 @@ export class Adder implements Workload {
     const add = this.#begin({ dueMs });
     const id = add.job;
     await this.#add(add, { id, at: dueMs });
+    add.mayHaveCopy = add.isResent === true && clocks.latestMs >= dueMs;
     const leftMs = dueMs - clocks.trueMs;
     await this.#machine.sleep(
       random.chance(0.6) ? leftMs + random.between(-10, 30) : leftMs * random.float(),
     );
     const withdraw = this.#run.record<Withdraw>({ type: 'withdraw', job: id, outcome: 'unknown' });
-    const startMs = clocks.trueMs;
     if (random.chance(0.5)) {
       const { recoveries } = context.recorder;
-      if (await this.#queue.cancel(id)) withdraw.outcome = this.#effectSince(startMs);
+      if (await this.#queue.cancel(id)) withdraw.outcome = 'ok';
       // After a quorum recovery, the resent cancellation finds no job if the first one took effect.
       else if (context.recorder.recoveries === recoveries) withdraw.outcome = 'failed';
     } else {

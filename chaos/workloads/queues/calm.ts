@@ -6,8 +6,10 @@ const SAMPLE_MS = 20;
 /** Tracks since when nothing could have kept a living worker from renewing its locks. */
 export class Calm {
   readonly workers: SimNode[] = [];
-  /** The last virtual time at which a fault was active, a node was not ready, or a worker was paused. */
+  /** The last virtual time at which a fault was active or a node was not ready. */
   sinceMs = 0;
+  /** The last virtual time at which each worker was paused, by its name. */
+  readonly pausedMs: Record<string, number> = {};
 
   constructor({ world, cluster, recorder }: WorkloadContext) {
     let sampledMs = 0;
@@ -15,7 +17,8 @@ export class Calm {
       if (world.nowMs < sampledMs + SAMPLE_MS) return;
       const hadFault = recorder.faultsEndMs >= sampledMs;
       sampledMs = world.nowMs;
-      if (hadFault || !cluster.isReady || this.workers.some(({ paused }) => paused)) this.sinceMs = sampledMs;
+      if (hadFault || !cluster.isReady) this.sinceMs = sampledMs;
+      for (const { name, paused } of this.workers) if (paused) this.pausedMs[name] = sampledMs;
     });
   }
 }

@@ -15,15 +15,7 @@ import type { ClientMachine } from '../client-machine.ts';
 import { together, type Workload, type WorkloadContext, type WorkloadKind } from '../workload.ts';
 import { Adder } from './adder.ts';
 import { tapLeaders } from './leader-tap.ts';
-import {
-  COMPACTION_LAG_MS,
-  jobName,
-  persist,
-  QueueRun,
-  type RunSettings,
-  SCHEDULE,
-  type TextQueue,
-} from './queue-run.ts';
+import { jobName, persist, QueueRun, type RunSettings, SCHEDULE, type TextQueue } from './queue-run.ts';
 import { situationsIn } from './situations.ts';
 import { WorkerMachine } from './worker-machine.ts';
 
@@ -32,6 +24,8 @@ const TOPICS = queueTopicNames(NAME);
 const TICK_SECONDS = 2;
 /** The mean interval at which a worker is killed, paused or restarted. */
 const DISTURB_MS = 2500;
+/** The delay topic's `min.compaction.lag.ms`. With the default of two minutes, no run would compact it. */
+const COMPACTION_LAG_MS = 8000;
 const CUT_POLL_MS = 100;
 const POLL_MS = 500;
 /** A job that is never due, and must still be waiting at the end. */

@@ -9,6 +9,7 @@ import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   type AcknowledgementBatch,
+  LEASE_GRACE_MS,
   type ShareAcknowledgeRequest,
 } from '../../../src/protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../../src/protocol/messages/share-fetch.ts';
@@ -166,7 +167,13 @@ function offsetsIn({ firstOffset, lastOffset, acknowledgeTypes: types }: Acknowl
 function tapSessions(run: QueueRun, { shares: { sessions }, config }: OdradekNode): void {
   const end = sessions.end.bind(sessions);
   sessions.end = (session, cause) => {
-    if (session.groupId === run.name)
+    // A lease outlasts its connection by the grace period, so a shorter one can only expire, whatever the fault.
+    const isKept =
+      cause === 'disconnected' &&
+      session.leaseId !== undefined &&
+      session.heldRecords > 0 &&
+      run.settings.lockDurationMs < LEASE_GRACE_MS;
+    if (session.groupId === run.name && !isKept)
       run.record({ type: 'disconnect', member: session.memberId, node: config.nodeId });
     end(session, cause);
   };

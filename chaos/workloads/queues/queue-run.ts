@@ -18,8 +18,6 @@ export type TextQueue = Queue<string, string>;
 
 /** The id of the cron schedule and the value of its jobs. */
 export const SCHEDULE = 'tick';
-/** The delay topic's `min.compaction.lag.ms`. With the default of two minutes, no run would compact it. */
-export const COMPACTION_LAG_MS = 8000;
 const RETRY_MS = 200;
 
 /** Returns the name of a job in the history. The jobs of the schedule share their value, so they go by id. */

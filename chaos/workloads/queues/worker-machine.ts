@@ -89,7 +89,14 @@ export class WorkerMachine {
   #noteHandler(type: 'start' | 'stop', job: string): void {
     const { context, calm } = this.#run;
     const worker = this.#client.machine.name;
-    this.#run.record({ type, job, worker, trueMs: context.world.nowMs, calmSinceMs: calm.sinceMs });
+    this.#run.record({
+      type,
+      job,
+      worker,
+      trueMs: context.world.nowMs,
+      calmSinceMs: calm.sinceMs,
+      pausedMs: { ...calm.pausedMs },
+    });
   }
 
   #pause(): void {

@@ -4,6 +4,7 @@ import type {
   Acknowledge,
   Add,
   Deliver,
+  Handler,
   QueueAnomaly,
   QueueEvent,
   QueueHistory,
@@ -242,6 +243,12 @@ describe('a job that was resent after a quorum recovery', () => {
   test('may finish once for each copy', () =>
     expect(rulesOf([resent, run('a', first), complete('a'), run('a', second), complete('a')])).toEqual([]));
 
+  test('may run although it was cancelled, but only if it was due before its add returned', () => {
+    const cancelled = [withdraw('a', 'ok'), run('a', first)];
+    expect(rulesOf([{ ...resent, mayHaveCopy: true }, ...cancelled])).toEqual([]);
+    expect(rulesOf([resent, ...cancelled])).toEqual(['withdrawn job delivered']);
+  });
+
   test.each<[string, Cases[string], QueueAnomaly['rule']]>([
     [
       'its only copy runs again',
@@ -270,14 +277,24 @@ test.each([
   ).toEqual(['ran twice']),
 );
 
-test.each([
-  ['ended 3 s before its first start', 7_000, ['ran twice']],
-  ['ended just before its first start', 9_000, []],
-  ['came between its starts', 10_500, []],
-])('with short locks, judges a job that ran twice although the last fault %s', (_, calmSinceMs, rules) => {
-  const starts: QueueEvent[] = [
+test.each<[string, Partial<Handler>, string[]]>([
+  ['the last fault ended 3 s before its first start', { calmSinceMs: 7_000 }, ['ran twice']],
+  ['the last fault ended just before its first start', { calmSinceMs: 9_000 }, []],
+  ['a fault came between its starts', { calmSinceMs: 10_500 }, []],
+  ['its first worker was paused', { pausedMs: { w1: 10_500 } }, []],
+  ['its second worker was paused', { pausedMs: { w2: 10_500 } }, []],
+  ['a third worker was paused', { pausedMs: { w3: 10_500 } }, ['ran twice']],
+])('with short locks, judges a job that ran twice although %s', (_, fields, rules) => {
+  const events: Cases[string] = [
+    held,
     { type: 'start', job: 'a', worker: 'w1', trueMs: 10_000 },
-    { type: 'start', job: 'a', worker: 'w2', trueMs: 11_000, calmSinceMs },
+    run('a', { monotonicMs: 100 }),
+    { type: 'start', job: 'a', worker: 'w2', trueMs: 11_000, ...fields },
   ];
-  expect(rulesOf([add('a'), starts, run('a')], { isAlwaysReachable: false })).toEqual(rules);
+  expect(rulesOf(events, { isAlwaysReachable: false })).toEqual(rules);
+});
+
+test('no fault excuses two starts after one delivery', () => {
+  const start = { ...handler('start', 'w1'), calmSinceMs: 500 };
+  expect(rulesOf([add('a'), run('a'), start, start], { isAlwaysReachable: false })).toEqual(['ran twice']);
 });

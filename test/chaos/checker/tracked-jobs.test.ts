@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { checkTrackedJobs, type JobHistory } from '../../../chaos/checker/tracked-jobs.ts';
 import type { JobStatus } from '../../../src/client/index.ts';
 
-/** Returns the problem of a job that has completed, and whose add reported a duplicate. */
+/** Returns the problem of a job that has completed. */
 const problemOf = (fields: Partial<JobHistory>) =>
   checkTrackedJobs([
     {
@@ -10,7 +10,7 @@ const problemOf = (fields: Partial<JobHistory>) =>
       id: 'a',
       sharesId: false,
       sentAt: 1,
-      added: { at: 2, duplicate: true },
+      added: { at: 2, duplicate: false },
       children: [],
       followUps: [],
       starts: [3],
@@ -22,13 +22,14 @@ const problemOf = (fields: Partial<JobHistory>) =>
     },
   ])?.[1];
 
-test('only a resent job may be a duplicate of itself', () => {
-  expect(problemOf({})).toBe('a was reported as a duplicate of itself');
-  expect(problemOf({ isResent: true })).toBeUndefined();
+test('a job is neither a duplicate of itself, nor runs after its cancellation', () => {
+  expect(problemOf({})).toBeUndefined();
+  expect(problemOf({ added: { at: 2, duplicate: true } })).toBe('a was reported as a duplicate of itself');
+  expect(problemOf({ finalStates: ['cancelled'] })).toBe('a was cancelled, and is now completed');
 });
 
-test('a resent job must still have a status and its result', () => {
-  expect(problemOf({ isResent: true, status: undefined })).toBe('a has no status');
+test('a job must have a status and its result', () => {
+  expect(problemOf({ status: undefined })).toBe('a has no status');
   const status = { state: 'completed', result: 'b' } as JobStatus;
-  expect(problemOf({ isResent: true, status })).toBe('a has the result b');
+  expect(problemOf({ status })).toBe('a has the result b');
 });
