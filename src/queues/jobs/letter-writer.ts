@@ -14,21 +14,16 @@ import { commandRecord, statusTopicOf, trackingText } from '../../protocol/queue
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
 import type { CatchUp } from './catch-up.ts';
-import type { RelaySource } from './relay.ts';
+import type { Letter, LetterSink, RelaySource } from './relay.ts';
 import type { StatusWriter } from './status-writer.ts';
 import type { Ticket } from './tracked-job.ts';
-
-export interface Letter {
-  readonly ticket: Ticket;
-  readonly record: OutgoingRecord;
-}
 
 interface Owner {
   readonly writer: StatusWriter;
   readonly catchUp: CatchUp;
 }
 
-export class LetterWriter {
+export class LetterWriter implements LetterSink {
   readonly #open: () => TransactionalWriter;
   readonly #owner: Owner;
   readonly #source: RelaySource;
@@ -41,11 +36,6 @@ export class LetterWriter {
     this.#source = source;
   }
 
-  /**
-   * Resolves once the letters are no longer unsent.
-   * @param isRejection returns true for an error that a retry cannot cure
-   * @throws KafkaError if some must be tried again
-   */
   async write(letters: readonly Letter[], isRejection: (error: KafkaError) => boolean): Promise<void> {
     try {
       await this.#transact(letters);

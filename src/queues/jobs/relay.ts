@@ -30,9 +30,8 @@ import {
 } from '../../protocol/queues/job-tracking.ts';
 import { END } from '../../storage/trees/keys.ts';
 import { StoreClosedError } from '../../storage/trees/page-file.ts';
-import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';
+import { isWritable, type OutgoingRecord, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
-import type { LetterWriter } from './letter-writer.ts';
 import { JOB_METRICS } from './metrics.ts';
 import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
@@ -86,6 +85,20 @@ export interface RelaySource {
   onDoubt(topic: TopicImage, partition: number, fromOffset?: number): void;
 }
 
+export interface Letter {
+  readonly ticket: Ticket;
+  readonly record: OutgoingRecord;
+}
+
+export interface LetterSink {
+  /**
+   * Resolves once the dead letters are no longer unsent.
+   * @param isRejection returns true for an error that a retry cannot cure
+   * @throws KafkaError if some must be tried again
+   */
+  write(letters: readonly Letter[], isRejection: (error: KafkaError) => boolean): Promise<void>;
+}
+
 interface PartitionWrite<Item> {
   readonly topic: TopicImage;
   readonly partition: number;
@@ -107,12 +120,12 @@ export class Relay {
   #planned: Ticket[] = [];
   #readsMax = CYCLE_READS.first;
   #isBlocked = false;
-  readonly #letters: Pick<LetterWriter, 'write'>;
+  readonly #letters: LetterSink;
   /** A transaction of dead letters outlasts its cycle, so that it delays no ticket. Once it has `ended`, a cycle is due. */
   #letterState: 'idle' | 'writing' | 'ended' = 'idle';
   #haveLettersFailed = false;
 
-  constructor(host: RelayHost, source: RelaySource, letters: Pick<LetterWriter, 'write'>) {
+  constructor(host: RelayHost, source: RelaySource, letters: LetterSink) {
     this.#letters = letters;
     this.#host = host;
     this.#source = source;
