@@ -16,6 +16,10 @@ export interface TokenRules {
   readonly name?: string | undefined;
   readonly groupsClaimName?: string | undefined;
   readonly endUsersOnly?: boolean;
+  /** Each is `CLAIM=VALUE`. A token needs one of the values of each claim. */
+  readonly requiredClaims?: readonly string[] | undefined;
+  /** The time by which the issuer sets `iat` into the past. */
+  readonly iatBackdateMs?: number | undefined;
   /** A token's audience must include one of these. If the list is empty, the audience is not checked. */
   readonly expectedAudience: readonly string[];
   readonly expectedIssuer?: string | undefined;
@@ -124,12 +128,30 @@ const hasAudience = ({ expectedAudience }: TokenRules, { aud }: JWTPayload): boo
 
 /** True if a token is meant for this cluster. Its signature and its times are not checked. */
 export const isForCluster = (rules: TokenRules, payload: JWTPayload): boolean =>
-  hasIssuer(rules, payload.iss) && hasAudience(rules, payload) && hasScope(rules, payload);
+  hasIssuer(rules, payload.iss) &&
+  hasAudience(rules, payload) &&
+  hasScope(rules, payload) &&
+  unmetClaim(rules, payload) === undefined;
+
+/** Describes the first of `requiredClaims` that a payload does not meet. */
+export function unmetClaim({ requiredClaims }: TokenRules, payload: JWTPayload): string | undefined {
+  if (!requiredClaims) return undefined;
+  const claims = claimsOf(payload);
+  const pairs = requiredClaims.map((pair) => pair.split(/=(.*)/s, 2) as [name: string, value: string]);
+  for (const name of new Set(pairs.map(([each]) => each))) {
+    const values = pairs.filter(([each]) => each === name).map(([, value]) => value);
+    if (!values.some((value) => hasClaimValue(claims, name, value)))
+      return `its claim ${name} must be ${values.join(' or ')}`;
+  }
+  return undefined;
+}
+
+const issuedAtMsOf = ({ iatBackdateMs = 0 }: TokenRules, iat: number): number => iat * 1000 + iatBackdateMs;
 
 /**
  * Returns the principal of a token's payload.
  * @param groupsSource the claims that have the groups, if the payload does not
- * @throws Error if its name or its groups are unusable
+ * @throws Error if its name or its groups are unusable, or it lacks a required claim
  */
 export function tokenPrincipal(rules: TokenRules, payload: JWTPayload, groupsSource?: object): Principal {
   const name = nameIn(payload, rules.subClaimName);
@@ -143,13 +165,15 @@ export function tokenPrincipal(rules: TokenRules, payload: JWTPayload, groupsSou
     throw new Error(
       'the provider has not verified the email address; have it do so, or set subClaimName to sub',
     );
+  const unmet = unmetClaim(rules, payload);
+  if (unmet) throw new Error(unmet);
   const principal: Principal = {
     type: typeAt(USER, rules.name),
     name,
     claims: claimsOf(payload),
     credential: {
       kind: 'token',
-      ...(payload.iat !== undefined && { issuedAtMs: payload.iat * 1000 }),
+      ...(payload.iat !== undefined && { issuedAtMs: issuedAtMsOf(rules, payload.iat) }),
     },
     ...(rules.endUsersOnly && { isEndUser: true }),
     ...(isDisputed(rules, payload) && { isDisputed: true }),
@@ -227,8 +251,13 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
     // the tolerance is meant only for tokens that are not yet valid.
     if (untilMs <= nowMs) throw new Error('it has expired');
     // Such a token would outlive an end of its user's sessions.
-    if (issuer.name !== undefined && (payload.iat ?? 0) > nowMs / 1000 + CLOCK_SKEW_SECONDS)
-      throw new Error('its claim iat is in the future; check the clocks of the issuer and this node');
+    if (
+      issuer.name !== undefined &&
+      issuedAtMsOf(issuer, payload.iat ?? 0) > nowMs + CLOCK_SKEW_SECONDS * 1000
+    )
+      throw new Error(
+        `its claim iat is in the future; check ${issuer.iatBackdateMs ? 'iatBackdateMs and ' : ''}the clocks of the issuer and this node`,
+      );
     if (!hasScope(issuer, payload)) throw new Error(`it lacks the scope ${requiredScope}`);
     return { principal: tokenPrincipal(issuer, payload), untilMs };
   } catch (error) {
@@ -256,7 +285,9 @@ const reasonOf = (error: unknown) => `invalid token: ${truncated((error as Error
 function adviceFor({ iss, aud }: JWTPayload, issuer: TokenRules | undefined): string {
   if (iss?.startsWith('https://sts.windows.net/') && !(issuer && hasIssuer(issuer, iss)))
     return "; for Entra ID's version 2 tokens, set requestedAccessTokenVersion to 2 in the manifest of the API";
-  return aud === undefined && issuer?.expectedAudience.length ? '; add the claim aud at the provider' : '';
+  return aud === undefined && issuer?.expectedAudience.length
+    ? '; add the claim aud at the provider, or replace expectedAudience with requiredClaims for azp or client_id'
+    : '';
 }
 
 /** Returns a text from the unverified claims of an invalid token, or nothing if they cannot be read. */

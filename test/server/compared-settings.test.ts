@@ -275,3 +275,12 @@ test('the edition removes grants and changes existing topics only once all nodes
   expect(compared(edition, {})).toMatchObject({ hasEdition: false, userRules: { removesGrants: false } });
   expect(compared(edition, edition)).toMatchObject({ hasEdition: true, userRules: { removesGrants: true } });
 });
+
+test('a node adopts the required claims of the others, and the lowest backdating of tokens', () => {
+  const withIssuer = (keys: object) => ({
+    security: { issuers: { staff: { secret: SECRET, expectedAudience: ['odradek'], ...keys } } },
+  });
+  const requiredClaims = ['hd=example.com'];
+  const { config } = compared(withIssuer({ iatBackdateMs: 300_000 }), withIssuer({ requiredClaims }));
+  expect(config.security.issuers?.staff).toMatchObject({ requiredClaims, iatBackdateMs: 0 });
+});

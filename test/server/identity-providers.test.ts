@@ -8,7 +8,7 @@ import { startCluster } from '../../src/testing/index.ts';
 import { CLIENT, listen } from '../console/support/provider.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { originOf } from './http/support.ts';
-import { security } from './support/owner.ts';
+import { owner, security } from './support/owner.ts';
 
 const SECRET = 'signs the tokens of the mock provider';
 const nowSeconds = () => Math.floor(Date.now() / 1000);
@@ -110,7 +110,7 @@ async function start(setup: Setup) {
       .map(({ fields }) => Object(fields).reason)
       .join();
   };
-  return { url, logIn, present, messages: () => lines.map(({ message }) => message) };
+  return { url, cluster, logIn, present, messages: () => lines.map(({ message }) => message) };
 }
 
 describe('the groups of a console session', () => {
@@ -159,11 +159,60 @@ test("Entra ID's hasgroups marks omitted groups, but not omitted roles", async (
   expect(await withRoles.present({ hasgroups: true })).toBe('accepted');
 });
 
-test("the rejection of authentik's and Clerk's default tokens names the remedy", async () => {
-  const { present } = await start({ issuer: { subClaimName: 'email' } });
-  const email = 'ada@example.com';
-  expect(await present({ email, email_verified: false })).toContain('set subClaimName');
-  expect(await present({ email, aud: undefined })).toContain('add the claim aud');
+test("Entra ID's backdated tokens are accepted after an end of sessions, and earlier ones are not", async () => {
+  const { cluster, present } = await start({ issuer: { iatBackdateMs: 300_000 } });
+  const earlier = { iat: nowSeconds() - 300 };
+  expect(await present(earlier)).toBe('accepted');
+  await cluster.client(owner).admin().endSessions('User@staff:*');
+  expect(await present(earlier)).toContain('issued before');
+  expect(await present({ iat: nowSeconds() + 2 - 300 })).toBe('accepted');
+  // Otherwise a wrong value would keep revoked tokens valid unnoticed.
+  expect(await present()).toContain('iatBackdateMs');
+});
+
+describe('requiredClaims', () => {
+  const issuer = {
+    subClaimName: 'email',
+    requiredClaims: ['email_verified=true', 'hd=example.com', 'hd=example.org'],
+  };
+  const ada = { email: 'ada@example.com', email_verified: true, hd: 'example.org' };
+  const WARNING = 'An email address becomes a user name even if its token does not mark it as verified';
+
+  test('apply to tokens', async () => {
+    const { present, messages } = await start({ issuer });
+    expect(await present(ada)).toBe('accepted');
+    expect(await present({ ...ada, email_verified: undefined })).toContain('email_verified must be true');
+    expect(await present({ ...ada, hd: 'example.net' })).toContain('hd must be example.com or example.org');
+    expect(await present({ ...ada, hd: { toString: 1 } })).toContain('hd must be');
+    expect(messages()).not.toContain(WARNING);
+  });
+
+  test('apply to the console, and can come from UserInfo', async () => {
+    const idToken = { email: ada.email };
+    expect((await (await start({ issuer, idToken })).logIn()).message).toContain('email_verified must be');
+    expect((await (await start({ issuer, idToken, userInfo: ada })).logIn()).name).toBe(ada.email);
+  });
+
+  test('are advised for names that are email addresses', async () => {
+    const { present, messages } = await start({ issuer: { subClaimName: 'email' } });
+    expect(await present({ email: ada.email })).toBe('accepted');
+    expect(await present({ ...ada, email_verified: false })).toContain('subClaimName');
+    expect(messages()).toContain(WARNING);
+  });
+
+  test("replace the audience that Clerk's tokens lack, if they name the application", async () => {
+    const clerk = { aud: undefined, azp: 'https://app.example.com' };
+    expect(await (await start({})).present(clerk)).toContain('azp');
+    const { present } = await start({
+      issuer: { expectedAudience: [], requiredClaims: [`azp=${clerk.azp}`] },
+    });
+    expect(await present(clerk)).toBe('accepted');
+    expect(await present({ ...clerk, azp: 'https://other.example.com' })).toContain('azp must be');
+    await expect(start({ issuer: { ...issuer, expectedAudience: [] } })).rejects.toThrow('expectedAudience');
+  });
+
+  test('are pairs', () =>
+    expect(start({ issuer: { requiredClaims: ['hd'] } })).rejects.toThrow('CLAIM=VALUE'));
 });
 
 test.each(['post', 'basic'] as const)(

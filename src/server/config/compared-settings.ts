@@ -189,7 +189,13 @@ export const COMPARED_SETTINGS: Readonly<Record<string, Rule>> = {
   ...under('listeners.NAME', LISTENER),
   ...under('security.oauthBearer', ISSUER),
   'security.issuers': { reported: (issuers) => Object.keys(issuers ?? {}) },
-  ...under('security.issuers.NAME', { ...ISSUER, groupsClaimName: OWN, endUsersOnly: RESTRICTION }),
+  ...under('security.issuers.NAME', {
+    ...ISSUER,
+    groupsClaimName: OWN,
+    requiredClaims: tokenCheck(true),
+    iatBackdateMs: LOWEST,
+    endUsersOnly: RESTRICTION,
+  }),
 
   // Deletion, retention and erasure
   allowTopicDeletion: ON_IF_ALL,

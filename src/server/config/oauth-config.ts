@@ -69,6 +69,21 @@ const issuer = oauthBearer.extend({
     .describe(
       'The claim that lists the groups of a user, such as `groups` or `realm_access.roles`. ACLs name them as `Group@NAME:support`.',
     ),
+  requiredClaims: z
+    .array(text.regex(/^[^=\s]+=.+$/, 'must be CLAIM=VALUE, such as hd=example.com'))
+    .max(100)
+    .optional()
+    .describe(
+      'The claims that every token and console login must have, each as `CLAIM=VALUE`, such as `email_verified=true` or `hd=example.com`. If a claim is listed several times, one of its values is enough. An entry for `azp` or `client_id` can replace `expectedAudience`.',
+    ),
+  iatBackdateMs: z
+    .int()
+    .min(0)
+    .max(600_000)
+    .default(0)
+    .describe(
+      'The time by which the issuer sets `iat` into the past: 5 minutes for Entra ID. Without it, new tokens are rejected for that long after `sessions end`.',
+    ),
   endUsersOnly: z
     .boolean()
     .default(false)
@@ -106,7 +121,9 @@ export function issuersOf({
 }: TokenConfig): IssuerConfig[] {
   const named = Object.entries(security.issuers ?? {}).map(([name, keys]) => ({ ...keys, name }));
   const name = edition === undefined || isEditionOfMinority ? undefined : DEFAULT_ISSUER;
-  const all = [{ ...security.oauthBearer, name, endUsersOnly: false }, ...named].filter(hasKeys);
+  const all = [{ ...security.oauthBearer, name, endUsersOnly: false, iatBackdateMs: 0 }, ...named].filter(
+    hasKeys,
+  );
   return strictest ? all.map((each, at) => ({ ...each, strictest: issuersOf(strictest)[at] })) : all;
 }
 
@@ -165,10 +182,13 @@ function checkKeys(
     acceptedSecrets = [],
     expectedAudience,
     requiredScope,
-  }: z.output<typeof oauthBearer>,
+    requiredClaims = [],
+  }: z.output<typeof oauthBearer> & Pick<z.output<typeof issuer>, 'requiredClaims'>,
   reject: (key: string, message: string) => void,
 ): void {
-  const isNarrow = expectedAudience.length > 0 || requiredScope !== undefined;
+  // The tokens of Clerk and Amazon Cognito have no audience, but name the application that they were issued to.
+  const namesClient = requiredClaims.some((pair) => /^(azp|client_id)=/.test(pair));
+  const isNarrow = expectedAudience.length > 0 || requiredScope !== undefined || namesClient;
   const sources = [jwksEndpointUrl, publicKey, secret].filter((source) => source !== undefined).length;
   if (sources > 1)
     reject(

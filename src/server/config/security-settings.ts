@@ -185,6 +185,18 @@ export function warnOfSharedNames(config: NodeConfig, logger: Logger): void {
       { configKey: 'security.oauthBearer', advice: editionAdvice('security.issuers instead') },
       'A token can name any user, including a super user',
     );
+  for (const [name, { subClaimName, requiredClaims = [] }] of Object.entries(config.security.issuers ?? {}))
+    if (
+      subClaimName === 'email' &&
+      !requiredClaims.some((pair) => /^(email_verified|xms_edov)=true$/.test(pair))
+    )
+      logger.warn(
+        {
+          configKey: `security.issuers.${name}.requiredClaims`,
+          advice: 'require email_verified=true, or for Entra ID set subClaimName to oid',
+        },
+        'An email address becomes a user name even if its token does not mark it as verified',
+      );
 }
 
 /** The main port, and the HTTP endpoints that belong to no listener, have only the key under `security`. */

@@ -3,7 +3,13 @@
 import { compactVerify, decodeJwt, type JWTPayload } from 'jose';
 import type { Logger } from '../../platform/ports.ts';
 import { type Principal, principalText } from '../../security/principal.ts';
-import { type Issuer, isForCluster, mentionsGroups, tokenPrincipal } from '../../security/tokens.ts';
+import {
+  type Issuer,
+  isForCluster,
+  mentionsGroups,
+  tokenPrincipal,
+  unmetClaim,
+} from '../../security/tokens.ts';
 import { type ProviderLogin, reasonOf } from './provider.ts';
 
 /** Entra ID knows a scope as `api://ID/NAME` in requests and responses, but as `NAME` in tokens. */
@@ -34,7 +40,7 @@ export async function loginPrincipal(
 
   const hasGroups = (source: object) =>
     groupsClaimName === undefined || mentionsGroups(source, groupsClaimName);
-  const isComplete = Boolean(claims[subClaimName]) && hasGroups(claims);
+  const isComplete = Boolean(claims[subClaimName]) && hasGroups(claims) && !unmetClaim(issuer, claims);
   const userInfo = isComplete ? {} : await login.userInfo();
   const access = claimsIn(accessToken);
   // Entra ID's UserInfo accepts only tokens for Microsoft Graph. A token for the cluster has all that a client would get.
