@@ -4,7 +4,7 @@ import { type Odradek, string } from '../client/node.ts';
 import type { Guard } from '../client/queue/guard.ts';
 import { bounded } from '../client/waiting.ts';
 import { asError } from '../platform/as-error.ts';
-import { MARKS_TOPIC, parseMark } from './apply/mark.ts';
+import type { Mark } from './apply/mark.ts';
 import { type Declaration, isExternal, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 
@@ -54,16 +54,21 @@ async function readOwners(
   topics: string[],
   mayRetry = true,
 ): Promise<Owners> {
+  // Importing a declaration loads nothing of `apply`.
+  const { MARKS_TOPIC, parseMark } = await import('./apply/mark.ts');
   try {
     // Unlike a lookup, a description does not make a development node create the topic.
     await client.admin(LIMIT).describeTopics([MARKS_TOPIC]);
     const own = await client.get(MARKS_TOPIC, application, { ...LIMIT, value: string });
-    const owners = ownersIn(own ? [own.value] : []);
+    const owners = ownersIn(own ? [own.value] : [], parseMark);
     if (topics.every((topic) => owners.has(topic))) return owners;
     const table = client.table(MARKS_TOPIC, { value: string });
     try {
       await bounded(client.internalCluster(), LIMIT, (limit) => table.untilReady(limit));
-      return ownersIn([...table].map(([, text]) => text));
+      return ownersIn(
+        [...table].map(([, text]) => text),
+        parseMark,
+      );
     } finally {
       table.close();
     }
@@ -81,7 +86,7 @@ async function readOwners(
   }
 }
 
-function ownersIn(records: readonly string[]): Owners {
+function ownersIn(records: readonly string[], parseMark: (text: string) => Mark): Owners {
   return new Map(
     records.flatMap((text) => {
       try {
