@@ -49,6 +49,8 @@ export interface Application {
   startReaders?(site: Site): unknown;
   /** Returns the violations of the guarantee. It is repeated from `sinceMs` on, until there are none. */
   check(site: Site, sinceMs: number): string[] | Promise<string[]>;
+  /** One read as a user, in a feature whose readers work only on demand, and so leave nothing undone. */
+  readOnDemand?(site: Site, timeoutMs: number): Promise<unknown>;
   /** Waits for readers that commit periodically. Once their user is removed, even a graceful shutdown cannot commit. */
   untilCommitted?(site: Site): Promise<unknown>;
   /** Stores data of one person, unless the items already have some. */

@@ -42,6 +42,8 @@ export const lookupsWith = (configs: Readonly<Record<string, string>>): Feature 
     // A reader may ask for a key before anything has been written.
     startReaders: (site) => site.client('catalog').get('stock', keyOf(0)),
 
+    readOnDemand: (site, timeoutMs) => site.client('catalog').get('stock', keyOf(0), { timeoutMs }),
+
     async check(site) {
       const client = site.client('catalog');
       const isWrong = async (product: number) => {

@@ -1,15 +1,15 @@
 /** The application's users are removed while its readers are connected. Later, the users are created again. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
+import type { Cell } from '../cell.ts';
 import { type Event, usersOf } from '../feature.ts';
-import { PASSWORD } from '../site.ts';
+import { PASSWORD, Site } from '../site.ts';
 import { SECURITY } from './acls.ts';
 
 /** The promise is 5 s. A node stops listing a session at once, and closes its connection a moment later. */
 const SESSION_END_MS = { listed: 4_000, open: 1_000 };
 /** A reader that still had its session would get new items within this time. */
 const DELIVERY_MS = 1_500;
-const CHECK_MS = 10_000;
 const REJECTION = /authentica|credentials|password/i;
 
 export const removal: Event = async (cell) => {
@@ -41,16 +41,25 @@ export const removal: Event = async (cell) => {
     ledger.startedItems.filter((n) => n > lastItem),
     'items that reached a removed user',
   ).toEqual([]);
-  const checked = (async () => cell.app.check(cell.operator, Date.now()))().catch((error) => [error]);
-  // A check that needs one of the users may wait for it.
-  const missing = await Promise.race([checked, sleep(CHECK_MS, ['the check waits'])]);
-  expect(missing, 'work that is undone without the users').not.toEqual([]);
+  await expectNoWork(cell, cluster.bootstrap);
 
   for (const user of users) await admin.setPassword(user, PASSWORD);
-  await checked;
   await cell.connect(access);
   await cell.app.afterDrift?.(cell.operator);
   for (const problem of ledger.problems) if (REJECTION.test(problem)) ledger.problems.delete(problem);
   await cell.startReaders();
   await cell.write();
 };
+
+/** Only a finding counts as proof. A check that fails or hangs fails the cell. */
+async function expectNoWork({ app, operator, ledger }: Cell, bootstrap: string): Promise<void> {
+  if (app.readOnDemand)
+    return await expect(app.readOnDemand(operator, DELIVERY_MS)).rejects.toThrow(REJECTION);
+  // The operator's process still has the credentials of the removed users.
+  const superUser = new Site({ bootstrap }, ledger);
+  try {
+    expect(await app.check(superUser, Date.now()), 'work that is undone without the users').not.toEqual([]);
+  } finally {
+    await superUser.close();
+  }
+}
