@@ -131,6 +131,7 @@ const RULES: { [K in Kind]: Rules<StepOptions[K]> } = {
     concurrency: WORKER.concurrency,
     timeoutMs: WORKER.timeoutMs,
     tracePerRun: WORKER.tracePerRun,
+    onFailed: ofType('function'),
   },
 };
 const identifier = rule(

@@ -13,6 +13,7 @@ import { environmentToken } from '../platform/process/token.ts';
 import { rowSchemaOf } from './captured-rows.ts';
 import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
+import { declaredQueuesOf } from './declared-queues.ts';
 import { AppError } from './errors.ts';
 import type { ConnectOptions } from './options.ts';
 import { clusterName, declaredName } from './prefix.ts';
@@ -46,6 +47,7 @@ export function handlesOf<D extends Declared>(
   const guards = new Map(stepsOf(declaration, 'topic').map(({ name }) => [name, guardOf?.(name)]));
   // The producer keeps the order and the limits of the records that wait for their serializer.
   const producer = client.producer({ value: { ...bytes, prepare: (topic) => guards.get(topic)?.() } });
+  const declared = declaredQueuesOf(declaration, client);
   const byName = <S extends Step>(steps: S[], handleOf: (step: S) => unknown) =>
     Object.fromEntries(steps.map((step) => [declaredName(declaration, step.name), handleOf(step)])) as never;
   return {
@@ -66,6 +68,7 @@ export function handlesOf<D extends Declared>(
       client.queue(name, {
         ...picked(options, { track: true, partitions: true, replicationFactor: true }),
         guard: guardOf?.(name),
+        declared,
         ...(options.value !== UNCHECKED && { value: serdeOf(options.value, `a job of ${name}`) }),
       }),
     ),

@@ -1,7 +1,7 @@
 /** The options of a declaration and of its steps. */
 
 import type { OdradekOptions } from '../client/node.ts';
-import type { QueueSettings, WorkerOptions } from '../client/queue/types.ts';
+import type { QueueSettings, WorkerEvents, WorkerOptions } from '../client/queue/types.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import type { StreamsOptions } from '../streams/runtime/options.ts';
@@ -174,4 +174,10 @@ export interface SinkDeclaration<From = string, Topic = string> extends SinkStor
 }
 
 /** The options of `app.worker`. The settings of the whole queue belong to `app.queue`. */
-export type WorkerDeclaration = Omit<WorkerOptions, keyof QueueSettings>;
+export type WorkerDeclaration = Omit<WorkerOptions, keyof QueueSettings> & {
+  /**
+   * Called after each failed attempt, like the event `failed` of a worker. `willRetry` is false if the job has become a
+   * dead letter or was cancelled. The job's value may not match the schema. An error of this function is only logged.
+   */
+  readonly onFailed?: (failure: WorkerEvents['failed']) => unknown;
+};

@@ -117,6 +117,10 @@ export function parsed(schema: Schema, value: unknown, what: string): unknown {
   });
 }
 
+/** True if `parsed` accepts a value. */
+export const matches = (schema: Schema, value: unknown, what: string): boolean =>
+  !validate(schema, value, what).issues;
+
 /** Returns the path of a key that `input` defines and `output` lacks. */
 function strippedIn(input: unknown, output: unknown): string | undefined {
   if (input === output || typeof input !== 'object' || typeof output !== 'object' || !input || !output)

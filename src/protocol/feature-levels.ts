@@ -170,6 +170,8 @@ export const FEATURE_LEVEL = {
   missedDeletions: 26,
   /** The owner of tracked jobs writes its dead letters in transactions. */
   letterNotices: 26, // An older owner would ignore the notice, and write the letter again.
+  /** A worker can postpone a job without spending a rate limit. */
+  unstartedJobs: 26, // An older leader counts the delivery.
 };
 
 /** The start of a message, such as "backups require". */

@@ -51,7 +51,12 @@ export class QueueEngine<V, R> {
     this.adder = new JobAdder(this.#context, this.tracked);
     this.records = new JobRecords(this.#context, this.tracked);
     this.#requester = new Requester(this.#context, this.adder);
-    this.#flows = new FlowAdder(this.#context, this.tracked, (queue) => this.#contextOf(queue));
+    this.#flows = new FlowAdder(
+      this.#context,
+      this.tracked,
+      (queue) => this.#contextOf(queue),
+      options.declared,
+    );
   }
 
   run(spec: WorkerSpec<V, R>): JobRunner<V, R> {

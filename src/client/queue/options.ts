@@ -60,6 +60,7 @@ const QUEUE: Rules<QueueOptions> = {
   partitions: integer(1, INT_MAX),
   replicationFactor: integer(1, 32_767),
   guard: checkedLater,
+  declared: checkedLater,
 };
 const REQUEST: Rules<RequestOptions> = {
   timeoutMs: integer(1, INT_MAX),
@@ -76,7 +77,7 @@ const CALLS = {
   configure: SETTINGS,
   request: REQUEST,
   waitForJob: { timeoutMs: integer(1, INT_MAX), signal: checkedLater },
-  postpone: { scope: oneOf('job', 'key') },
+  postpone: { scope: oneOf('job', 'key'), isUnstarted: checkedLater },
   watchJob: { timeoutMs: checkedLater, signal: checkedLater },
   close: { timeoutMs: between(0, Number.POSITIVE_INFINITY, '0 or more'), signal: checkedLater },
 };

@@ -7,6 +7,7 @@ import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
 import type { Abortable, CallbackOptions, CallOptions } from '../waiting.ts';
 import type { Guard } from './guard.ts';
+import type { DeclaredQueues } from './tracking/flow-types.ts';
 import type { JobStatus } from './tracking/job-status.ts';
 import type { Omissible } from './unchecked-types.ts';
 
@@ -30,6 +31,8 @@ export interface QueueOptions<V = unknown, R = unknown> {
   readonly replicationFactor?: number;
   /** @internal */
   readonly guard?: Guard | undefined;
+  /** @internal */
+  readonly declared?: DeclaredQueues;
 }
 
 export type { Backoff };
@@ -81,7 +84,10 @@ export interface QueueSettings {
 export interface WorkerOptions extends QueueSettings {
   /** The number of jobs that this worker runs at the same time. Default 1. */
   readonly concurrency?: number;
-  /** The time limit of an attempt, in milliseconds. Then `signal` fires and the attempt fails. No default. */
+  /**
+   * The time limit of an attempt, in milliseconds. Then `signal` fires and the attempt fails. By default there is none,
+   * and a job that has run for five minutes causes a warning.
+   */
   readonly timeoutMs?: number;
   /**
    * With the client option `tracing`, starts a new trace for each run, which links to the span that added the job. Set
@@ -120,6 +126,8 @@ export interface Job<V = unknown> {
 export interface PostponeOptions {
   /** With `key`, no job with this job's key is delivered during the delay. That requires `fairness: 'key'`. Default `job`. */
   readonly scope?: 'job' | 'key';
+  /** @internal True if no work was done, so that the delivery does not count against a rate limit. */
+  readonly isUnstarted?: boolean;
 }
 
 /** The second argument of a job handler, as a worker passes it. */

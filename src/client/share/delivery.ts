@@ -53,6 +53,8 @@ export class Delivery {
   reason: string | null = null;
   /** The time for which the record is postponed. */
   delayMs = 0;
+  /** True if the record is postponed without any work on it. */
+  isUnstarted = false;
   /** The hash of the record's key if a postponement applies to all its records, and otherwise -1. */
   postponedKey = -1;
   /** True once the leader has postponed that key. Further renewals must not extend the postponement. */

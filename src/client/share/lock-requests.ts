@@ -53,7 +53,7 @@ export function batchesOf(
     const error = isRenewal ? null : (delivery.reason?.slice(0, ACKNOWLEDGEMENT_ERROR_CHARS_MAX) ?? null);
     const deliveryCount = hasLeases ? delivery.deliveryCount : 0;
     const leaderEpoch = hasLeases ? delivery.leaderEpoch : 0;
-    const { delayMs } = delivery;
+    const { delayMs, isUnstarted } = delivery;
     const postponedKey = isRenewal && delivery.isKeyPostponed ? -1 : delivery.postponedKey;
     if (
       last?.lastOffset === offset - 1 &&
@@ -62,7 +62,8 @@ export function batchesOf(
       last.deliveryCount === deliveryCount &&
       last.leaderEpoch === leaderEpoch &&
       last.delayMs === delayMs &&
-      last.postponedKey === postponedKey
+      last.postponedKey === postponedKey &&
+      last.isUnstarted === isUnstarted
     ) {
       last.lastOffset = offset;
     } else {
@@ -76,6 +77,7 @@ export function batchesOf(
         leaderEpoch,
         delayMs,
         postponedKey,
+        isUnstarted,
       };
       batches.push(last);
     }

@@ -56,6 +56,11 @@ export const acknowledgementBatches = () =>
       delayMs: int64().notInKafka().optional().sinceProtocol(LEASES),
       /** The `keyHashOf` the records' key if its other records are postponed too, and otherwise -1. A renewal can have it. */
       postponedKey: int64().default(-1).notInKafka().optional().sinceProtocol(FEATURE_LEVEL.keyFairness),
+      /** True if the postponed records were not worked on, so that their delivery does not count against a rate limit. */
+      isUnstarted: bool()
+        .notInKafka()
+        .optional()
+        .sinceProtocol(FEATURE_LEVEL.unstartedJobs, { ignorable: true }),
     }),
   );
 

@@ -22,6 +22,8 @@ export interface Acknowledgement {
   readonly delayMs?: number;
   /** The hash of the key that a postponement also applies to, or -1. */
   readonly postponedKey?: number;
+  /** True if a postponement returns the turn and the part of the rate limits that the delivery has used. */
+  readonly isUnstarted?: boolean;
 }
 
 /** The properties of a request that determine which acknowledgement types it may contain. */
@@ -39,7 +41,7 @@ export function parseAcknowledgements(
   const parsed: Acknowledgement[] = [];
   for (const batch of batches) {
     const { firstOffset, lastOffset, acknowledgeTypes: types } = batch;
-    const { deliveryCount = 0, leaderEpoch = 0, delayMs = 0, postponedKey = -1 } = batch;
+    const { deliveryCount = 0, leaderEpoch = 0, delayMs = 0, postponedKey = -1, isUnstarted = false } = batch;
     if (firstOffset > lastOffset || firstOffset <= (parsed.at(-1)?.lastOffset ?? -1))
       throw invalid('acknowledgement batches must be ascending and must not overlap');
     if (delayMs < 0 || delayMs > POSTPONE_MS_MAX)
@@ -62,6 +64,7 @@ export function parseAcknowledgements(
         leaderEpoch,
         delayMs,
         postponedKey,
+        isUnstarted,
       });
     };
     if (types.length === 1) add(firstOffset, lastOffset, types[0] as number);

@@ -555,7 +555,7 @@ export class ShareWindow {
     this.#options.onEvent('unprocessed', range);
   }
 
-  #postpone(range: Range, { delayMs = 0, error }: Acknowledgement, now: Now): void {
+  #postpone(range: Range, { delayMs = 0, error, isUnstarted }: Acknowledgement, now: Now): void {
     this.#unlock(range);
     range.deliveryCount--;
     range.suspicion = 0;
@@ -564,7 +564,8 @@ export class ShareWindow {
     range.isPostponed = true;
     this.ranges.transition(range, 'available');
     // A tracked job with its own backoff is postponed after a failed attempt.
-    this.#options.onEvent(error === null ? 'postponed' : 'released', range);
+    if (error !== null) this.#options.onEvent('released', range);
+    else this.#options.onEvent(isUnstarted ? 'unprocessed' : 'postponed', range);
   }
 
   #release(range: Range, error: string | null, now: Now): void {

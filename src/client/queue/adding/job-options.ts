@@ -81,6 +81,7 @@ const CHILD: Rules<FlowChild> = {
   onChildFailure: oneOf('fail', 'cancel', 'ignore'),
   delayAfterChildrenMs: integer(0, POSTPONE_MS_MAX),
   open: ofType('boolean'),
+  inheritKey: ofType('boolean'),
   value: checkedLater,
   delayMs: checkedLater,
   at: checkedLater,

@@ -31,6 +31,11 @@ export interface FlowChild<Priority = UncheckedPriority>
   readonly queue?: string | { readonly name: string } | undefined;
   /** A label for the job's status and for error messages. */
   readonly name?: string | undefined;
+  /**
+   * True gives this job's key to its descendants that have none, so that the limits and the order of that key apply to
+   * them too. By default they have no key, with a warning that false ends.
+   */
+  readonly inheritKey?: boolean | undefined;
   /** The jobs that must complete before this one enters its queue. */
   readonly children?: readonly FlowChild<Priority>[] | undefined;
 }
@@ -60,4 +65,12 @@ export interface FlowIds {
 export interface AddedFlow extends FlowIds {
   /** True if nothing was added, because an unfinished job has the `jobId`. `children` is then empty. */
   readonly duplicate: boolean;
+}
+
+/** @internal The queues of a declared application, against which the children of a flow are checked. */
+export interface DeclaredQueues {
+  /** Returns the name that a child's `queue` has in the cluster. */
+  nameOf(queue: string): string;
+  /** Returns what to store for a value, given that name. @throws Error if the queue's schema rejects it */
+  valueIn(name: string, value: unknown): unknown;
 }

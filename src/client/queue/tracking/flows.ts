@@ -11,7 +11,7 @@ import { childIdOf } from '../../../protocol/queues/job-tracking.ts';
 import { ClientError } from '../../errors.ts';
 import { held } from '../../producer/held-value.ts';
 import { copied, type IdCheck, RecordSerializer } from '../../producer/record-serializer.ts';
-import { type Serializer, string } from '../../serde.ts';
+import { string } from '../../serde.ts';
 import { bounded, throwIfAborted } from '../../waiting.ts';
 import type { WriteDeadline } from '../../write-deadline.ts';
 import type { QueueAddOptions } from '../adding/add-types.ts';
@@ -29,7 +29,14 @@ import {
   withoutTracking,
 } from '../adding/job-options.ts';
 import type { QueueContext } from '../context.ts';
-import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
+import type {
+  AddChildrenOptions,
+  AddedFlow,
+  DeclaredQueues,
+  Flow,
+  FlowChild,
+  FlowIds,
+} from './flow-types.ts';
 import { SERDE_HEADER } from './job-content.ts';
 import { tracedAdd } from './traced-add.ts';
 import type { Holder, TrackedJobs } from './tracked-jobs.ts';
@@ -42,6 +49,8 @@ interface FlowNode {
   /** Returns the value and the headers as they were at the call. */
   readonly content: () => Pick<FlowChild, 'value' | 'headers'>;
   readonly queue: FlowChild['queue'];
+  /** The `inheritKey` of the job, or else that of its parent. */
+  readonly inheritKey: boolean | undefined;
   /** The index of the parent, or -1. */
   readonly parent: number;
   /** The root has the depth 1. */
@@ -55,11 +64,18 @@ export class FlowAdder<V> {
   readonly #context: QueueContext<V>;
   readonly #tracked: TrackedJobs<unknown>;
   readonly #resolve: QueueResolver;
+  readonly #declared: DeclaredQueues | undefined;
 
-  constructor(context: QueueContext<V>, tracked: TrackedJobs<unknown>, resolve: QueueResolver) {
+  constructor(
+    context: QueueContext<V>,
+    tracked: TrackedJobs<unknown>,
+    resolve: QueueResolver,
+    declared: DeclaredQueues | undefined,
+  ) {
     this.#context = context;
     this.#tracked = tracked;
     this.#resolve = resolve;
+    this.#declared = declared;
   }
 
   async add(flow: Flow<V>, options: QueueAddOptions, deadline?: WriteDeadline): Promise<AddedFlow> {
@@ -67,7 +83,7 @@ export class FlowAdder<V> {
     const { transaction, signal } = options;
     const token = this.#tracked.newToken();
     const nodes: FlowNode[] = [];
-    flatten(flow, undefined, -1, 1, nodes, this.#context.value);
+    this.#flatten(flow, -1, 1, nodes);
     const { jobId, replace = false } = flow;
     if (replace && jobId === undefined) throw invalidJob('replace requires a jobId');
     const id = jobId ?? token;
@@ -88,7 +104,7 @@ export class FlowAdder<V> {
     checkOptions('children', options);
     if (!Array.isArray(children)) throw invalidJob('addChildren expects an array of jobs, [{ value }, ...]');
     const nodes: FlowNode[] = [];
-    for (const child of children) flatten(child, undefined, -1, 2, nodes, this.#context.value);
+    for (const child of children) this.#flatten(child, -1, 2, nodes);
     const notFound = () =>
       new ClientError(
         'JOB_NOT_FOUND',
@@ -158,7 +174,16 @@ export class FlowAdder<V> {
       await Promise.all([...roles.map((each) => context.ensure(each)), serializer.prepare(name)]);
       const outdated = idCheck();
       if (outdated) throw outdated;
-      const { key, value, headers = [] } = serialized(serializer, name, { ...job, ...node.content() });
+      const {
+        key,
+        value,
+        headers = [],
+      } = serialized(
+        serializer,
+        name,
+        { ...job, ...node.content() },
+        typeof queue === 'string' ? this.#declared : undefined,
+      );
       checkHeaders(headers);
       jobs.push({
         queue: name,
@@ -191,27 +216,33 @@ export class FlowAdder<V> {
       return await this.#tracked.add(traced, options);
     });
   }
-}
 
-/** Validates a job and its descendants, and lists each before its children. Values are copied, as the caller may change them. */
-function flatten(
-  job: FlowChild,
-  inherited: FlowChild['queue'],
-  parent: number,
-  depth: number,
-  nodes: FlowNode[],
-  serde: Serializer<never>,
-): void {
-  checkOptions(depth === 1 ? 'flow' : 'child', job);
-  checkValue(job.value);
-  const { children = [], queue = inherited, jobId } = job;
-  if (jobId !== undefined) trackedId(jobId);
-  if (depth > FLOW_LIMITS.depth) throw invalidJob(`a flow may have at most ${FLOW_LIMITS.depth} levels`);
-  if (nodes.length === FLOW_LIMITS.jobs)
-    throw invalidJob(`a flow may have at most ${FLOW_LIMITS.jobs} jobs${IN_PARTS}`);
-  const content = held({ value: job.value, headers: job.headers }, serde);
-  const index = nodes.push({ job: { ...job }, content, queue, parent, depth }) - 1;
-  for (const child of children) flatten(child, queue, index, depth + 1, nodes, serde);
+  /** Validates a job and its descendants, and lists each before its children. Values are copied, as the caller may change them. */
+  #flatten(given: FlowChild, parent: number, depth: number, nodes: FlowNode[]): void {
+    checkOptions(depth === 1 ? 'flow' : 'child', given);
+    checkValue(given.value);
+    const above = nodes[parent];
+    const { children = [], queue: named, jobId, inheritKey = above?.inheritKey } = given;
+    if (jobId !== undefined) trackedId(jobId);
+    if (depth > FLOW_LIMITS.depth) throw invalidJob(`a flow may have at most ${FLOW_LIMITS.depth} levels`);
+    if (nodes.length === FLOW_LIMITS.jobs)
+      throw invalidJob(`a flow may have at most ${FLOW_LIMITS.jobs} jobs${IN_PARTS}`);
+    const own = typeof named === 'string' && this.#declared ? this.#declared.nameOf(named) : named;
+    const queue = own === undefined ? above?.queue : own;
+    const job = { ...given, key: given.key === undefined && above ? this.#keyBelow(above) : given.key };
+    const content = held({ value: job.value, headers: job.headers }, this.#context.value);
+    const index = nodes.push({ job, content, queue, inheritKey, parent, depth }) - 1;
+    for (const child of children) this.#flatten(child, index, depth + 1, nodes);
+  }
+
+  /** Returns the key of a child that has none of its own. */
+  #keyBelow({ job: { key }, inheritKey }: FlowNode): FlowChild['key'] {
+    if (key !== undefined && inheritKey === undefined)
+      this.#context.cluster.warnOnce(
+        `A flow of ${this.#context.name} has a key, but a child without one, to which the limits and the order of that key do not apply. Set inheritKey to true, or to false if that is intended`,
+      );
+    return inheritKey ? key : undefined;
+  }
 }
 
 /** Returns the ids of the nodes from `start` on. The topmost of them follow the first `count` children of `token`. */
@@ -231,9 +262,11 @@ function idsOf(nodes: readonly FlowNode[], start: number, token: string, count: 
 function serialized(
   serializer: RecordSerializer<string, unknown>,
   topic: string,
-  { key, value, headers }: FlowChild,
+  { key, value: given, headers }: FlowChild,
+  declared: DeclaredQueues | undefined,
 ) {
   try {
+    const value = declared ? declared.valueIn(topic, given) : given;
     return copied(serializer.serialize({ topic, key: key ?? null, value, ...(headers && { headers }) }, 0));
   } catch (cause) {
     const message = `a job for ${topic} cannot be serialized: ${asError(cause).message}`;

@@ -37,7 +37,7 @@ export interface AttemptHost<V, R> {
   hold(work: Promise<unknown>): void;
   report(error: Error): void;
   /** Logs an event that has no listener. */
-  warn(message: string, error?: Error): void;
+  warn(message: string, error?: Error, jobId?: string): void;
 }
 
 /** What a handler has asked for with `context.postpone`. */
@@ -243,7 +243,7 @@ export class Attempt<V, R> {
 
   announceFailed(error: Error, willRetry: boolean): void {
     if (!this.#host.events.emit('failed', { job: this.reporter.job, error, willRetry }))
-      this.#host.warn(willRetry ? 'A job failed' : 'A job failed permanently', error);
+      this.#host.warn(willRetry ? 'A job failed' : 'A job failed permanently', error, this.reporter.job.id);
   }
 
   announceCancelled(error: Error): void {
@@ -255,7 +255,7 @@ export class Attempt<V, R> {
     // The error's stack and its advice about expired locks do not apply to a shutdown.
     if (Object(error.cause).code === 'CLOSED')
       this.#host.warn('The worker closed before a job had finished, so the job runs again');
-    else this.#host.warn('A job lost its lock', error);
+    else this.#host.warn('A job lost its lock', error, this.reporter.job.id);
   }
 
   async #sendProgress(): Promise<void> {

@@ -231,6 +231,7 @@ export class DeliveryReporter<V, R> implements Reporter<V, R> {
     this.#error = error;
     this.#postponement = postponement;
     const delivery = this.#delivery;
+    if (postponement?.isUnstarted) delivery.isUnstarted = true;
     if (postponement?.scope === 'key' && delivery.record.key) {
       const key = keyHashOf(delivery.record.key);
       delivery.postponeKey(key, postponement.delayMs);

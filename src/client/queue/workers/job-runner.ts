@@ -50,6 +50,8 @@ const TURN_MS_MAX = 5;
 const BUFFERED_MS_MAX = 250;
 const RETRY_MS = 1_000;
 const SETTINGS_REFRESH_MS = 10_000;
+/** Without `timeoutMs`, a job that has run for this long is reported, because its handler may hang. */
+const LONG_RUN_MS = 5 * 60_000;
 /** A repeated error or warning is reported once in this interval. */
 const REPEAT_MS = 10_000;
 /** The time for the last acknowledgements and for leaving the group, without a deadline, after one, and after a signal. */
@@ -84,6 +86,8 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
   readonly #progress: ChangeSignal;
   readonly #stopListening: readonly (() => void)[];
   readonly #warned = new Map<string, { atMs: number; count: number }>();
+  /** When the periodic check first saw each running attempt, or infinity once it has reported it. */
+  readonly #seenAtMs = new WeakMap<object, number>();
   /** Exists once a heartbeat has said that the queue may have claimable jobs. */
   #claimer: Claimer<V, R> | undefined;
   /** Fetched and claimable jobs take turns while there are both. */
@@ -220,7 +224,7 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
     if (!this.events.emit('error', { error })) this.warn('A worker encountered an error', error);
   }
 
-  warn(message: string, err?: Error): void {
+  warn(message: string, err?: Error, job?: string): void {
     const nowMs = this.time.clock.monotonicMs();
     const last = this.#warned.get(message) ?? { atMs: Number.NEGATIVE_INFINITY, count: 0 };
     const count = ++last.count;
@@ -228,7 +232,7 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
     // The powers of ten show the size of a burst that ends within the interval.
     if (nowMs < last.atMs + REPEAT_MS && !/^10+$/.test(`${count}`)) return;
     last.atMs = nowMs;
-    this.queue.cluster.runtime.warnings.warn({ queue: this.queue.name, err, count }, message);
+    this.queue.cluster.runtime.warnings.warn({ queue: this.queue.name, job, err, count }, message);
   }
 
   get isActive(): boolean {
@@ -271,7 +275,25 @@ export class JobRunner<V, R> implements DeliveryHost<V, R>, TrackedRunHost<R>, C
     ]);
   }
 
+  /** A timer for each attempt would cost more than a short job. */
+  #warnOfLongRuns(): void {
+    const { options, handler } = this.#spec;
+    if (options.timeoutMs !== undefined || unclaimingHandlers.has(handler)) return;
+    const nowMs = this.time.clock.monotonicMs();
+    for (const attempt of [...this.#running, ...(this.#claimer?.running ?? [])]) {
+      const seenAtMs = this.#seenAtMs.get(attempt) ?? nowMs;
+      const isLong = nowMs - seenAtMs >= LONG_RUN_MS;
+      this.#seenAtMs.set(attempt, isLong ? Number.POSITIVE_INFINITY : seenAtMs);
+      if (isLong)
+        this.queue.cluster.runtime.warnings.warn(
+          { queue: this.queue.name, job: attempt.job.id },
+          "A job has run for five minutes. If its handler hangs, it holds its slot and its key's limits until the worker stops; set timeoutMs",
+        );
+    }
+  }
+
   async #syncSettings(): Promise<void> {
+    this.#warnOfLongRuns();
     try {
       if (this.#isConfigured) {
         // Only older nodes do not report the limit with each fetch.
