@@ -2,7 +2,7 @@
 
 import type { Odradek } from '../client/node.ts';
 import { shown } from '../client/option-rules.ts';
-import type { DeclaredQueues } from '../client/queue/tracking/flow-types.ts';
+import type { DeclaredQueues } from '../client/queue/guard.ts';
 import { type Declaration, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 import { clusterName, declaredName } from './prefix.ts';

@@ -1,4 +1,4 @@
-/** Lets a declared application keep a queue object from changing the queue of another application. */
+/** The checks that a declared application adds to a queue object: of the queue's owner, and of the children of a flow. */
 
 import { bounded, type Caller, type CallOptions } from '../waiting.ts';
 
@@ -15,4 +15,12 @@ export function guarded<T>(
   const checking = guard?.();
   checking?.catch(() => {}); // A call whose signal has already fired does not wait for it.
   return checking ? bounded(caller, limits, () => checking).then(call) : call();
+}
+
+/** The queues of a declared application, against which the children of a flow are checked. */
+export interface DeclaredQueues {
+  /** Returns the name that a child's `queue` has in the cluster. */
+  nameOf(queue: string): string;
+  /** Returns what to store for a value, given that name. @throws Error if the queue's schema rejects it */
+  valueIn(name: string, value: unknown): unknown;
 }

@@ -6,8 +6,7 @@ import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
 import type { Abortable, CallOptions } from '../waiting.ts';
-import type { Guard } from './guard.ts';
-import type { DeclaredQueues } from './tracking/flow-types.ts';
+import type { DeclaredQueues, Guard } from './guard.ts';
 import type { JobStatus } from './tracking/job-status.ts';
 import type { Omissible } from './unchecked-types.ts';
 

@@ -66,11 +66,3 @@ export interface AddedFlow extends FlowIds {
   /** True if nothing was added, because an unfinished job has the `jobId`. `children` is then empty. */
   readonly duplicate: boolean;
 }
-
-/** @internal The queues of a declared application, against which the children of a flow are checked. */
-export interface DeclaredQueues {
-  /** Returns the name that a child's `queue` has in the cluster. */
-  nameOf(queue: string): string;
-  /** Returns what to store for a value, given that name. @throws Error if the queue's schema rejects it */
-  valueIn(name: string, value: unknown): unknown;
-}

@@ -29,14 +29,8 @@ import {
   withoutTracking,
 } from '../adding/job-options.ts';
 import type { QueueContext } from '../context.ts';
-import type {
-  AddChildrenOptions,
-  AddedFlow,
-  DeclaredQueues,
-  Flow,
-  FlowChild,
-  FlowIds,
-} from './flow-types.ts';
+import type { DeclaredQueues } from '../guard.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
 import { SERDE_HEADER } from './job-content.ts';
 import { tracedAdd } from './traced-add.ts';
 import type { Holder, TrackedJobs } from './tracked-jobs.ts';
