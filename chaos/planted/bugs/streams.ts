@@ -90,6 +90,17 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     ...WRONG_VIEWS,
   },
   {
+    name: 'views: withheld rows are never written',
+    row: 'an output that has ignored changes during a rebuild must write its whole table afterward',
+    file: 'src/streams/operators/view-output.ts',
+    replace: 'yield* rows;',
+    by: '',
+    scenario: 'scripted',
+    seedsMax: 1,
+    trips: 'to be 400',
+    test: { file: 'test/app/view-changes.test.ts', title: 'a rebuild that is interrupted' },
+  },
+  {
     name: 'outages: a watermark ignores a new partition',
     row: 'a partition holds the time back from its creation, even before it has a task',
     file: 'src/streams/runtime/added-partitions.ts',

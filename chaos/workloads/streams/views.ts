@@ -4,6 +4,7 @@
  */
 
 import type { StreamsApp } from '../../../src/streams/app.ts';
+import { graphOf } from '../../../src/streams/dsl/builder.ts';
 import { sum } from '../../../src/streams/dsl/index.ts';
 import {
   FOREIGN_ROW,
@@ -90,6 +91,8 @@ class Views implements Workload, Application {
   }
 
   define(app: StreamsApp, _lookUp: unknown, onCommitting: () => void): void {
+    // As a declared view does. Some versions do not, so that each kind also continues the state of the other.
+    graphOf(app).withholdsOutputs = this.#query.suffix !== '';
     defineViews(app, this.#query);
     // The results of one commit are the next work of the tasks behind a repartition topic.
     app.on('commit', onCommitting);
