@@ -20,6 +20,8 @@ export interface WriteTimeout {
 export class WriteDeadline {
   isExpired = false;
   maybeWritten = false;
+  /** Set by a producer, which finds out only on request whether it can still take the write back. */
+  canWithdraw: (() => boolean) | undefined;
   /** The reason for the delay, if a stage knows it. */
   cause: unknown;
   readonly #cluster: Cluster;

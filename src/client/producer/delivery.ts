@@ -126,6 +126,7 @@ export interface SendLimit {
   readonly deadline: WriteDeadline | undefined;
   /** Takes back a record that is in this batch, or in none yet. Returns false if it is too late for that. */
   withdraw(batch: ProducerBatch | undefined): boolean;
+  canWithdraw(batch: ProducerBatch): boolean;
   /** Called once every record has its outcome. */
   done(): void;
 }
@@ -150,6 +151,7 @@ export class InterruptibleDelivery implements Delivery {
     this.#pending = new Map(records.map((record, tag) => [tag, record?.topic ?? '']));
     this.#stopListening = signal && onAbort(signal, () => this.#interrupt(abortedSend.bind(null, signal)));
     deadline?.onExpiry(() => this.#interrupt(deadline.error.bind(deadline)));
+    if (deadline) deadline.canWithdraw = () => [...this.#batches.values()].every(limit.canWithdraw);
   }
 
   begin(tag: number): boolean {

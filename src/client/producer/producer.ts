@@ -229,6 +229,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
         if (deadline) deadline.cause = batch ? this.#sender.delayCauseOf(batch) : this.#router.delayCause;
         return !batch || this.#sender.core.withdrawFrom(batch);
       },
+      canWithdraw: (batch) => this.#sender.core.canWithdrawFrom(batch),
       done: () => {
         if (!shared) deadline?.clear();
         if (!deadline?.isExpired && !signal?.aborted) return;

@@ -146,13 +146,19 @@ export class SenderCore {
    * batch that may have been written (rule 3).
    */
   withdrawFrom(batch: ProducerBatch): boolean {
+    const isUnwritten = this.canWithdrawFrom(batch);
+    if (isUnwritten && batch.state !== 'done') this.#withdrawing.add(batch);
+    return isUnwritten;
+  }
+
+  /** Returns what `withdrawFrom` would, and changes nothing. */
+  canWithdrawFrom(batch: ProducerBatch): boolean {
     if (batch.state === 'done') return !batch.maybeWritten;
     const { inFlight } = this.accumulator.queue(batch.topic, batch.partition);
-    const isUnwritten =
+    return (
       batch.state === 'waiting' ||
-      (!this.#limits.transactional && inFlight.every((each) => each.state === 'retry' && !each.maybeWritten));
-    if (isUnwritten) this.#withdrawing.add(batch);
-    return isUnwritten;
+      (!this.#limits.transactional && inFlight.every((each) => each.state === 'retry' && !each.maybeWritten))
+    );
   }
 
   /**

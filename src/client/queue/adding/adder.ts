@@ -80,7 +80,7 @@ interface Write<V> {
   /** Undefined for a cancellation. */
   readonly value: V | undefined;
   readonly job: JobOptions;
-  readonly options: QueueAddOptions & { readonly whole?: WholeCall };
+  readonly options: QueueAddOptions;
   /** The key and the headers in the delay topic, if the record goes there. */
   readonly delay: { readonly key: string; readonly instructions: Instructions } | undefined;
   /** Resolves once the record may be sent. */
@@ -161,7 +161,7 @@ export class JobAdder<V> {
     const each = { transaction, signal: signal?.aborted ? signal : undefined };
     const added = jobs.map((job) => {
       const own = whole ? whole.part(deadline) : deadline?.part();
-      const limits = whole ? { signal: whole.signal, deadline: own, whole } : limited(each, own);
+      const limits = whole ? { signal: whole.signal, deadline: own } : limited(each, own);
       return within(own, this.#context.name, this.#add('job', job?.value, job, limits)).catch(asError);
     });
     const stopListening = onAbort(signal, () => whole?.abort(signal?.reason));
@@ -451,8 +451,7 @@ export class JobAdder<V> {
     if (options.deadline?.isExpired) return Promise.reject(options.deadline.error(record.topic));
     if (!tracked) {
       const producer = options.transaction ?? (delay ? this.#delayProducer : this.#context.producer);
-      const { signal, timeoutMs, deadline, whole } = options;
-      if (whole) whole.hasProduced = true;
+      const { signal, timeoutMs, deadline } = options;
       return producer.send(
         record as never,
         (signal ?? timeoutMs ?? deadline) ? { signal, timeoutMs, deadline } : undefined,

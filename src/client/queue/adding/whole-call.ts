@@ -4,8 +4,6 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { WriteDeadline } from '../../write-deadline.ts';
 
 export class WholeCall {
-  /** True once a producer has one of the jobs. It may share a batch with other calls, and then cannot be withdrawn. */
-  hasProduced = false;
   readonly #unlimited: WriteDeadline;
   readonly #parts: WriteDeadline[] = [];
   readonly #dropping = new AbortController();
@@ -28,7 +26,7 @@ export class WholeCall {
 
   /** Drops the jobs, unless one of them is beyond recall. */
   abort(reason: unknown): void {
-    if (!this.hasProduced && !this.#parts.some(({ maybeWritten }) => maybeWritten))
+    if (this.#parts.every(({ maybeWritten, canWithdraw }) => !maybeWritten && canWithdraw?.() !== false))
       this.#dropping.abort(reason);
   }
 }
