@@ -28,8 +28,8 @@ type Request = Pick<FetchRequest, 'topics' | 'maxBytes'>;
 const KAFKA_GO_VERSION = 10;
 /** The highest version of Fetch that kafka-python 2.0 uses. */
 const KAFKA_PYTHON_VERSION = 4;
-/** The version 0 and the type 1, in two bytes each. */
-const COMMIT_MARKER_KEY = Uint8Array.of(0, 0, 0, 1);
+/** The version 0 and a type that no client knows, in two bytes each. Sarama would require the value of a known type. */
+const UNKNOWN_MARKER_KEY = Uint8Array.of(0, 0, 0x7f, 0xff);
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
 
 /** Returns the responses as a Kafka consumer receives them. It does not modify the batches, which readers share. */
@@ -90,7 +90,7 @@ function advancingPast(filler: Uint8Array, position: number | undefined, version
 /** kafka-python deserializes a record before it skips it. Deserializers expect a tombstone, but no marker's bytes. */
 function valuelessMarker(): Uint8Array {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 128, transactional: true, control: true });
-  builder.tryAppend({ timestamp: 0, key: COMMIT_MARKER_KEY, value: null });
+  builder.tryAppend({ timestamp: 0, key: UNKNOWN_MARKER_KEY, value: null });
   return builder.build(NO_PRODUCER);
 }
 
