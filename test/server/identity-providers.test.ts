@@ -193,6 +193,13 @@ describe('requiredClaims', () => {
     expect((await (await start({ issuer, idToken, userInfo: ada })).logIn()).name).toBe(ada.email);
   });
 
+  test("accept the console's audience for Cognito's client_id", async () => {
+    const logInWith = async (id: string) =>
+      await (await start({ issuer: { requiredClaims: [`client_id=${id}`] } })).logIn();
+    expect((await logInWith(CLIENT.clientId)).name).toBe('ada');
+    expect((await logInWith('other')).message).toContain('client_id must be');
+  });
+
   test('are advised for names that are email addresses', async () => {
     const { present, messages } = await start({ issuer: { subClaimName: 'email' } });
     expect(await present({ email: ada.email })).toBe('accepted');

@@ -40,7 +40,10 @@ export async function loginPrincipal(
 
   const hasGroups = (source: object) =>
     groupsClaimName === undefined || mentionsGroups(source, groupsClaimName);
-  const isComplete = Boolean(claims[subClaimName]) && hasGroups(claims) && !unmetClaim(issuer, claims);
+  // Amazon Cognito names the client as `client_id` in access tokens, but only as the audience in ID tokens.
+  const client = issuer.requiredClaims && typeof claims.aud === 'string' ? { client_id: claims.aud } : {};
+  const isComplete =
+    Boolean(claims[subClaimName]) && hasGroups(claims) && !unmetClaim(issuer, { ...client, ...claims });
   const userInfo = isComplete ? {} : await login.userInfo();
   const access = claimsIn(accessToken);
   // Entra ID's UserInfo accepts only tokens for Microsoft Graph. A token for the cluster has all that a client would get.
@@ -50,7 +53,7 @@ export async function loginPrincipal(
   if (!userInfo || (access && groupsSource === access)) await compactVerify(accessToken, keys);
 
   try {
-    const principal = tokenPrincipal(issuer, { ...userInfo, ...claims }, groupsSource);
+    const principal = tokenPrincipal(issuer, { ...client, ...userInfo, ...claims }, groupsSource);
     // Most providers omit an empty list, so this is no reason to reject the login.
     if (!groupsSource)
       logger.warn(
