@@ -71,7 +71,7 @@ export function harmsOf(topic: string, effects: Effects, dependents: readonly De
     ...listed('table', topic, [
       movesKeys &&
         expiresTombstones &&
-        'keys move to other partitions, and their older values stay behind. To keep deleted keys deleted, the topic gets keep.tombstones=true, so its tombstones no longer expire',
+        'keys move to other partitions, and their older values stay behind. To keep deleted keys deleted, the topic gets keep.tombstones=true, so its tombstones no longer expire, not even for an erasure deadline',
       retention &&
         wasCompacted &&
         'tables and lookups lose each row that does not change within the retention',

@@ -475,7 +475,8 @@ function protectDeletions(draft: Draft, { id, name, config }: TopicImage): void 
   if (config.hasKeyIndex || (config.isCompacted && draft.image.featureLevel >= FEATURE_LEVEL.keyLookups)) {
     const record = { type: 'Config', topicId: id, name: 'keep.tombstones', value: 'true' } as const;
     draft.push(record, ...markImplied(draft.image, [record]));
-    draft.note({ topic: name }, 'Set keep.tombstones, because added partitions move keys');
+    // An erasure deadline then reports the topic as overdue, until an operator has deleted the keys everywhere.
+    draft.note({ topic: name }, 'Set keep.tombstones, because added partitions move keys', 'warn');
   } else if (config.isCompacted)
     draft.note(
       { topic: name, configKey: 'keep.tombstones' },
