@@ -127,6 +127,12 @@ test.each<[Partial<Redundancy>, string]>([
     'free disk space on node 3, or start more nodes and run',
   ],
   [{ nodes: at('- - - -', { 3: FULL }), topics: behind }, 'free disk space on node 3, or run'],
+  [{ nodes: at('a b c a', { 3: FULL }), topics: behind }, 'or start a node in rack c and run'],
+  [{ nodes: at('a b c c', { 3: FULL }), topics: behind }, 'free disk space on node 3, or run'],
+  [
+    { nodes: at('a b c a', { 3: { isDrained: true } }), topics: usual({ replicas: [1, 2, 4] }) },
+    '"odradek cluster add 3", or start a new node in rack c',
+  ],
   [{ nodes: at('- - -', { 3: { isUp: false, isDegraded: true } }) }, 'repair the degraded node 3'],
   [{ topics: behind }, 'wait until the replicas on node 3 are in sync'],
   [{ topics: usual({ replicas: [1], minIsr: 1, isMoving: true }) }, 'wait until the moves'],
@@ -138,4 +144,11 @@ test.each<[Partial<Redundancy>, string]>([
 ])('advice %# fits the state', (over, step) => {
   const state = stateOf(over);
   expect(failureAdvice(state, failureImpacts(state)).at(-1)).toContain(step);
+});
+
+test('the advice says when full disks have already stopped writes', () => {
+  const state = stateOf({ nodes: at('- - -', { 2: FULL, 3: FULL }), topics: behind });
+  expect(failureAdvice(state, failureImpacts(state))[0]).toBe(
+    'Partitions that already reject writes because of full disks: 1.',
+  );
 });

@@ -17,6 +17,14 @@ const partitionsOf = ({ topics }: Redundancy) => topics.flatMap(({ partitions })
 export function failureAdvice(state: Redundancy, { impacts, domainImpacts }: Impacts): string[] {
   const offline = partitionsOf(state).filter(({ isOffline }) => isOffline).length;
   const advice = offline > 0 ? [`Partitions that are already offline: ${offline}.`] : [];
+  const full = idsOf(state.nodes.filter(({ isDiskFull }) => isDiskFull));
+  const stopped = partitionsOf(state).filter(
+    ({ replicas, isr, minIsr, isOffline }) =>
+      !isOffline &&
+      replicas.some((id) => full.includes(id)) &&
+      isr.filter((id) => !full.includes(id)).length < minIsr,
+  ).length;
+  if (stopped > 0) advice.push(`Partitions that already reject writes because of full disks: ${stopped}.`);
   if (impacts.length === 0 && domainImpacts.length === 0) return advice;
   const isAboutRacks = impacts.length === 0 && domainImpacts.every(({ domain }) => domain === 'rack');
   const failure = impacts.length > 0 ? 'a failure' : `the failure of a ${isAboutRacks ? 'rack' : 'machine'}`;
@@ -57,7 +65,12 @@ function forFaultyNodes({ nodes, lostVoters = [] }: Redundancy): string | undefi
   const full = nodes.filter(({ isDiskFull }) => isDiskFull);
   const spare = nodes.filter(({ isUp, isDiskFull, isDrained }) => isUp && !isDiskFull && !isDrained);
   if (full.length > 0) {
-    const move = machineCount(spare) >= PLACES_MIN ? SCALE : `start more nodes and ${SCALE}`;
+    // With no more racks than replicas, a replica can move only within its rack.
+    const racks = new Set(rackCount(nodes) <= PLACES_MIN ? full.flatMap(({ rack }) => rack ?? []) : []);
+    const lacking = [...racks].filter((rack) => !spare.some((each) => each.rack === rack));
+    const more = machineCount(spare) >= PLACES_MIN ? SCALE : `start more nodes and ${SCALE}`;
+    const place = lacking.length > 1 ? `each of the racks ${lacking.join(', ')}` : `rack ${lacking[0]}`;
+    const move = lacking.length > 0 && rackCount(nodes) > 1 ? `start a node in ${place} and ${SCALE}` : more;
     return `free disk space on ${nodesText(idsOf(full))}, or ${move}`;
   }
   const degraded = idsOf(nodes.filter(({ isDegraded }) => isDegraded));
@@ -80,7 +93,13 @@ function forMissingRacks(state: Redundancy): string | undefined {
   const usable = usableOf(state);
   const unknown = idsOf(usable.filter(({ rack }) => rack === null));
   if (unknown.length > 0) return `restart ${nodesText(unknown)} with a "rack" in the config, and ${SCALE}`;
-  return rackCount(usable) < PLACES_MIN ? `start nodes until there are three racks, and ${SCALE}` : undefined;
+  if (rackCount(usable) >= PLACES_MIN) return undefined;
+  const drained = state.nodes.find(
+    ({ rack, isDrained }) => isDrained && rack !== null && !usable.some((each) => each.rack === rack),
+  );
+  return drained
+    ? `undo the drain with "odradek cluster add ${drained.id}", or start a new node in rack ${drained.rack}, and ${SCALE}`
+    : `start nodes until there are three racks, and ${SCALE}`;
 }
 
 /** More replicas help a topic with fewer than three, but `cluster scale` adds none beyond that. */
