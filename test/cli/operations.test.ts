@@ -94,7 +94,7 @@ test('an operation outlives its command, has a status, excludes others, and can 
   expect(await admin.listPartitionReassignments()).toEqual([]);
   expect(await odradek(cluster, 'cluster cancel')).toBe('No operation is running.\n');
 
-  for (const undo of [`${drain} --cancel`, `cluster add ${node}`]) {
+  for (const undo of [`${drain} --cancel`, 'cluster rebalance --cancel', `cluster add ${node}`]) {
     await interrupted(admin, () => odradek(cluster, `${drain} --throttle 0.01`));
     expect(await odradek(cluster, undo)).toMatch(
       /Cancelled the reassignment of 1 partition|accepts new replicas again/,

@@ -90,9 +90,10 @@ export function rebalanceCluster(options: Cancellable): Promise<void> {
   const { json } = options;
   return withConnection(options.bootstrap, async (connection) => {
     if (options.cancel) {
+      // An operation would start its cancelled moves again.
       const cancelled = await cancelRunning(
         connection,
-        ({ kind }) => kind === 'rebalance' || kind === 'scale',
+        ({ kind, moves }) => kind === 'rebalance' || kind === 'scale' || moves.length > 0,
       );
       return await cancelMoves(connection, json, () => true, cancelled?.moves.length);
     }

@@ -20,6 +20,7 @@ export interface ObservedNode extends Pick<Host, 'id' | 'rack' | 'machine'> {
   readonly isDown: boolean;
   readonly isCordoned: boolean;
   readonly isDegraded: boolean;
+  readonly isDiskFull?: boolean;
   /** Undefined if the node has not responded. */
   readonly report: DiskReport | undefined;
 }
@@ -136,6 +137,7 @@ function diskOf(
     roomBytes: Math.floor(spareBytes - owedBytes),
     replacementRoomBytes: Math.floor(spareBelow(highCeiling) - owedBytes),
     excessBytes: Math.max(0, Math.ceil(owedBytes - spareBytes - trashBytes)),
+    trashBytes,
     isNearlyFull: spareBelow(highCeiling) < 0 && usableBytes < (totalBytes * (1 - highCeiling)) / 2,
   };
 }

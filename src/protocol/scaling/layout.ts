@@ -10,6 +10,8 @@ export interface Host {
   readonly isCordoned?: boolean;
   /** A degraded node keeps its replicas, but receives no copies. */
   readonly isDegraded?: boolean;
+  /** True if a full disk is the reason why it is degraded. */
+  readonly isDiskFull?: boolean;
   /** True if the node runs, but has not described its disk. It receives no copies. */
   readonly isSilent?: boolean;
   /** Without it, everything fits. */
@@ -27,6 +29,8 @@ interface Disk {
   readonly replacementRoomBytes?: number;
   /** The bytes by which the volume stays above the ceiling once its removed logs have been deleted. */
   readonly excessBytes: number;
+  /** The size of the removed logs, which are deleted after `limits.trashDelayMs`. */
+  readonly trashBytes?: number;
   /** True if less than half of the space above the ceiling for dead nodes' replicas is left. */
   readonly isNearlyFull?: boolean;
 }

@@ -15,9 +15,11 @@
 
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
-import type { PlacedPartition } from './layout.ts';
+import { fullBlockersOf, overfullOf } from './full-disks.ts';
+import type { Host, PlacedPartition } from './layout.ts';
 import {
   blockersOf,
+  fullDisks,
   hiddenReplicas,
   nodeDown,
   noProgress,
@@ -27,9 +29,9 @@ import {
 } from './obstacles.ts';
 import { goalOf, leavingOf, NOTHING, type Operation, plus } from './operation.ts';
 import type { Move } from './plan.ts';
-import { describeMove, listOf, narrowing, planOperation, planWarnings } from './planner.ts';
+import { describeMove, listOf, narrowing, planOperation, planWarnings, topicsOf } from './planner.ts';
 import { type ClusterPlan, DEFAULT_FACTOR, MIN_ISR } from './target.ts';
-import type { ClusterOperationObstacle, ClusterOperationState } from './types.ts';
+import type { ClusterOperationMove, ClusterOperationObstacle, ClusterOperationState } from './types.ts';
 
 /** Few partitions of a dead node move at once, so that it keeps the others if it returns. */
 const REPLACING_MAX = 20;
@@ -85,6 +87,8 @@ class Machine {
   readonly #leaving: readonly number[];
   /** The partitions of the operation's unfinished moves. */
   readonly #moving: readonly PlacedPartition[];
+  /** The moves that have been started but have not finished, including those that have been withdrawn. */
+  readonly #unmoved: readonly ClusterOperationMove[];
   /** The operation with its finished moves counted. It is stored only with a new plan, because the list can be long. */
   readonly #settled: Operation;
 
@@ -107,6 +111,8 @@ class Machine {
     this.#leaving = leaving;
     this.#moving = unfinished.flatMap((move) => placed.get(keyOf(move)) ?? []);
     const existing = operation.moves.filter((move) => placed.has(keyOf(move)));
+    const done = new Set(finished);
+    this.#unmoved = existing.filter((move) => !done.has(move));
     const isUneven =
       existing.length > unfinished.length + finished.length &&
       stored.state !== 'cancelling' &&
@@ -133,12 +139,20 @@ class Machine {
     const changes = this.#cluster.hosts.flatMap(({ id: node, isCordoned }): Change[] =>
       isCordoned && cordoned.includes(node) ? [{ type: 'cordon', node, isCordoned: false }] : [],
     );
-    if (changes.length > 0) return { operation: this.#operation, changes };
-    if (reassignments.length > 0) return { operation: this.#operation, reassignments };
-    return this.#end(
+    const attempt = { ...this.#operation, obstacle: null };
+    if (changes.length > 0) return { operation: attempt, changes };
+    // The controller rejects the withdrawal of a move whose new replica is needed for `min.insync.replicas`.
+    const mustContinue = this.#operation.obstacle?.code === 'rejected' && this.#moving.every(mayBeNeeded);
+    if (reassignments.length > 0 && !mustContinue) return { operation: attempt, reassignments };
+    const { operation } = this.#end(
       'cancelled',
       goal.kind === 'repair' ? awaited.filter((id) => !goal.nodes.includes(id)) : awaited,
     );
+    const continued = `the moves of ${topicsOf(this.#moving)} continue, because too few of the old replicas are in sync`;
+    const warnings =
+      mustContinue && reassignments.length > 0 ? [...operation.warnings, continued] : operation.warnings;
+    const waiting = plus(this.#operation.waiting, this.#unmoved);
+    return { operation: { ...operation, warnings, moves: [], waiting } };
   }
 
   #cordon(): Step | undefined {
@@ -200,9 +214,20 @@ class Machine {
     return { ...this.#enter('voters'), changes: [{ type: 'voter', node, isVoter: node === added }] };
   }
 
-  /** False if a move needs a node that is down, or leads to one that is leaving. */
+  /** False if a move needs a node that is down or full, or leads to one that is leaving. */
   #canProceed(move: PlacedPartition): boolean {
-    return blockersOf(move, this.#cluster).length === 0 && !this.#leadsToLeaving(move);
+    const blockers = [...blockersOf(move, this.#cluster), ...fullBlockersOf(move, this.#cluster.hosts)];
+    return blockers.length === 0 && !this.#leadsToLeaving(move);
+  }
+
+  /** Returns the full nodes that have replicas to give away. */
+  #fullNodes(): Host[] {
+    const { hosts, partitions } = this.#cluster;
+    return overfullOf(hosts).filter(
+      ({ id, acceptsReplicas }) =>
+        acceptsReplicas &&
+        partitions.some(({ replicas, sizeBytes }) => sizeBytes > 0 && replicas.includes(id)),
+    );
   }
 
   #leadsToLeaving({ replicas, original }: PlacedPartition): boolean {
@@ -226,7 +251,9 @@ class Machine {
     if (silent.length > 0) return this.#enter('planning', silentNodes(silent));
     let plan: ClusterPlan;
     try {
-      plan = planOperation(this.#cluster, goal, balancesLeft > 0 ? MOVES_MAX : 0);
+      // Balancing is what relieves a full disk once a node has been added.
+      const mayBalance = balancesLeft > 0 || (goal.kind === 'scale' && this.#fullNodes().length > 0);
+      plan = planOperation(this.#cluster, goal, mayBalance ? MOVES_MAX : 0);
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
       const down = hosts.flatMap(({ id, isDown }) => (isDown && !this.#leaving.includes(id) ? id : []));
@@ -266,7 +293,10 @@ class Machine {
     const misdirected = this.#moving.filter((move) => this.#leadsToLeaving(move));
     if (misdirected.length > 0)
       return { operation: this.#operation, reassignments: misdirected.map(cancellationOf) };
-    if (this.#moving.length > 0) return this.#enter('copying', nodeDown(this.#moving, cluster));
+    if (this.#moving.length > 0) {
+      const full = new Set(this.#moving.flatMap((move) => fullBlockersOf(move, cluster.hosts)));
+      return this.#enter('copying', nodeDown(this.#moving, cluster) ?? fullDisks([...full], cluster));
+    }
     if (plan.unplaced.length > 0) {
       // A removal gives up no rack for lack of room, but the replacement of a dead node does.
       const replaced = this.#replaceDead((cluster.dead ?? []).filter((id) => this.#leaving.includes(id)));
@@ -283,6 +313,8 @@ class Machine {
       const message = `a higher ${MIN_ISR} would stop writes to ${listOf(short)}, because too few replicas are in sync: see "odradek cluster describe"`;
       return this.#enter('configuring', obstacle('out-of-sync', message));
     }
+    const full = goal.kind === 'scale' ? fullDisks(this.#fullNodes(), cluster) : null;
+    if (full) return { operation: { ...this.#settled, state: 'planning', obstacle: full, waiting: NOTHING } };
     // Another client may have started the move of a leaving node's last replica.
     const foreign = cluster.partitions.filter(({ removing }) =>
       removing?.some((id) => this.#leaving.includes(id)),
@@ -381,6 +413,9 @@ class Machine {
     };
   }
 }
+
+const mayBeNeeded = ({ replicas, original, isr, isOffline }: PlacedPartition): boolean =>
+  isOffline === true || replicas.some((id) => !original?.includes(id) && isr?.includes(id));
 
 const cancellationOf = ({ topic, partition }: PlacedPartition): Reassignment => ({
   topic,

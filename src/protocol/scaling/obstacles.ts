@@ -54,6 +54,25 @@ export function noProgress(moves: readonly PlacedPartition[], { hosts }: Cluster
   );
 }
 
+/** Explains full disks that no move relieves. A replica does not leave its rack for that. */
+export function fullDisks(all: readonly Host[], { hosts }: ClusterState): Obstacle | null {
+  if (all.length === 0) return null;
+  const spare = hosts.filter(({ acceptsReplicas, disk }) => acceptsReplicas && (disk?.roomBytes ?? 1) > 0);
+  // A node with a spare one in its rack only waits for the others.
+  const alone = all.filter(({ rack }) => !spare.some((each) => each.rack === rack));
+  const full = alone.length > 0 ? alone : all;
+  const ids = full.map(({ id }) => id);
+  const racks = [...new Set(full.flatMap(({ rack }) => rack ?? []))].sort();
+  const place = racks.length > 1 ? `each of the racks ${racks.join(', ')}` : `rack ${racks[0]}`;
+  const disks = ids.length > 1 ? `the disks of nodes ${ids.join(', ')} are` : `the disk of node ${ids[0]} is`;
+  const remedy = racks.length > 0 ? `add a node to ${place}` : 'add a node on another machine';
+  return obstacle(
+    'no-room',
+    `${disks} full, and no other node can take the replicas: ${remedy}, or free space`,
+    ids,
+  );
+}
+
 /** Explains why a plan leaves partitions short of its goal. */
 export function unplacedObstacle(
   unplaced: readonly PlacedPartition[],
@@ -77,10 +96,15 @@ export function unplacedObstacle(
   );
   const faulty = targets.flatMap(({ id, isDegraded, isSilent }) => (isDegraded || isSilent ? id : []));
   const isAutomatic = goal.kind === 'replace' || goal.kind === 'repair';
+  const freeing = targets.flatMap(({ id, disk }) => (disk?.trashBytes ? id : []));
+  const wait =
+    freeing.length > 0
+      ? `wait until node ${freeing.join(', ')} has deleted its removed logs (limits.trashDelayMs), `
+      : '';
   const message =
     `no suitable node has room for ${topics} below ${goal.diskPercentMax ?? DISK_PERCENT_MAX}% of its disk` +
     (faulty.length > 0 ? `, and node ${faulty.join(', ')} is degraded or does not respond` : '') +
-    (isAutomatic ? ': add a node, or free space' : ': add a node, free space, or raise --max-disk-percent');
+    `: ${wait}${isAutomatic ? 'add a node, or free space' : 'add a node, free space, or raise --max-disk-percent'}`;
   return obstacle(
     'no-room',
     message,

@@ -1,9 +1,10 @@
 /** The one planner of all operations. The controller runs it, and so does a client for a dry run. */
 
 import { type ClusterState, isHiddenTopic } from './cluster-state.ts';
+import { rebalanceAroundFullDisks } from './full-disks.ts';
 import { domainOf, type Host, type PlacedPartition } from './layout.ts';
 import { DISK_PERCENT_MAX, type Goal, leavingOf } from './operation.ts';
-import { afterMoves, drain, type Move, rebalance, replaceDead, spreadTo } from './plan.ts';
+import { afterMoves, drain, type Move, replaceDead, spreadTo } from './plan.ts';
 import { type ClusterPlan, MIN_ISR, planRemoval, planScale, topicsWithoutSpare } from './target.ts';
 import type { ClusterOperationMove } from './types.ts';
 
@@ -48,7 +49,7 @@ export function planOperation(
     case 'drain':
       return only(drain(partitions, hosts, ...nodes), nodes);
     case 'rebalance':
-      return only(balancedMax > 0 ? rebalance(partitions, hosts, balancedMax) : []);
+      return only(balancedMax > 0 ? rebalanceAroundFullDisks(state, balancedMax) : []);
     case 'replace':
       return only(replaceDead(partitions, hosts, nodes), nodes);
     case 'repair': {
@@ -136,7 +137,10 @@ export function planWarnings(state: ClusterState, plan: ClusterPlan, goal: Goal)
   ].filter(isHiddenTopic);
   if (hidden.length > 0) warnings.push(hiddenTopicsText(hidden));
   const usable = hosts.filter(({ id, acceptsReplicas }) => acceptsReplicas && !leavingOf(goal).includes(id));
-  const crowded = usable.flatMap(({ id, disk }) => (disk?.excessBytes ? `${id}` : []));
+  // For `scale`, a full disk is an obstacle instead.
+  const crowded = usable.flatMap(({ id, disk, isDiskFull }) =>
+    disk?.excessBytes && !(isDiskFull && goal.kind === 'scale') ? `${id}` : [],
+  );
   if (crowded.length > 0 && plan.moves.length === 0 && (goal.kind === 'scale' || goal.kind === 'rebalance'))
     warnings.push(
       `the disk of node ${listOf(crowded)} stays above ${goal.diskPercentMax ?? DISK_PERCENT_MAX}%, because no other node can take its replicas without giving up a rack or machine: add a node to its rack, or free space`,

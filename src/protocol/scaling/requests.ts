@@ -36,16 +36,26 @@ export function startOperation(
       'OPERATION_IN_PROGRESS',
       `the operation "${nameOf(running.goal)}" is still running: follow it with "odradek cluster status --wait", or run "odradek cluster cancel"`,
     );
-  planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, goal, 0);
+  const whole = goal.kind === 'remove' && running?.goal.kind === 'remove' ? merged(goal, running) : goal;
+  planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, whole, 0);
   if (!running) return newOperation(last, goal, state, wallMs);
-  // The nodes of an unfinished removal would otherwise stay registered.
-  const isMerged = goal.kind === 'remove' && running.goal.kind === 'remove' && running.state === 'stopping';
-  const whole = isMerged
-    ? { ...goal, nodes: goalOf({ kind: 'remove', nodes: [...goal.nodes, ...running.goal.nodes] }).nodes }
-    : goal;
   const left = leavingOf(running.goal).filter((id) => !leavingOf(whole).includes(id));
   const warning = `the operation "${nameOf(running.goal)}" is unfinished, and node ${left.join(', ')} stays closed to new replicas: repeat that command afterwards, or run "odradek cluster add ${left[0]}"`;
   return { ...newOperation(last, whole, state, wallMs), warnings: left.length > 0 ? [warning] : [] };
+}
+
+/** Continues an unfinished removal within a new one, because its nodes would otherwise stay registered. */
+function merged(goal: Goal, { goal: running, state }: Operation): Goal {
+  if (state === 'cancelling') return goal;
+  const nodes = [...goal.nodes, ...running.nodes];
+  if (state === 'stopping') return goalOf({ ...goal, nodes });
+  return goalOf({
+    ...goal,
+    nodes,
+    replicationFactor: goal.replicationFactor ?? running.replicationFactor,
+    throttleBytesPerSec: goal.throttleBytesPerSec ?? running.throttleBytesPerSec,
+    diskPercentMax: goal.diskPercentMax ?? running.diskPercentMax,
+  });
 }
 
 /** Plans a goal without starting it. The new moves come first in the preview. @throws KafkaError if it is impossible */

@@ -5,8 +5,9 @@
 
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
+import { rebalanceAroundFullDisks } from './full-disks.ts';
 import { type Host, machineCount, type PlacedPartition } from './layout.ts';
-import { afterCopies, afterMoves, changeFactor, drain, type Move, movesBetween, rebalance } from './plan.ts';
+import { afterCopies, afterMoves, changeFactor, drain, type Move, movesBetween } from './plan.ts';
 import { resizeVoters, targetVoters } from './voters.ts';
 
 export const DEFAULT_FACTOR = 'default.replication.factor';
@@ -59,8 +60,8 @@ export function planScale(
     target.factor !== undefined || replicas.length < factor;
   const copies = changeFactor(partitions, hosts, isChosen, factor);
   const copied = afterMoves(partitions, copies);
-  const placed =
-    balancedMax > 0 ? afterMoves(copied, rebalance(copied, afterCopies(hosts, copies), balancedMax)) : copied;
+  const grown = { ...state, partitions: copied, hosts: afterCopies(hosts, copies) };
+  const placed = balancedMax > 0 ? afterMoves(copied, rebalanceAroundFullDisks(grown, balancedMax)) : copied;
   const moves = movesBetween(partitions, placed);
   const minIsrOf: MinIsrRule = (value, isLowered) =>
     target.minIsr ?? Math.max(usualMinIsr(factor), isLowered ? withSpare(value, factor) : value);
@@ -137,14 +138,21 @@ const usualMinIsr = (factor: number): number => (factor >= USUAL_FACTOR ? 2 : 1)
 const withSpare = (minIsr: number, factor: number): number => Math.max(1, Math.min(minIsr, factor - 1));
 const impossible = (reason: string): KafkaError => new KafkaError('INVALID_REPLICA_ASSIGNMENT', reason);
 
-/** Returns the topics that gain replicas, but whose minimum then requires all of them. The old factor had capped it. */
-export function topicsWithoutSpare(state: ClusterState, { moves, minIsrs }: ClusterPlan): string[] {
+/**
+ * Returns the topics whose minimum will require all replicas, because it rises, or because they gain replicas and the
+ * old factor had capped it. A partition that a later plan gives more replicas does not count.
+ */
+export function topicsWithoutSpare(state: ClusterState, { moves, minIsrs, unplaced }: ClusterPlan): string[] {
+  const raised = new Set(minIsrs.flatMap(({ topic, from, to }) => (to > from ? topic : [])));
   const planned = new Map([...state.minIsrs, ...minIsrs.map(({ topic, to }) => [topic, to] as const)]);
-  const strict = moves.filter(
-    ({ from, replicas }) =>
-      replicas.length > from.replicas.length && (planned.get(from.topic) ?? 1) >= replicas.length,
-  );
-  return [...new Set(strict.map(({ from }) => from.topic))];
+  const unfinished = new Set(unplaced.map(({ topic }) => topic));
+  const targets = new Map(moves.map(({ from, replicas }) => [from, replicas]));
+  const strict = state.partitions.filter((each) => {
+    const { length } = targets.get(each) ?? each.replicas;
+    const isChanged = raised.has(each.topic) || length > each.replicas.length;
+    return isChanged && !unfinished.has(each.topic) && (planned.get(each.topic) ?? 1) >= length;
+  });
+  return [...new Set(strict.map(({ topic }) => topic))];
 }
 
 function changedDefaults(

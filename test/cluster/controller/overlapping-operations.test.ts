@@ -81,3 +81,26 @@ test('a scale whose moves another client has cancelled says so', async () => {
   await c.pass(3);
   expect((await c.status())?.warnings).toEqual([expect.stringContaining('moves were cancelled')]);
 });
+
+test('a removal that takes over from one that stands still keeps its nodes and its throttle', async () => {
+  const c = await clusterOf('-----', 8);
+  c.copied = 0;
+  await c.start({ kind: 'remove', nodes: [5], throttleBytesPerSec: MIB });
+  await c.pass(70);
+  expect((await c.status())?.obstacle?.code).toBe('no-progress');
+  expect(await c.start({ kind: 'remove', nodes: [4] })).toMatchObject({
+    nodes: [4, 5],
+    throttleBytesPerSec: MIB,
+    warnings: [],
+  });
+});
+
+test('a cancelled operation still counts the partitions that it has not moved', async () => {
+  const c = await clusterOf('----', 8);
+  c.copied = 0;
+  await c.start({ kind: 'drain', nodes: [4] });
+  await c.pass(3);
+  await c.cancel();
+  await c.pass(3);
+  expect(await c.status()).toMatchObject({ state: 'cancelled', movedPartitions: 0, totalPartitions: 6 });
+});

@@ -217,3 +217,13 @@ test('a minimum that the factor no longer caps is reported', () => {
   expect(topicsWithoutSpare(state, planScale(state, {}))).toEqual(['a']);
   expect(topicsWithoutSpare(state, planScale(state, { minIsr: 2 }))).toEqual([]);
 });
+
+test('a minimum that rises to the factor is reported, but not one that only an unfinished growth reaches', () => {
+  const grown = stateOf([placed('a')], hostsOf(3));
+  expect(topicsWithoutSpare(grown, planScale(grown, { minIsr: 3 }))).toEqual(['a']);
+  const disk = { volume: '3', roomBytes: 0, excessBytes: 0 };
+  const hosts = hostsOf(3).map((host) => (host.id === 3 ? { ...host, disk } : host));
+  const growing = stateOf([placed('a', { replicas: [1] })], hosts);
+  expect(planScale(growing, {}).moves).toMatchObject([{ replicas: [1, 2] }]);
+  expect(topicsWithoutSpare(growing, planScale(growing, {}))).toEqual([]);
+});

@@ -87,6 +87,7 @@ export async function readPlacement(
       isDown: isFenced,
       isCordoned,
       isDegraded: degradation !== undefined,
+      isDiskFull: degradation === 'full-disk',
       report: dir && reportOf(dir),
     };
   });

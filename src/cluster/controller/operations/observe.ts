@@ -33,6 +33,7 @@ export function observe(
     isDown: fenced,
     isCordoned: isCordoned(image, id),
     isDegraded: image.isDegraded(id) || inControlledShutdown,
+    isDiskFull: image.broker(id)?.degradation?.cause === 'full-disk',
     report: reports.get(id),
   }));
   const topics = image.sortedTopics();

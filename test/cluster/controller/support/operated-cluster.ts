@@ -11,6 +11,7 @@ import { IncrementalAlterConfigs } from '../../../../src/protocol/messages/incre
 import { goalOf } from '../../../../src/protocol/scaling/operation.ts';
 import type { ClusterOperationGoal } from '../../../../src/protocol/scaling/types.ts';
 import { Harness, type TestBroker } from './harness.ts';
+import { HEALTHY } from './model.ts';
 
 export const MIB = 2 ** 20;
 
@@ -76,13 +77,17 @@ export class OperatedCluster {
     for (let step = 0; step < 4 * seconds; step++) {
       for (const [id, broker] of this.brokers) {
         if (this.down.has(id)) continue;
-        await this.h.heartbeat(broker);
         this.#reportDisk(id);
+        await this.h.heartbeat(broker, { health: { ...HEALTHY, isDiskFull: this.#isFull(id) } });
       }
       this.h.time.advance(250);
       this.h.commit();
       if (this.copied >= 1) await this.#catchUp();
     }
+  }
+
+  #isFull(id: number): boolean {
+    return (this.h.disks.get(id)?.space?.usableBytes ?? 1) <= 0;
   }
 
   #reportDisk(id: number): void {
@@ -107,7 +112,7 @@ export class OperatedCluster {
     for (const partition of this.partitions) {
       const leader = this.brokers.get(partition.leader);
       const joining = targetReplicasOf(partition).filter(
-        (id) => this.h.image.isActive(id) && !partition.isr.includes(id),
+        (id) => this.h.image.isActive(id) && !this.#isFull(id) && !partition.isr.includes(id),
       );
       if (!leader || joining.length === 0) continue;
       const isr = [...partition.isr, ...joining].flatMap((id) => this.brokers.get(id) ?? []);
