@@ -67,7 +67,8 @@ export function checkManualReplicas(
 
 /**
  * Returns the initial state of a partition. Its log is empty, so every live replica starts in the ISR. A degraded one
- * joins later if `min.insync.replicas` requires it.
+ * joins later if `min.insync.replicas` requires it. If too few are left to commit anything, the others are eligible
+ * leader replicas (KIP-966), so that the partition does not depend on one disk.
  */
 export function newPartitionRecord(
   image: MetadataImage,
@@ -79,13 +80,15 @@ export function newPartitionRecord(
   const healthy = live.filter((id) => !image.isDegraded(id));
   const isr = healthy.length > 0 ? healthy : live;
   const leader = isr[0] ?? NO_LEADER;
+  const minIsr = Math.min(image.topics.get(topicId)?.config.minInsyncReplicas ?? 1, replicas.length);
+  const elr = isr.length < minIsr ? replicas.filter((id) => !isr.includes(id)).sort((a, b) => a - b) : [];
   return {
     type: 'Partition',
     topicId,
     partition,
     replicas,
     isr,
-    elr: [],
+    elr,
     leader,
     leaderEpoch: 0,
     partitionEpoch: 0,
