@@ -47,15 +47,16 @@ test('the programs of the client guide run as written', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, loaded, failed, withSchema, admin, queued] = output;
+  const [produced, loaded, failed, withSchema, withTypes, admin, queued] = output;
   expect(output.at(-1)).toBe('ada/1 tea\n');
   expect(output.at(-2)).toBe('7 [ 8, 7 ]\n');
   expect(output.at(-3)).toBe('completed 1 { page: 3 } /reports/report-42.pdf\n');
   expect(queued).toMatch(/^[\w-]+ to ada@example\.org\n$/);
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
+  expect(withTypes).toBe('Refunded 90\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
   expect(loaded).toBe('tea costs 4\n');
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(9);
+  expect(output).toHaveLength(10);
 });
