@@ -41,9 +41,9 @@ const REFERENCES: Record<ConfigReference, string> = {
   deadLetterSources: ' (those of a share group, to set its dead-letter topic)',
 };
 
-function remarkOf({ inConfigs, isDeferred, named, shown }: Rule): string {
+function remarkOf({ on, inConfigs, isDeferred, named, shown }: Rule): string {
   if (inConfigs) return REFERENCES[inConfigs];
-  if (isDeferred) return ' (for the topics in the response)';
+  if (isDeferred) return ` (for the ${on}s in the response)`;
   return shown && !named ? ' (other resources are omitted)' : '';
 }
 

@@ -18,6 +18,7 @@ export const DescribeRedundancy = api({
   access: [
     { operation: 'describe', on: 'cluster' },
     { operation: 'describe', on: 'topic', isDeferred: true },
+    { operation: 'describe', on: 'group', isDeferred: true },
   ],
   request: struct({}),
   response: struct({

@@ -547,7 +547,7 @@ function reservingNodeTransactions<Context, Request, Response>(
 }
 
 /**
- * Returns the check of a permission on topics that only the handler can name, or undefined if the caller is
+ * Returns the check of a permission on topics or groups that only the handler can name, or undefined if the caller is
  * unrestricted. The API must declare the permission, with `isDeferred` or `isAllIfEmpty`.
  */
 export function deferredPermission(
@@ -555,13 +555,14 @@ export function deferredPermission(
   operation: Operation,
   context: GuardContext,
   from: RequestContext,
-): ((topic: string) => boolean) | undefined {
+  on: 'topic' | 'group' = 'topic',
+): ((name: string) => boolean) | undefined {
   const isDeclared = (rule: Rule) =>
-    rule.on === 'topic' && rule.operation === operation && (rule.isDeferred || rule.isAllIfEmpty);
+    rule.on === on && rule.operation === operation && (rule.isDeferred || rule.isAllIfEmpty);
   if (access === 'everybody' || !access.some(isDeclared))
-    throw new Error(`${name} does not declare that its handler checks ${operation} on topics`);
+    throw new Error(`${name} does not declare that its handler checks ${operation} on ${on}s`);
   const authorizer = context.access.isEnabled ? context.access.authorizerFor(from) : undefined;
-  return authorizer && ((topic) => authorizer.may(operation, 'topic', topic));
+  return authorizer && ((resource) => authorizer.may(operation, on, resource));
 }
 
 /**

@@ -15,7 +15,7 @@ const QUORUM_TIMEOUT_MS = 5_000;
  * metadata that the controller has committed. So the names of hidden topics are never sent, and the controller is spared.
  */
 export const describeRedundancy = serves(DescribeRedundancy, async (context, _request, from) => {
-  const { controller, access } = context;
+  const { controller } = context;
   await context.catchUp.confirm();
   const quorum =
     controller.controllerId() === context.nodeId
@@ -24,11 +24,12 @@ export const describeRedundancy = serves(DescribeRedundancy, async (context, _re
   if (quorum.errorCode !== ERROR_CODE.NONE) throw errorFor(quorum.errorCode, quorum.errorMessage);
   const voters = quorum.currentVoters.map(({ replicaId }) => replicaId);
   const mayDescribe = deferredPermission(DescribeRedundancy, 'describe', context, from);
+  const mayDescribeGroup = deferredPermission(DescribeRedundancy, 'describe', context, from, 'group');
   const known = redundancyOf(context.image(), voters, mayDescribe);
   const state = {
     ...known,
     lostVoters: votersLost(quorum),
-    isGroup: (id: string) => known.isGroup(id) && access.may(from, 'describe', 'group', id),
+    isGroup: (id: string) => known.isGroup(id) && (mayDescribeGroup?.(id) ?? true),
   };
   const found = failureImpacts(state);
   return {
