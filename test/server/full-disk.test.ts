@@ -26,7 +26,7 @@ async function started() {
 
 /** Shrinks the disk so that its free space is below the 5% reserve but still ample for metadata. */
 function fill({ machine: { disk } }: ClusterNode): void {
-  disk.capacityBytes = disk.usedBytes + disk.usedBytes / 25;
+  disk.capacityBytes = disk.usedBytes + Math.floor(disk.usedBytes / 25);
 }
 
 test('a node with an almost full disk gives up its partitions, and recovers when space is freed', async () => {
@@ -121,4 +121,27 @@ test('moves to two new nodes free three full disks, and keep every record', asyn
   expect(await world.runUntil(isDone, 30_000)).toBe(true);
   const sent = await world.settle(sendToAll(new Uint8Array(10)), 5_000);
   expect(sent.map(({ offset }) => offset)).toEqual([1, 1, 1, 1, 1, 1]);
+});
+
+test("a client's preview agrees with the controller that new nodes in one rack relieve nothing", async () => {
+  const world = new SimWorld({ seed: 3 });
+  const cluster = new SimCluster(world, 5);
+  for (const member of cluster.nodes) member.config = { ...member.config, rack: 'abcaa'[member.id - 1] };
+  const [old, added] = [cluster.nodes.slice(0, 3), cluster.nodes.slice(3)];
+  for (const member of old) cluster.start(member);
+  await world.run(world.nowMs + 5_000);
+  const client = new ClientMachine(world, 'client', cluster.bootstrap.slice(0, 3)).client();
+  const admin = client.admin();
+  await world.settle(admin.createTopic({ name: 't', partitions: 3, configs: { 'min.insync.replicas': 2 } }));
+  const producer = client.producer({ compression: 'none' });
+  for (const partition of [0, 1, 2])
+    await world.settle(producer.send({ topic: 't', partition, value: new Uint8Array(900_000) }));
+  for (const member of old) fill(member);
+  for (const member of added) cluster.start(member);
+  await world.run(world.nowMs + 10_000);
+  expect(await world.settle(admin.planOperation({ kind: 'rebalance' }))).toMatchObject({ moves: [] });
+  expect(await world.settle(admin.planOperation({ kind: 'scale', voters: 3 }))).toMatchObject({
+    moves: [],
+    obstacle: { code: 'no-room', nodes: [2, 3] },
+  });
 });

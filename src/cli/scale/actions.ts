@@ -187,7 +187,11 @@ async function operate(
   const joined = last && !isFinal(last.state) && nameOf(last) === nameOf(goal) ? last : undefined;
   // The dry run of a drain or rebalance requires no permission on configs.
   const throttle = await Throttle.read(admin, isWhole || !options['dry-run'] ? state.hosts : [], goal);
-  const bytesPerSec = goal.throttleBytesPerSec ?? joined?.throttleBytesPerSec ?? throttle.bytesPerSec;
+  // A removal that takes over from one that stands still keeps its throttle.
+  const isMerged =
+    goal.kind === 'remove' && last?.kind === 'remove' && last.obstacle && last.state !== 'stopping';
+  const continued = isMerged ? last : joined;
+  const bytesPerSec = goal.throttleBytesPerSec ?? continued?.throttleBytesPerSec ?? throttle.bytesPerSec;
   const rate = Number((bytesPerSec / MEBIBYTE).toPrecision(4));
   const warn = noteOnce();
   const startRun = async (): Promise<Run> =>

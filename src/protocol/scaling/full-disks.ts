@@ -8,8 +8,15 @@ import type { Host, PlacedPartition } from './layout.ts';
 import { type Move, rebalance } from './plan.ts';
 
 /** Returns the nodes whose disks are full, and will not get below the ceiling by deleting the logs that have left. */
-export const overfullOf = (hosts: readonly Host[]): Host[] =>
+const overfullOf = (hosts: readonly Host[]): Host[] =>
   hosts.filter(({ isDiskFull, isDown, disk }) => isDiskFull && !isDown && disk?.excessBytes);
+
+/** Returns the full nodes that stay in the cluster, and have replicas to give away. */
+export const fullNodesOf = ({ hosts, partitions }: ClusterState): Host[] =>
+  overfullOf(hosts).filter(
+    ({ id, acceptsReplicas }) =>
+      acceptsReplicas && partitions.some(({ replicas, sizeBytes }) => sizeBytes > 0 && replicas.includes(id)),
+  );
 
 /** Rebalances all partitions except those whose moves would wait for disks that no move can relieve. */
 export function rebalanceAroundFullDisks(

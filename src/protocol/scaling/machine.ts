@@ -15,8 +15,8 @@
 
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
-import { fullBlockersOf, overfullOf } from './full-disks.ts';
-import type { Host, PlacedPartition } from './layout.ts';
+import { fullBlockersOf, fullNodesOf } from './full-disks.ts';
+import type { PlacedPartition } from './layout.ts';
 import {
   blockersOf,
   fullDisks,
@@ -220,16 +220,6 @@ class Machine {
     return blockers.length === 0 && !this.#leadsToLeaving(move);
   }
 
-  /** Returns the full nodes that have replicas to give away. */
-  #fullNodes(): Host[] {
-    const { hosts, partitions } = this.#cluster;
-    return overfullOf(hosts).filter(
-      ({ id, acceptsReplicas }) =>
-        acceptsReplicas &&
-        partitions.some(({ replicas, sizeBytes }) => sizeBytes > 0 && replicas.includes(id)),
-    );
-  }
-
   #leadsToLeaving({ replicas, original }: PlacedPartition): boolean {
     return this.#leaving.some((id) => replicas.includes(id) && !original?.includes(id));
   }
@@ -252,7 +242,7 @@ class Machine {
     let plan: ClusterPlan;
     try {
       // Balancing is what relieves a full disk once a node has been added.
-      const mayBalance = balancesLeft > 0 || (goal.kind === 'scale' && this.#fullNodes().length > 0);
+      const mayBalance = balancesLeft > 0 || (goal.kind === 'scale' && fullNodesOf(this.#cluster).length > 0);
       plan = planOperation(this.#cluster, goal, mayBalance ? MOVES_MAX : 0);
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
@@ -313,7 +303,7 @@ class Machine {
       const message = `a higher ${MIN_ISR} would stop writes to ${listOf(short)}, because too few replicas are in sync: see "odradek cluster describe"`;
       return this.#enter('configuring', obstacle('out-of-sync', message));
     }
-    const full = goal.kind === 'scale' ? fullDisks(this.#fullNodes(), cluster) : null;
+    const full = goal.kind === 'scale' ? fullDisks(fullNodesOf(cluster), cluster) : null;
     if (full) return { operation: { ...this.#settled, state: 'planning', obstacle: full, waiting: NOTHING } };
     // Another client may have started the move of a leaving node's last replica.
     const foreign = cluster.partitions.filter(({ removing }) =>

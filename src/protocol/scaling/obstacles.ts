@@ -1,6 +1,7 @@
 /** Finds and explains the reasons why an operation stands still. */
 
 import { type ClusterState, isHiddenTopic } from './cluster-state.ts';
+import { fullNodesOf } from './full-disks.ts';
 import type { Host, PlacedPartition } from './layout.ts';
 import { DISK_PERCENT_MAX, type Goal, leavingOf } from './operation.ts';
 import { hiddenTopicsText, planOperation, topicsOf, withEndlessRoom } from './planner.ts';
@@ -54,12 +55,23 @@ export function noProgress(moves: readonly PlacedPartition[], { hosts }: Cluster
   );
 }
 
+const hasSpareInRack = ({ rack }: Host, { hosts }: ClusterState): boolean =>
+  hosts.some((each) => each.rack === rack && each.acceptsReplicas && (each.disk?.roomBytes ?? 1) > 0);
+
+/** Returns the racks that can take a further replica of a partition without sharing one with those that stay. */
+function racksFor({ replicas }: PlacedPartition, { nodes, kind }: Goal, { hosts }: ClusterState): string[] {
+  const staying = hosts.filter(
+    ({ id }) => replicas.includes(id) && (kind === 'repair' || !nodes.includes(id)),
+  );
+  const unused = hosts.filter(({ rack }) => !staying.some((each) => each.rack === rack));
+  return [...new Set(unused.flatMap(({ rack }) => rack ?? []))].sort();
+}
+
 /** Explains full disks that no move relieves. A replica does not leave its rack for that. */
-export function fullDisks(all: readonly Host[], { hosts }: ClusterState): Obstacle | null {
+export function fullDisks(all: readonly Host[], state: ClusterState): Obstacle | null {
   if (all.length === 0) return null;
-  const spare = hosts.filter(({ acceptsReplicas, disk }) => acceptsReplicas && (disk?.roomBytes ?? 1) > 0);
   // A node with a spare one in its rack only waits for the others.
-  const alone = all.filter(({ rack }) => !spare.some((each) => each.rack === rack));
+  const alone = all.filter((host) => !hasSpareInRack(host, state));
   const full = alone.length > 0 ? alone : all;
   const ids = full.map(({ id }) => id);
   const racks = [...new Set(full.flatMap(({ rack }) => rack ?? []))].sort();
@@ -101,10 +113,16 @@ export function unplacedObstacle(
     freeing.length > 0
       ? `wait until node ${freeing.join(', ')} has deleted its removed logs (limits.trashDelayMs), `
       : '';
+  const racks = unplaced.slice(0, 1).flatMap((each) => racksFor(each, goal, state));
+  const add = racks.length > 0 ? `add a node to rack ${racks.join(' or ')}` : 'add a node';
+  const relievable = fullNodesOf(state).flatMap((host) => (hasSpareInRack(host, state) ? host.id : []));
   const message =
     `no suitable node has room for ${topics} below ${goal.diskPercentMax ?? DISK_PERCENT_MAX}% of its disk` +
     (faulty.length > 0 ? `, and node ${faulty.join(', ')} is degraded or does not respond` : '') +
-    `: ${wait}${isAutomatic ? 'add a node, or free space' : 'add a node, free space, or raise --max-disk-percent'}`;
+    `: ${wait}${add}, ${isAutomatic ? 'or free space' : 'free space, or raise --max-disk-percent'}` +
+    (relievable.length > 0 && goal.kind !== 'scale'
+      ? `. Meanwhile, "odradek cluster rebalance" relieves the full disk of node ${relievable.join(', ')}`
+      : '');
   return obstacle(
     'no-room',
     message,

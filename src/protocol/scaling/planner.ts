@@ -9,6 +9,8 @@ import { type ClusterPlan, MIN_ISR, planRemoval, planScale, topicsWithoutSpare }
 import type { ClusterOperationMove } from './types.ts';
 
 const NAMES_MAX = 8;
+/** By default, a node rejects writes once at most 5% of its disk is left. */
+const SAFE_PERCENT_MAX = 95;
 
 /**
  * Plans what is left to do for a goal.
@@ -145,10 +147,36 @@ export function planWarnings(state: ClusterState, plan: ClusterPlan, goal: Goal)
     warnings.push(
       `the disk of node ${listOf(crowded)} stays above ${goal.diskPercentMax ?? DISK_PERCENT_MAX}%, because no other node can take its replicas without giving up a rack or machine: add a node to its rack, or free space`,
     );
+  if (plan.moves.length === 0 && goal.kind === 'scale') warnings.push(...unspreadWarning(state));
+  if ((goal.diskPercentMax ?? 0) > SAFE_PERCENT_MAX && plan.moves.length > 0)
+    warnings.push(
+      `with --max-disk-percent above ${SAFE_PERCENT_MAX}, the copies can fill a disk, which then rejects writes`,
+    );
   const unlabelled = usable.flatMap(({ id, rack }) => (rack === null ? `${id}` : []));
   if (unlabelled.length > 0 && unlabelled.length < usable.length)
     warnings.push(
       `node ${listOf(unlabelled)} has no rack, unlike the others. This plan assumes that it shares a rack with no other machine: set "rack" on all nodes`,
     );
   return warnings;
+}
+
+/** Explains the replicas that would move to a rack or machine of their own if it had room. */
+function unspreadWarning({ hosts, partitions: all }: ClusterState): string[] {
+  const ids = hosts.map(({ id }) => id);
+  const partitions = all.filter(({ topic }) => !isHiddenTopic(topic));
+  const wanted = spreadTo(
+    afterMoves(partitions, spreadTo(partitions, hosts, ids)),
+    withEndlessRoom(hosts),
+    ids,
+  );
+  if (wanted.length === 0) return [];
+  const added = new Set(
+    wanted.flatMap(({ from, replicas }) => replicas.filter((id) => !from.replicas.includes(id))),
+  );
+  const targets = hosts.filter(({ id }) => added.has(id));
+  const racks = [...new Set(targets.flatMap(({ rack }) => rack ?? []))];
+  return [
+    `replicas of ${topicsOf(wanted.map(({ from }) => from))} still share a rack or machine, because node ${targets.map(({ id }) => id).join(', ')} has no room or is degraded: ` +
+      `add a node${racks.length > 0 ? ` to rack ${racks.join(' and ')}` : ''}, or free space, and repeat this command`,
+  ];
 }

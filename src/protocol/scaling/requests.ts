@@ -2,8 +2,9 @@
 
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
+import { fullNodesOf } from './full-disks.ts';
 import { keyOf, MOVES_MAX } from './machine.ts';
-import { unplacedObstacle } from './obstacles.ts';
+import { fullDisks, unplacedObstacle } from './obstacles.ts';
 import { type Goal, goalOf, ifRunning, leavingOf, NOTHING, nameOf, type Operation } from './operation.ts';
 import { describeMove, planOperation, planWarnings, withEndlessRoom } from './planner.ts';
 import type { ClusterPlan } from './target.ts';
@@ -68,11 +69,13 @@ export function previewOf(
   const moves = plan.moves.map(describeMove);
   const planned = new Set(moves.map(keyOf));
   const adopted = newOperation(undefined, goal, state, 0).moves.filter((move) => !planned.has(keyOf(move)));
+  const full = goal.kind === 'scale' && moves.length + adopted.length === 0 ? fullNodesOf(state) : [];
   const preview = {
     voters: plan.voters,
     moves: [...moves, ...adopted],
     warnings: planWarnings(state, plan, goal),
-    obstacle: plan.unplaced.length > 0 ? unplacedObstacle(plan.unplaced, goal, state) : null,
+    obstacle:
+      plan.unplaced.length > 0 ? unplacedObstacle(plan.unplaced, goal, state) : fullDisks(full, state),
   };
   return { plan, preview };
 }

@@ -93,3 +93,42 @@ test('a plan says when the room that it lacks is about to be freed', async () =>
   await c.pass(5);
   expect((await c.status())?.obstacle?.message).toContain('limits.trashDelayMs');
 });
+
+test('a removal names the rack that lacks room, and the command that restores writes meanwhile', async () => {
+  const c = await fullCluster();
+  c.down.add(3);
+  await c.add('abc');
+  c.capacities.set(6, 75 * MIB);
+  await c.pass(15);
+  await c.start({ kind: 'remove', nodes: [3] });
+  await c.pass(20);
+  expect((await c.status())?.obstacle?.message).toMatch(
+    /add a node to rack c, .*"odradek cluster rebalance" .* node 1, 2/,
+  );
+  await c.start({ kind: 'rebalance' });
+  await c.pass(90);
+  expect(fullNodes(c)).not.toContain(1);
+});
+
+test('scale says when a rack has no room for its share', async () => {
+  const c = await new OperatedCluster().add('aba');
+  await c.h.createTopic('t', { numPartitions: 4 });
+  await c.add('c');
+  c.capacities.set(4, 30 * MIB);
+  await c.start({ kind: 'scale' });
+  await c.pass(20);
+  expect(await c.status()).toMatchObject({
+    state: 'done',
+    warnings: [
+      expect.stringMatching(/t still share a rack or machine, because node 4 .* add a node to rack c/),
+    ],
+  });
+});
+
+test('a limit that lets copies fill a disk gets a warning', async () => {
+  const c = await new OperatedCluster().add('----');
+  await c.h.createTopic('t', { numPartitions: 4 });
+  await c.start({ kind: 'drain', nodes: [4], diskPercentMax: 100 });
+  await c.pass(5);
+  expect((await c.status())?.warnings).toEqual([expect.stringContaining('can fill a disk')]);
+});

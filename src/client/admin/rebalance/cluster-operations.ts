@@ -76,8 +76,13 @@ export async function readClusterState(
     admin.describeQuorum(),
   ]);
   const voters = currentVoters.map(({ replicaId }) => replicaId).sort((a, b) => a - b);
-  if (goal.kind !== 'scale' && goal.kind !== 'remove')
-    return { hosts, partitions, voters, minIsrs: new Map(), defaults: [] };
+  const readMinIsrs = () => fetchMinIsrs(cluster, [...new Set(partitions.map(({ topic }) => topic))]);
+  if (goal.kind !== 'scale' && goal.kind !== 'remove') {
+    // Only full disks make these plans depend on configs, which their callers need not be allowed to read.
+    const isNeeded = goal.kind === 'rebalance' && hosts.some(({ isDiskFull }) => isDiskFull);
+    const minIsrs = isNeeded ? await readMinIsrs().catch(noneIfDenied) : new Map<string, number>();
+    return { hosts, partitions, voters, minIsrs, defaults: [] };
+  }
   const defaults = await Promise.all(
     hosts
       .filter(({ isDown, isSilent }) => !isDown && !isSilent)
@@ -88,6 +93,10 @@ export async function readClusterState(
         return { factor: Number(factor?.value ?? 1), minIsr: minIsr && Number(minIsr.value) };
       }),
   );
-  const minIsrs = await fetchMinIsrs(cluster, [...new Set(partitions.map(({ topic }) => topic))]);
-  return { hosts, partitions, voters, minIsrs, defaults };
+  return { hosts, partitions, voters, minIsrs: await readMinIsrs(), defaults };
+}
+
+function noneIfDenied(error: unknown): Map<string, number> {
+  if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED') return new Map();
+  throw error;
 }

@@ -87,7 +87,7 @@ export async function readPlacement(
       isDown: isFenced,
       isCordoned,
       isDegraded: degradation !== undefined,
-      isDiskFull: degradation === 'full-disk',
+      isDiskFull: dir?.isFull === true,
       report: dir && reportOf(dir),
     };
   });
