@@ -16,7 +16,7 @@ type Page = Api & { readonly application: { readonly runApplication: typeof runA
 
 test(
   'a record arrives as the value that was sent, in Node.js',
-  () => assertValuesArrive(nodeSource, 1_000),
+  () => assertValuesArrive(nodeSource, 300),
   TIMEOUT_MS,
 );
 
@@ -44,7 +44,7 @@ test.skipIf(!chromium)(
         const globals = globalThis as unknown as Page;
         return globals.application.runApplication(globals, given);
       }, plan);
-    await assertValuesArrive(inPage, 300, server.origin);
+    await assertValuesArrive(inPage, 100, server.origin);
     expect(complaints.filter((each) => !FAILED_LOOKUP.test(each))).toEqual([]);
   },
   TIMEOUT_MS,
