@@ -90,9 +90,10 @@ export function rebalanceCluster(options: Cancellable): Promise<void> {
   const { json } = options;
   return withConnection(options.bootstrap, async (connection) => {
     if (options.cancel) {
+      // An operation would start its cancelled moves again.
       const cancelled = await cancelRunning(
         connection,
-        ({ kind }) => kind === 'rebalance' || kind === 'scale',
+        ({ kind, moves }) => kind === 'rebalance' || kind === 'scale' || moves.length > 0,
       );
       return await cancelMoves(connection, json, () => true, cancelled?.moves.length);
     }
@@ -186,7 +187,11 @@ async function operate(
   const joined = last && !isFinal(last.state) && nameOf(last) === nameOf(goal) ? last : undefined;
   // The dry run of a drain or rebalance requires no permission on configs.
   const throttle = await Throttle.read(admin, isWhole || !options['dry-run'] ? state.hosts : [], goal);
-  const bytesPerSec = goal.throttleBytesPerSec ?? joined?.throttleBytesPerSec ?? throttle.bytesPerSec;
+  // A removal that takes over from one that stands still keeps its throttle.
+  const isMerged =
+    goal.kind === 'remove' && last?.kind === 'remove' && last.obstacle && last.state !== 'stopping';
+  const continued = isMerged ? last : joined;
+  const bytesPerSec = goal.throttleBytesPerSec ?? continued?.throttleBytesPerSec ?? throttle.bytesPerSec;
   const rate = Number((bytesPerSec / MEBIBYTE).toPrecision(4));
   const warn = noteOnce();
   const startRun = async (): Promise<Run> =>

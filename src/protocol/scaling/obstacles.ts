@@ -1,6 +1,7 @@
 /** Finds and explains the reasons why an operation stands still. */
 
 import { type ClusterState, isHiddenTopic } from './cluster-state.ts';
+import { fullNodesOf } from './full-disks.ts';
 import type { Host, PlacedPartition } from './layout.ts';
 import { DISK_PERCENT_MAX, type Goal, leavingOf } from './operation.ts';
 import { hiddenTopicsText, planOperation, topicsOf, withEndlessRoom } from './planner.ts';
@@ -54,6 +55,36 @@ export function noProgress(moves: readonly PlacedPartition[], { hosts }: Cluster
   );
 }
 
+const hasSpareInRack = ({ rack }: Host, { hosts }: ClusterState): boolean =>
+  hosts.some((each) => each.rack === rack && each.acceptsReplicas && (each.disk?.roomBytes ?? 1) > 0);
+
+/** Returns the racks that can take a further replica of a partition without sharing one with those that stay. */
+function racksFor({ replicas }: PlacedPartition, { nodes, kind }: Goal, { hosts }: ClusterState): string[] {
+  const staying = hosts.filter(
+    ({ id }) => replicas.includes(id) && (kind === 'repair' || !nodes.includes(id)),
+  );
+  const unused = hosts.filter(({ rack }) => !staying.some((each) => each.rack === rack));
+  return [...new Set(unused.flatMap(({ rack }) => rack ?? []))].sort();
+}
+
+/** Explains full disks that no move relieves. A replica does not leave its rack for that. */
+export function fullDisks(all: readonly Host[], state: ClusterState): Obstacle | null {
+  if (all.length === 0) return null;
+  // A node with a spare one in its rack only waits for the others.
+  const alone = all.filter((host) => !hasSpareInRack(host, state));
+  const full = alone.length > 0 ? alone : all;
+  const ids = full.map(({ id }) => id);
+  const racks = [...new Set(full.flatMap(({ rack }) => rack ?? []))].sort();
+  const place = racks.length > 1 ? `each of the racks ${racks.join(', ')}` : `rack ${racks[0]}`;
+  const disks = ids.length > 1 ? `the disks of nodes ${ids.join(', ')} are` : `the disk of node ${ids[0]} is`;
+  const remedy = racks.length > 0 ? `add a node to ${place}` : 'add a node on another machine';
+  return obstacle(
+    'no-room',
+    `${disks} full, and no other node can take the replicas: ${remedy}, or free space`,
+    ids,
+  );
+}
+
 /** Explains why a plan leaves partitions short of its goal. */
 export function unplacedObstacle(
   unplaced: readonly PlacedPartition[],
@@ -77,10 +108,21 @@ export function unplacedObstacle(
   );
   const faulty = targets.flatMap(({ id, isDegraded, isSilent }) => (isDegraded || isSilent ? id : []));
   const isAutomatic = goal.kind === 'replace' || goal.kind === 'repair';
+  const freeing = targets.flatMap(({ id, disk }) => (disk?.trashBytes ? id : []));
+  const wait =
+    freeing.length > 0
+      ? `wait until node ${freeing.join(', ')} has deleted its removed logs (limits.trashDelayMs), `
+      : '';
+  const racks = unplaced.slice(0, 1).flatMap((each) => racksFor(each, goal, state));
+  const add = racks.length > 0 ? `add a node to rack ${racks.join(' or ')}` : 'add a node';
+  const relievable = fullNodesOf(state).flatMap((host) => (hasSpareInRack(host, state) ? host.id : []));
   const message =
     `no suitable node has room for ${topics} below ${goal.diskPercentMax ?? DISK_PERCENT_MAX}% of its disk` +
     (faulty.length > 0 ? `, and node ${faulty.join(', ')} is degraded or does not respond` : '') +
-    (isAutomatic ? ': add a node, or free space' : ': add a node, free space, or raise --max-disk-percent');
+    `: ${wait}${add}, ${isAutomatic ? 'or free space' : 'free space, or raise --max-disk-percent'}` +
+    (relievable.length > 0 && goal.kind !== 'scale'
+      ? `. Meanwhile, "odradek cluster rebalance" relieves the full disk of node ${relievable.join(', ')}`
+      : '');
   return obstacle(
     'no-room',
     message,

@@ -2,8 +2,9 @@
 
 import { KafkaError } from '../errors/errors.ts';
 import type { ClusterState } from './cluster-state.ts';
+import { fullNodesOf } from './full-disks.ts';
 import { keyOf, MOVES_MAX } from './machine.ts';
-import { unplacedObstacle } from './obstacles.ts';
+import { fullDisks, unplacedObstacle } from './obstacles.ts';
 import { type Goal, goalOf, ifRunning, leavingOf, NOTHING, nameOf, type Operation } from './operation.ts';
 import { describeMove, planOperation, planWarnings, withEndlessRoom } from './planner.ts';
 import type { ClusterPlan } from './target.ts';
@@ -36,16 +37,26 @@ export function startOperation(
       'OPERATION_IN_PROGRESS',
       `the operation "${nameOf(running.goal)}" is still running: follow it with "odradek cluster status --wait", or run "odradek cluster cancel"`,
     );
-  planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, goal, 0);
+  const whole = goal.kind === 'remove' && running?.goal.kind === 'remove' ? merged(goal, running) : goal;
+  planOperation({ ...state, hosts: withEndlessRoom(state.hosts) }, whole, 0);
   if (!running) return newOperation(last, goal, state, wallMs);
-  // The nodes of an unfinished removal would otherwise stay registered.
-  const isMerged = goal.kind === 'remove' && running.goal.kind === 'remove' && running.state === 'stopping';
-  const whole = isMerged
-    ? { ...goal, nodes: goalOf({ kind: 'remove', nodes: [...goal.nodes, ...running.goal.nodes] }).nodes }
-    : goal;
   const left = leavingOf(running.goal).filter((id) => !leavingOf(whole).includes(id));
   const warning = `the operation "${nameOf(running.goal)}" is unfinished, and node ${left.join(', ')} stays closed to new replicas: repeat that command afterwards, or run "odradek cluster add ${left[0]}"`;
   return { ...newOperation(last, whole, state, wallMs), warnings: left.length > 0 ? [warning] : [] };
+}
+
+/** Continues an unfinished removal within a new one, because its nodes would otherwise stay registered. */
+function merged(goal: Goal, { goal: running, state }: Operation): Goal {
+  if (state === 'cancelling') return goal;
+  const nodes = [...goal.nodes, ...running.nodes];
+  if (state === 'stopping') return goalOf({ ...goal, nodes });
+  return goalOf({
+    ...goal,
+    nodes,
+    replicationFactor: goal.replicationFactor ?? running.replicationFactor,
+    throttleBytesPerSec: goal.throttleBytesPerSec ?? running.throttleBytesPerSec,
+    diskPercentMax: goal.diskPercentMax ?? running.diskPercentMax,
+  });
 }
 
 /** Plans a goal without starting it. The new moves come first in the preview. @throws KafkaError if it is impossible */
@@ -58,11 +69,13 @@ export function previewOf(
   const moves = plan.moves.map(describeMove);
   const planned = new Set(moves.map(keyOf));
   const adopted = newOperation(undefined, goal, state, 0).moves.filter((move) => !planned.has(keyOf(move)));
+  const full = goal.kind === 'scale' && moves.length + adopted.length === 0 ? fullNodesOf(state) : [];
   const preview = {
     voters: plan.voters,
     moves: [...moves, ...adopted],
     warnings: planWarnings(state, plan, goal),
-    obstacle: plan.unplaced.length > 0 ? unplacedObstacle(plan.unplaced, goal, state) : null,
+    obstacle:
+      plan.unplaced.length > 0 ? unplacedObstacle(plan.unplaced, goal, state) : fullDisks(full, state),
   };
   return { plan, preview };
 }
