@@ -66,7 +66,8 @@ async function planOnce(client: Odradek, model: AppModel, options: ApplyOptions)
   const drop = plan.steps.find((step) => step.type === 'dropSlot');
   if (drop && options.database?.url)
     plan.notes.push(await slotNote(slotConfigOf(drop.part, options.database)));
-  else if (drop) plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL.');
+  else if (drop)
+    plan.problems.push('Dropping the replication slot requires the database. Set DATABASE_URL in the shell.');
   return withViews(plan, client.admin({ signal: options.signal }), model, observed, options);
 }
 

@@ -48,7 +48,7 @@ export async function runApply(options: Options): Promise<void> {
   const settings: ApplyOptions = {
     ...options,
     // A declaration that has lost its last table no longer has a source.
-    database: source ?? { url: process.env.DATABASE_URL ?? '' },
+    database: source ?? { url: target.slotUrl },
     revisions: await app.viewRevisions?.(),
     connectors: app,
     signal,

@@ -8,7 +8,6 @@ import type { Plan } from '../../app/apply/types.ts';
 import { fittedTo } from '../../app/describe.ts';
 import { AppError } from '../../app/errors.ts';
 import type { AppModel } from '../../app/model.ts';
-import type { AnyApp } from '../../app/types.ts';
 import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { createLogger, prettyStream } from '../../platform/logging/logger.ts';
@@ -20,7 +19,7 @@ import { DEFAULT_BOOTSTRAP as bootstrap } from '../options.ts';
 import { note, say } from '../output.ts';
 import { MultilineError, run, UsageError } from '../run.ts';
 import { onStopSignal } from '../stop-requests.ts';
-import { loadTarget, readEnvFile, targetText, withoutCredentials } from './environment.ts';
+import { loadTarget, readEnvFile, type Target, targetText, withoutCredentials } from './environment.ts';
 import { loadApp } from './load.ts';
 import { type DevReport, STOP_TIMEOUT_MS } from './reloader.ts';
 import { remoteStores } from './remote-stores.ts';
@@ -54,7 +53,7 @@ export async function develop([, file = '', ...flags]: readonly string[]): Promi
           `${app.name} has tables or an outbox, but no database; set DATABASE_URL in the shell or in .env`,
         );
       note(targetText(target));
-      await withConnection(bootstrap, ({ client }) => prepare(client, app, flags, signal));
+      await withConnection(bootstrap, ({ client }) => prepare(client, target, flags, signal));
       if (source?.tables) await untilTablesExist(source, signal);
       const logger = createLogger({ level: 'warn', stream: await prettyStream() });
       const client = { bootstrap, logger, ...credentialsOf(process.env) };
@@ -98,7 +97,7 @@ function report(message: DevReport): void {
 
 async function prepare(
   client: Odradek,
-  app: AnyApp,
+  { app, slotUrl }: Target,
   flags: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
@@ -107,7 +106,7 @@ async function prepare(
   const options = { signal, onPlan: printPlan, onProgress: note };
   const mustReset = flags.includes('--reset');
   // A declaration without its last table no longer names the database that has the slot.
-  const withSlot = database ?? { kind: 'postgres', url: (mustReset && process.env.DATABASE_URL) || '' };
+  const withSlot = database ?? { kind: 'postgres', url: mustReset ? slotUrl : '' };
   const remote = remoteStores([withSlot, ...app.sinkConfigs()], process.env);
   if (remote.length > 0 && !flags.includes('--allow-remote'))
     throw new UsageError(

@@ -34,7 +34,9 @@ export interface Target {
   readonly bootstrap: string;
   /** Names the database without its credentials. Undefined if the application needs none, or none is set. */
   readonly database: string | undefined;
-  /** Set if the database is one that `.env` pairs with another cluster. */
+  /** The database that may have the slot of a declaration without a source. Empty if this cluster has none. */
+  readonly slotUrl: string;
+  /** Set if the application has a database or a variable that `.env` pairs with another cluster. */
   readonly conflict: UsageError | undefined;
 }
 
@@ -59,10 +61,12 @@ export async function loadTarget(
   file: Variables = readEnvFile(),
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<Target> {
+  // A database in the shell keeps the default cluster, even if the application loads `.env` itself.
+  const chosen = named ?? clusterOf(file, env);
   // The application's own calls of `connect()` must reach the same cluster.
-  if (named !== undefined) env[BOOTSTRAP_ENV] = named;
+  if (chosen !== undefined) env[BOOTSTRAP_ENV] = chosen;
   const hadDatabase = env.DATABASE_URL !== undefined;
-  const app = await withFallbacks(env, applicable(file, env), load);
+  const { app, inherited } = await withFallbacks(env, file, load);
   if (named !== undefined) env[BOOTSTRAP_ENV] = named;
   // The application's file may have chosen another cluster, or loaded credentials.
   for (const [name, value] of Object.entries(applicable(file, env))) env[name] ??= value;
@@ -71,17 +75,29 @@ export async function loadTarget(
 
   const url = (app.sourceConfig() ?? app.sinkConfigs().find((sink) => sink.kind === 'postgres'))?.url;
   const database = url ? databaseName(url, env) : undefined;
-  if (!isOfAnotherCluster(file, env)) return { app, bootstrap, database, conflict: undefined };
+  const target = { app, bootstrap, database, slotUrl: env.DATABASE_URL ?? '', conflict: undefined };
+  if (Object.keys(file).length === 0 || !isOfAnotherCluster(file, env)) return target;
   const other = file[BOOTSTRAP_ENV];
-  if (!url || url !== file.DATABASE_URL || hadDatabase) {
-    note(`${ENV_FILE} is ignored, because it is for the cluster ${other}`);
-    return { app, bootstrap, database, conflict: undefined };
+  const owner = other ? `the cluster ${other}` : 'a cluster on this machine';
+  const isOfFile = (used: string | undefined) => Boolean(used) && used === file.DATABASE_URL && !hadDatabase;
+  if (other && isOfFile(url)) {
+    const conflict = new UsageError(
+      `${ENV_FILE} pairs the database ${database} with ${owner}, but this command uses ${bootstrap}`,
+      "The database's changes and outbox would go to the wrong cluster. Set DATABASE_URL in the shell to the database of this cluster.",
+    );
+    return { ...target, conflict };
   }
-  const conflict = new UsageError(
-    `${ENV_FILE} pairs the database ${database} with the cluster ${other}, but this command uses ${bootstrap}`,
-    "The database's changes and outbox would go to the wrong cluster. Set DATABASE_URL in the shell to the database of this cluster.",
-  );
-  return { app, bootstrap, database, conflict };
+  const stale = inherited.filter((name) => env[name] !== file[name]);
+  if (stale.length > 0) {
+    const problem = `the application has read ${stale.join(', ')} from ${ENV_FILE}, which is for ${owner}, but this command uses ${bootstrap}`;
+    const advice = `Load the application's own variables first, or name the cluster with --bootstrap.`;
+    // An application that chooses no cluster has always run on the default one.
+    if (bootstrap !== bootstrapOf({})) return { ...target, conflict: new UsageError(problem, advice) };
+    note(`${problem}. ${advice}`);
+  } else if (isOfFile(url))
+    note(`the application loads the database ${database} from ${ENV_FILE}, which names no cluster`);
+  else note(`${ENV_FILE} is ignored, because it is for ${owner}`);
+  return other && isOfFile(env.DATABASE_URL) ? { ...target, slotUrl: '' } : target;
 }
 
 /** Says which cluster and database a command uses. */
@@ -92,13 +108,34 @@ export function targetText({ app, bootstrap, database }: Target, env = process.e
 
 /**
  * The variables are only inherited while the application loads. It can read them, but its own loader of a file such as
- * `.env.production` finds them unset, and so takes precedence.
+ * `.env.production` finds them unset, and so takes precedence. If that file is for another cluster, they disappear.
+ * Returns the names of those that the application has read.
  */
-async function withFallbacks<T>(env: object, fallbacks: Variables, load: () => Promise<T>): Promise<T> {
+async function withFallbacks(
+  env: Variables,
+  file: Variables,
+  load: () => Promise<AnyApp>,
+): Promise<{ app: AnyApp; inherited: string[] }> {
   const prototype = Object.getPrototypeOf(env);
-  Object.setPrototypeOf(env, { ...fallbacks });
+  const inherited = new Set<string>();
+  // The copy has only the own variables, so reading it does not come back here.
+  const current = () => applicable(file, { ...env });
+  const fallbacks = new Proxy(
+    { ...file },
+    {
+      has: (_, name) => name in current(),
+      get(all, name) {
+        if (typeof name !== 'string' || !Object.hasOwn(all, name)) return Reflect.get(all, name);
+        const value = current()[name];
+        if (value !== undefined) inherited.add(name);
+        return value;
+      },
+    },
+  );
+  Object.setPrototypeOf(env, fallbacks);
   try {
-    return await load();
+    const app = await load();
+    return { app, inherited: [...inherited] };
   } finally {
     Object.setPrototypeOf(env, prototype);
   }
@@ -114,11 +151,19 @@ function applicable(file: Variables, env: Variables): Variables {
 export const withoutCredentials = (file: Variables): Variables =>
   Object.fromEntries(Object.entries(file).filter(([name]) => !CREDENTIALS.includes(name)));
 
-function isOfAnotherCluster(
-  { [BOOTSTRAP_ENV]: own }: Variables,
-  { [BOOTSTRAP_ENV]: used }: Variables,
-): boolean {
-  return Boolean(own && used && !nodesOf(own).some((node) => nodesOf(used).includes(node)));
+/** Returns undefined if the file may choose the cluster. It may not if it pairs that with another database. */
+function clusterOf(file: Variables, env: Variables): string | undefined {
+  const isPair = file[BOOTSTRAP_ENV] && file.DATABASE_URL;
+  const hasOtherDatabase = isPair && env.DATABASE_URL && env.DATABASE_URL !== file.DATABASE_URL;
+  return env[BOOTSTRAP_ENV] || hasOtherDatabase ? bootstrapOf(env) : undefined;
+}
+
+/** A file that names no cluster is for those on this machine. */
+function isOfAnotherCluster(file: Variables, env: Variables): boolean {
+  const [own, cluster] = [file[BOOTSTRAP_ENV], clusterOf(file, env)];
+  if (cluster === undefined) return false;
+  const used = nodesOf(cluster);
+  return !used.some((node) => (own ? nodesOf(own).includes(node) : node.startsWith('localhost:')));
 }
 
 function nodesOf(bootstrap: string): string[] {

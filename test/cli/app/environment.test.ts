@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { AnyApp } from '../../../src/app/index.ts';
 import { loadTarget, readEnvFile, targetText } from '../../../src/cli/app/environment.ts';
 import { databaseName } from '../../../src/cli/app/remote-stores.ts';
@@ -13,6 +13,7 @@ const STAGING = {
   ODRADEK_PASSWORD: 'a password',
 };
 const LOCAL = 'ws://127.0.0.1:22001';
+const OWN = 'postgres://localhost/own';
 
 type Variables = Record<string, string>;
 
@@ -59,6 +60,56 @@ test.each([{ named: LOCAL }, { shell: { ODRADEK_BOOTSTRAP: LOCAL } }])(
     expect((await start({ ...given, shell, loaded: STAGING })).conflict).toBeUndefined();
   },
 );
+
+test('a declaration without a table drops no slot in the database of another cluster', async () => {
+  const load = (shell: Variables, named: string) => {
+    const env: NodeJS.ProcessEnv = { ...shell };
+    const app = { sourceConfig: () => undefined, sinkConfigs: () => [] } as unknown as AnyApp;
+    const dotenv = async () => {
+      Object.assign(env, { ...STAGING, ...env });
+      return app;
+    };
+    return loadTarget(dotenv, named, STAGING, env);
+  };
+  expect(await load({}, LOCAL)).toMatchObject({ slotUrl: '', conflict: undefined });
+  expect((await load({}, STAGING.ODRADEK_BOOTSTRAP)).slotUrl).toBe(STAGING.DATABASE_URL);
+  expect((await load({ DATABASE_URL: OWN }, LOCAL)).slotUrl).toBe(OWN);
+});
+
+test('a .env without a cluster is for this machine, unless the application loads it', async () => {
+  const [file, named] = [{ DATABASE_URL: OWN }, STAGING.ODRADEK_BOOTSTRAP];
+  expect((await start({ file })).seen).toBe(OWN);
+  expect((await start({ file, named: LOCAL })).seen).toBe(OWN);
+  expect(await start({ file, named })).toMatchObject({ seen: undefined, database: undefined, slotUrl: '' });
+  expect(await start({ file, named, loaded: file })).toMatchObject({ slotUrl: OWN, conflict: undefined });
+});
+
+test('the cluster of .env is not used with another database than its own', async () => {
+  const own = { DATABASE_URL: OWN };
+  const local = { ...own, ODRADEK_BOOTSTRAP: 'ws://127.0.0.1:7001' };
+  expect((await start({ shell: own })).env).toEqual(local);
+  expect((await start({ loaded: own })).env).toEqual(local);
+  expect((await start({ shell: own, loaded: STAGING })).env).toMatchObject(local);
+  expect((await start({ shell: own, named: STAGING.ODRADEK_BOOTSTRAP })).env).toEqual({ ...STAGING, ...own });
+  expect((await start({ shell: { DATABASE_URL: STAGING.DATABASE_URL } })).env).toEqual(STAGING);
+});
+
+test('a declaration inherits nothing from .env once it has loaded another cluster', async () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const file = { ODRADEK_BOOTSTRAP: LOCAL, SHOP_PREFIX: 'dev_' };
+  const load = (readsFirst: boolean) => {
+    vi.stubEnv('ODRADEK_BOOTSTRAP', undefined);
+    const declare = async () => {
+      const early = readsFirst ? process.env.SHOP_PREFIX : undefined;
+      process.env.ODRADEK_BOOTSTRAP = STAGING.ODRADEK_BOOTSTRAP;
+      const name = `${early ?? process.env.SHOP_PREFIX ?? ''}shop`;
+      return { name, sourceConfig: () => ({ url: '' }) } as AnyApp;
+    };
+    return loadTarget(declare, undefined, file);
+  };
+  expect(await load(false)).toMatchObject({ app: { name: 'shop' }, conflict: undefined });
+  expect((await load(true)).conflict?.message).toContain('SHOP_PREFIX');
+});
 
 test('another spelling of a node is the same cluster', async () => {
   const file = { ...STAGING, ODRADEK_BOOTSTRAP: 'ws://a.invalid:1, ws://localhost:22001' };
