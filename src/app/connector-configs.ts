@@ -90,8 +90,6 @@ function sinkDefaults(declaration: Declaration, step: Step<'sink'>): object {
     ...(!('url' in postgres) && { url, password, passwordFile }),
     table: name,
     mode: chosen,
-    // A table with the sink's own name holds nothing but rows that its input can supply again.
-    ...(input.kind !== 'topic' && chosen !== 'insert' && !postgres.table && { onLostRecords: 'rebuild' }),
     ...(chosen === 'upsert' && !postgres.primaryKey && { keyColumn: 'record_key' }),
   };
 }

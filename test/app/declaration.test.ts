@@ -117,6 +117,16 @@ describe('a declaration', () => {
     ]);
   });
 
+  test('lets a sink delete the rows of its table only on request', () => {
+    const { declaration } = shop
+      .sink('a', { from: 'customers', postgres: {} })
+      .sink('b', { from: 'spending', postgres: {} })
+      .sink('c', { from: 'spending', postgres: { onLostRecords: 'rebuild' } });
+    const [a, b, c] = stepsOf(declaration, 'sink').map((step) => sinkConfigOf(declaration, step));
+    for (const config of [a, b]) expect(config).not.toHaveProperty('onLostRecords');
+    expect(c).toHaveProperty('onLostRecords', 'rebuild');
+  });
+
   test('rejects a wrong outbox message before it reaches the database', async () => {
     const messages = shop.outboxOf({ query: () => expect.unreachable() } as OutboxTransaction);
     // @ts-expect-error

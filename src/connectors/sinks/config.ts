@@ -196,7 +196,7 @@ export type SinkConfig = {
       keyColumn?: string | undefined;
       /** The fields to write; defaults to all fields. */
       columns?: string[] | undefined;
-      /** For `upsert` and `copy`, if a restore or a forced promotion has lost records that the table has: `rebuild` deletes all rows of the table and copies the topic again, and `keep` only warns; defaults to `rebuild` for a copy that the sink has created, and otherwise to `keep`. */
+      /** For `upsert` and `copy`, if a restore or a forced promotion has lost records that the table has: `rebuild` deletes all rows of the table and copies the topic again, and `keep` only warns. Default: `keep`. */
       onLostRecords?: 'keep' | 'rebuild' | undefined;
       /** The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that lack the comment `valueTypes: logical` in a table that the sink created. Default: `auto`. */
       valueTypes?: 'auto' | 'logical' | 'legacy' | undefined;

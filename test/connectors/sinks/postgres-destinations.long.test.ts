@@ -119,7 +119,7 @@ describe.skipIf(!hasPostgres)('the destination of a sink (needs PostgreSQL)', { 
 
   test.each([
     ['rebuild', '1,2,4', 'copies the topic again'],
-    ['keep', '2,3,4', 'keeps the effects of lost records'],
+    [undefined, '2,3,4', 'keeps the effects of lost records'],
   ])('is ahead of a restored topic, with onLostRecords: %s', async (onLostRecords, expected, warning) => {
     await using cluster = await startCluster();
     const backups = new MemoryObjectStore();

@@ -59,7 +59,7 @@ const declareShop = (options: Pick<AppOptions, 'database' | 'client'>, partition
       partitions: 1,
       endUsers: 'own',
     })
-    .sink('report', { from: 'spending', postgres: {} });
+    .sink('report', { from: 'spending', postgres: { onLostRecords: 'rebuild' } });
 
 /** What Ada's page must show. The first column is the key. */
 const ON_PAGE = {

@@ -9,7 +9,7 @@
 
 import type { Logger } from '../../../platform/ports.ts';
 import { continuedEnd } from '../../../protocol/recovery/lineage.ts';
-import { COPY_COMMENT, type Database } from '../../postgres/database.ts';
+import type { Database } from '../../postgres/database.ts';
 import { EQUALS, operator, stringOf } from '../../postgres/names.ts';
 import { SinkError } from '../errors.ts';
 import type { CommonSettings } from '../settings.ts';
@@ -174,7 +174,7 @@ export class Destination {
     const isChecked = this.#checked.get(topic)?.copied.topicId === topicId;
     if (!first || mode === 'insert' || oid === NO_TABLE || isChecked) return false;
     const table = this.#names.tableOf(topic);
-    const wantsRebuild = onLostRecords ? onLostRecords === 'rebuild' : await this.#isOwnCopy(oid);
+    const wantsRebuild = onLostRecords === 'rebuild';
     if (!wantsRebuild || from === 'latest' || (await copied.mayLackKeys())) {
       const hasContinued = ({ partition }: Position): boolean =>
         positions.some((each) => each.topicId === topicId && each.partition === partition);
@@ -206,11 +206,6 @@ export class Destination {
         'The table was ahead of the restored topic, so the sink has emptied it, and copies the topic again',
       );
     return true;
-  }
-
-  async #isOwnCopy(oid: number): Promise<boolean> {
-    const query = `SELECT WHERE obj_description(${oid}::oid, 'pg_class') = ${stringOf(COPY_COMMENT)}`;
-    return this.#settings.mode === 'copy' && (await this.#database.queryCatalog(query)).length > 0;
   }
 
   #rewindSql(copied: CopiedTopic): string {

@@ -50,9 +50,9 @@ const keys = {
   columns: names.optional().describe('The fields to write; defaults to all fields'),
   onLostRecords: z
     .enum(['keep', 'rebuild'])
-    .optional()
+    .default('keep')
     .describe(
-      'For `upsert` and `copy`, if a restore or a forced promotion has lost records that the table has: `rebuild` deletes all rows of the table and copies the topic again, and `keep` only warns; defaults to `rebuild` for a copy that the sink has created, and otherwise to `keep`',
+      'For `upsert` and `copy`, if a restore or a forced promotion has lost records that the table has: `rebuild` deletes all rows of the table and copies the topic again, and `keep` only warns',
     ),
   valueTypes: z
     .enum(['auto', 'logical', 'legacy'])
