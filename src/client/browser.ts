@@ -5,7 +5,7 @@ import type { EditionOption } from '../platform/editions.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../transport/websocket/web-socket-dialer.ts';
 import { OdradekClient } from './index.ts';
-import type { OdradekOptions } from './options.ts';
+import type { Checked, OdradekOptions } from './options.ts';
 
 export * from './index.ts';
 
@@ -27,7 +27,7 @@ export class Odradek<E extends number = number> extends OdradekClient<E> {
   /**
    * Creates a client, which connects on its first request. Throws `INVALID_CONFIG` for an invalid option.
    */
-  constructor(options: OdradekOptions & EditionOption<E>) {
+  constructor(options: Checked<OdradekOptions> & EditionOption<E>) {
     super(
       { connectTimeoutMs: CONNECT_TIMEOUT_MS, ...options },
       {

@@ -5,7 +5,7 @@ import type { Digests } from '../platform/ports.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../transport/rpc/sasl-client.ts';
 import type { ClientRuntime } from './cluster/rpc.ts';
 import { ClientError } from './errors.ts';
-import type { ClientOptions, SaslOptions, SaslPasswordOptions } from './options.ts';
+import type { SaslCredentials, SaslOptions, SaslPasswordOptions } from './options.ts';
 import { type SecretKind, TokenSource, unavailable } from './token-source.ts';
 
 type Runtime = Pick<ClientRuntime, 'clock' | 'timers' | 'random' | 'warnings'> & {
@@ -14,7 +14,7 @@ type Runtime = Pick<ClientRuntime, 'clock' | 'timers' | 'random' | 'warnings'> &
 
 /** @throws ClientError `INVALID_CONFIG` */
 export function loginOf(
-  sasl: ClientOptions['sasl'],
+  sasl: SaslCredentials | undefined,
   runtime: Runtime,
 ): TokenSource | ClientAuthenticator | undefined {
   if (sasl === undefined) return undefined;

@@ -11,9 +11,9 @@ import { crc32cJs, setCrc32c } from '../protocol/bytes/crc32c.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { silentLogger } from './cluster/rpc.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
-import type { OdradekOptions as PortableOptions } from './options.ts';
+import type { Checked, OdradekOptions as PortableOptions } from './options.ts';
 import { LoopClock, RunningTime } from './running-time.ts';
-import { splitTls, type TlsOptions } from './tls.ts';
+import { splitTls, type TlsOptions, type TlsProvider } from './tls.ts';
 
 export * from './index.ts';
 export type { TlsOptions } from './tls.ts';
@@ -24,7 +24,7 @@ export interface OdradekOptions extends PortableOptions {
    * A private certificate authority, and a client certificate for mTLS. Requires `wss://` addresses. A function is
    * called for each connection, so that certificates can be renewed.
    */
-  readonly tls?: TlsOptions | (() => TlsOptions) | undefined;
+  readonly tls?: TlsOptions | TlsProvider | undefined;
 }
 
 let triedNativeCrc32c = false;
@@ -45,7 +45,7 @@ export class Odradek<E extends number = number> extends OdradekClient<E> {
    *
    * @throws ClientError `INVALID_CONFIG` if an option is invalid
    */
-  constructor(options: OdradekOptions & EditionOption<E>, ports: Partial<ClientPorts> = {}) {
+  constructor(options: Checked<OdradekOptions> & EditionOption<E>, ports: Partial<ClientPorts> = {}) {
     if (!triedNativeCrc32c) {
       triedNativeCrc32c = true;
       const install = { js: crc32cJs, install: setCrc32c };

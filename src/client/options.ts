@@ -52,6 +52,20 @@ export type TokenResult =
       text(): Promise<string>;
     };
 
+/** The forms of the option `sasl`. */
+export type SaslCredentials = SaslOptions | SaslPasswordOptions | SaslTokenOptions;
+
+/** `SaslOptions` or `SaslPasswordOptions`. Programs assign a function to the password, and also read it as a string. */
+interface UncheckedSaslOptions extends Pick<SaslOptions, 'username' | 'mechanism'> {
+  // biome-ignore lint/suspicious/noExplicitAny: only `any` satisfies both uses
+  readonly password: any;
+}
+
+/** The options as a constructor takes them, with the type of the password checked. */
+export type Checked<Options extends ClientOptions> = Omit<Options, 'sasl'> & {
+  readonly sasl?: SaslCredentials;
+};
+
 /** The connection options of a client, in both Node.js and browsers. */
 export interface ClientOptions extends Partial<ClusterLimits>, EditionOption {
   /**
@@ -77,7 +91,7 @@ export interface ClientOptions extends Partial<ClusterLimits>, EditionOption {
    * The credentials for SASL authentication: a username and password (SCRAM) or a token provider
    * (OAUTHBEARER). By default the client does not use SASL.
    */
-  readonly sasl?: SaslOptions | SaslPasswordOptions | SaslTokenOptions;
+  readonly sasl?: SaslOptions | UncheckedSaslOptions | SaslTokenOptions;
   /**
    * The timeout for each step of establishing a connection, in milliseconds (Kafka:
    * `socket.connection.setup.timeout.ms`). It doubles after each timeout, up to 30 seconds.

@@ -20,6 +20,9 @@ export interface TlsOptions {
   readonly key?: string | Uint8Array | undefined;
 }
 
+/** Returns the current certificates. The second part lets programs read `options.tls?.ca` without narrowing. */
+export type TlsProvider = (() => TlsOptions) & { readonly [Name in keyof TlsOptions]?: undefined };
+
 const NAMES: readonly string[] = ['ca', 'cert', 'key'] satisfies (keyof TlsOptions)[];
 
 const invalid = (problem: string) => new ClientError('INVALID_CONFIG', `client: ${problem}`);

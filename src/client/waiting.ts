@@ -28,6 +28,12 @@ export interface CallOptions extends Abortable {
   readonly timeoutMs?: number | undefined;
 }
 
+/**
+ * `CallOptions` after a single argument. It also admits the index that `map` or `forEach` passes to a callback, which is
+ * ignored. TypeScript rejects a number unless it shares a property with the options.
+ */
+export type CallbackOptions = CallOptions & { readonly valueOf?: unknown };
+
 /** The client on whose behalf a call waits. */
 export interface Caller {
   readonly runtime: Time;

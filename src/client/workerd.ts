@@ -12,7 +12,7 @@ import type { ClientEvents, ClientStatus } from './client-events.ts';
 import type { CloseOptions } from './close-limit.ts';
 import { ClientError } from './errors.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
-import type { OdradekOptions } from './options.ts';
+import type { Checked, OdradekOptions } from './options.ts';
 
 export * from './index.ts';
 
@@ -46,7 +46,7 @@ class WorkerdDialer extends WebSocketDialer {
 export class Odradek<E extends number = number> extends OdradekClient<E> {
   readonly #isOwnRequest = currentRequest();
 
-  constructor(options: OdradekOptions & EditionOption<E>) {
+  constructor(options: Checked<OdradekOptions> & EditionOption<E>) {
     const ports: ClientPorts = {
       dialer: new WorkerdDialer(),
       clock: browserClock,

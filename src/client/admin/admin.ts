@@ -17,7 +17,7 @@ import {
 } from '../consumer/offset-resolver.ts';
 import { ISOLATION, type PartitionOffset, type TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
-import { abortable, type CallOptions } from '../waiting.ts';
+import { abortable, type CallbackOptions, type CallOptions } from '../waiting.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
 import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
@@ -152,12 +152,12 @@ export class Admin {
    * Creates a topic and returns its id. It logs a warning if `min.insync.replicas` requires all of several replicas.
    * @throws KafkaError `TOPIC_ALREADY_EXISTS`, unless `ifNotExists` is set
    */
-  createTopic(topic: NewTopic, options?: CallOptions): Promise<string> {
+  createTopic(topic: NewTopic, options?: CallbackOptions): Promise<string> {
     return this.#calls.run(options, (calls) => createTopic(calls, topic));
   }
 
   /** Creates topics in order, stopping at the first failure. */
-  createTopics(topics: readonly NewTopic[], options?: CallOptions): Promise<void> {
+  createTopics(topics: readonly NewTopic[], options?: CallbackOptions): Promise<void> {
     return this.#run(options, async (admin) => {
       for (const topic of listOf(topics, '{ name }')) await admin.createTopic(topic);
     });
@@ -168,7 +168,7 @@ export class Admin {
    * is not deleted.
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if a topic does not exist
    */
-  deleteTopics(names: readonly string[], options?: CallOptions): Promise<void> {
+  deleteTopics(names: readonly string[], options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       if (listOf(names, 'name').length > 0) await deleteTopics(calls, names);
     });
@@ -228,7 +228,7 @@ export class Admin {
   /** Returns all configs of a topic, group or broker, or a broker's log levels. `{ broker: 'all' }` returns the configs set cluster-wide. */
   describeConfigs(
     of: TopicConfigResource | GroupConfigResource | BrokerConfigResource | BrokerLoggerResource,
-    options?: CallOptions,
+    options?: CallbackOptions,
   ): Promise<ConfigDescription[]> {
     return this.#calls.run(options, (calls) => calls.retry(() => describeConfigs(this.#cluster, of)));
   }
@@ -310,7 +310,7 @@ export class Admin {
    * @throws KafkaError `VOTER_NOT_FOUND` if the node is not an observer, `DUPLICATE_VOTER` if it is already a
    * voter
    */
-  addVoter(voter: VoterKey, options?: CallOptions): Promise<void> {
+  addVoter(voter: VoterKey, options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       const { addVoter } = await operations();
       return calls.request((limits) => addVoter(this.#cluster, voter, limits));
@@ -322,7 +322,7 @@ export class Admin {
    * @throws KafkaError `VOTER_NOT_FOUND` if the node is not a voter, `INVALID_REQUEST` if it is the only
    * voter
    */
-  removeVoter(voter: VoterKey, options?: CallOptions): Promise<void> {
+  removeVoter(voter: VoterKey, options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       const { removeVoter } = await operations();
       return calls.request((limits) => removeVoter(this.#cluster, voter, limits));
@@ -334,7 +334,7 @@ export class Admin {
    * Its data directory cannot join again until an operator runs `odradek cluster add`.
    * @throws KafkaError `INVALID_REQUEST` if it is running, is a voter or has replicas, `BROKER_ID_NOT_REGISTERED`
    */
-  unregisterBroker(brokerId: number, options?: CallOptions): Promise<void> {
+  unregisterBroker(brokerId: number, options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       const { unregisterBroker } = await operations();
       return calls.request((limits) => unregisterBroker(this.#cluster, brokerId, limits));
@@ -381,7 +381,7 @@ export class Admin {
   }
 
   /** Returns whether a share group with this id exists. */
-  isShareGroup(groupId: string, options?: CallOptions): Promise<boolean> {
+  isShareGroup(groupId: string, options?: CallbackOptions): Promise<boolean> {
     return this.#calls.run(
       options,
       async (calls) => (await (await operations()).findShareGroup(calls, groupId)) !== undefined,
@@ -441,7 +441,7 @@ export class Admin {
   }
 
   /** Deletes groups and their committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
-  deleteGroups(groupIds: readonly string[], options?: CallOptions): Promise<void> {
+  deleteGroups(groupIds: readonly string[], options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       for (const groupId of listOf(groupIds, 'groupId'))
         await calls.change('GROUP_ID_NOT_FOUND', (attempt) => deleteGroup(this.#cluster, groupId, attempt));
@@ -470,7 +470,10 @@ export class Admin {
    * @throws KafkaError `OFFSET_OUT_OF_RANGE` for an offset beyond the end, `POLICY_VIOLATION` for a compacted
    * topic
    */
-  async deleteRecords(before: readonly PartitionOffset[], options?: CallOptions): Promise<PartitionOffset[]> {
+  async deleteRecords(
+    before: readonly PartitionOffset[],
+    options?: CallbackOptions,
+  ): Promise<PartitionOffset[]> {
     const wanted = listOf(before, '{ topic, partition, offset }');
     // Reject negative offsets. `listOffsets` returns -1 for "not found", but DeleteRecords treats -1 as the
     // end of the log, so passing that result here would delete every record.
@@ -489,7 +492,7 @@ export class Admin {
   }
 
   /** Returns a group's committed offsets, sorted by topic and partition. */
-  fetchOffsets(groupId: string, options?: CallOptions): Promise<CommittedOffset[]> {
+  fetchOffsets(groupId: string, options?: CallbackOptions): Promise<CommittedOffset[]> {
     return this.#calls.run(options, (calls) =>
       calls.retry(() => this.#cluster.acrossSwitch(() => committedOffsets(this.#cluster, groupId))),
     );
@@ -554,7 +557,7 @@ export class Admin {
   }
 
   /** Returns a share group's start offsets and lag, sorted by topic and partition. */
-  fetchShareOffsets(groupId: string, options?: CallOptions): Promise<ShareGroupOffset[]> {
+  fetchShareOffsets(groupId: string, options?: CallbackOptions): Promise<ShareGroupOffset[]> {
     return this.#calls.run(options, async (calls) => (await operations()).fetchShareOffsets(calls, groupId));
   }
 
@@ -592,7 +595,7 @@ export class Admin {
    * Counts a queue's jobs by state. Parts that are unavailable are left out and reported in `problems`.
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the queue does not exist
    */
-  describeQueue(name: string, options?: CallOptions): Promise<QueueDescription> {
+  describeQueue(name: string, options?: CallbackOptions): Promise<QueueDescription> {
     return this.#calls.run(options, async (calls) => (await queues()).describeQueue(calls, name));
   }
 
@@ -615,7 +618,7 @@ export class Admin {
    * Permanently deletes a queue with its jobs, schedules, dead letters and settings. Returns the deleted topics.
    * @throws KafkaError `NON_EMPTY_GROUP` if the queue has workers, `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist
    */
-  deleteQueue(name: string, options?: CallOptions): Promise<string[]> {
+  deleteQueue(name: string, options?: CallbackOptions): Promise<string[]> {
     return this.#calls.run(options, async (calls) => (await queues()).deleteQueue(calls, name));
   }
 
@@ -697,7 +700,7 @@ export class Admin {
    * Returns the producer and latest transaction of an id. An unknown id fails with
    * `TRANSACTIONAL_ID_NOT_FOUND`.
    */
-  describeTransaction(transactionalId: string, options?: CallOptions): Promise<TransactionDescription> {
+  describeTransaction(transactionalId: string, options?: CallbackOptions): Promise<TransactionDescription> {
     return this.#calls.run(options, async (calls) => {
       const { describeTransaction } = await operations();
       return calls.retry(() => describeTransaction(this.#cluster, transactionalId));
@@ -705,7 +708,7 @@ export class Admin {
   }
 
   /** Aborts the open transaction of a transactional id, if there is one, and fences its producer. */
-  abortTransaction(transactionalId: string, options?: CallOptions): Promise<void> {
+  abortTransaction(transactionalId: string, options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => {
       const { abortTransaction } = await operations();
       return calls.retry((attempt) => abortTransaction(this.#cluster, transactionalId, attempt));
@@ -755,7 +758,7 @@ export class Admin {
    */
   alterPartitionReassignments(
     reassignments: readonly NewReassignment[],
-    options?: CallOptions,
+    options?: CallbackOptions,
   ): Promise<ReassignmentResult[]> {
     const wanted = listOf(reassignments, '{ topic, partition, replicas }');
     return this.#calls.run(options, async (calls) => {
@@ -783,7 +786,7 @@ export class Admin {
    * @throws KafkaError `INVALID_REPLICA_ASSIGNMENT` if the replicas do not fit on the other brokers' disks
    * @throws ClientError `INVALID_CONFIG` if the broker does not exist
    */
-  planDrain(broker: number, options?: CallOptions): Promise<PlannedReassignment[]> {
+  planDrain(broker: number, options?: CallbackOptions): Promise<PlannedReassignment[]> {
     return this.#run(options, async (admin) => (await operations()).planDrain(admin, broker));
   }
 
@@ -828,14 +831,14 @@ export class Admin {
   }
 
   /** Lists the ACL entries that match all given fields. By default, lists all entries. */
-  listAcls(wanted: Partial<AclEntry> = {}, options?: CallOptions): Promise<AclEntry[]> {
+  listAcls(wanted: Partial<AclEntry> = {}, options?: CallbackOptions): Promise<AclEntry[]> {
     return this.#calls.run(options, (calls) =>
       calls.retry(async () => (await security()).listAcls(this.#cluster, wanted)),
     );
   }
 
   /** Creates ACL entries. Creating an entry that already exists has no effect. */
-  createAcls(entries: readonly NewAclEntry[], options?: CallOptions): Promise<void> {
+  createAcls(entries: readonly NewAclEntry[], options?: CallbackOptions): Promise<void> {
     const wanted = listOf(entries, '{ permission, principal, operation, resource, name }');
     return this.#calls.run(options, (calls) =>
       calls.retry(async (attempt) => (await security()).createAcls(this.#cluster, wanted, attempt)),
@@ -843,7 +846,7 @@ export class Admin {
   }
 
   /** Deletes the ACL entries that match all given fields, and returns them. `{}` matches every entry. */
-  deleteAcls(wanted: Partial<AclEntry>, options?: CallOptions): Promise<AclEntry[]> {
+  deleteAcls(wanted: Partial<AclEntry>, options?: CallbackOptions): Promise<AclEntry[]> {
     return this.#calls.run(options, (calls) =>
       calls.retry(async (attempt) => (await security()).deleteAcls(this.#cluster, wanted, attempt)),
     );
@@ -876,7 +879,7 @@ export class Admin {
   /** Lists the authenticated connections and open HTTP requests on all nodes. Requires feature level 24. */
   listSessions(
     wanted: { readonly principal?: string | undefined } = {},
-    options?: CallOptions,
+    options?: CallbackOptions,
   ): Promise<SessionList> {
     return this.#calls.run(options, async (calls) =>
       (await sessions()).listSessions(calls, wanted.principal),
@@ -887,12 +890,12 @@ export class Admin {
    * Ends the sessions of a principal, such as `User@staff:alice`, and revokes the tokens that it was issued so far. A
    * password, a certificate or a new token can authenticate again. Requires feature level 24.
    */
-  endSessions(principal: string, options?: CallOptions): Promise<void> {
+  endSessions(principal: string, options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, async (calls) => (await sessions()).endSessions(calls, principal));
   }
 
   /** Deletes a user's credentials. Its sessions end. Nodes with the edition usually delete its grants and quotas too. */
-  deleteUser(user: string, options?: CallOptions): Promise<void> {
+  deleteUser(user: string, options?: CallbackOptions): Promise<void> {
     return this.#calls.run(options, (calls) =>
       calls.change('RESOURCE_NOT_FOUND', async (attempt) =>
         (await security()).deleteUser(this.#cluster, user, attempt),

@@ -27,6 +27,7 @@ import {
   atMostUntil,
   bounded,
   boundedIteration,
+  type CallbackOptions,
   type CallOptions,
   ChangeSignal,
 } from '../waiting.ts';
@@ -281,7 +282,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * @throws ClientError `INVALID_STATE` after `subscribe`, or if a partition does not exist
    * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the topic does not exist
    */
-  assign(of: readonly TopicPartition[] | string, options?: CallOptions): Promise<void> {
+  assign(of: readonly TopicPartition[] | string, options?: CallbackOptions): Promise<void> {
     return this.#call(options, (deadlineMs, signal) =>
       this.#subscription.assign(typeof of === 'string' ? of : listOf('assign', of), deadlineMs, signal),
     );
@@ -481,7 +482,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    *
    * @throws ClientError `TIMED_OUT` after `apiTimeoutMs`
    */
-  position(partition: TopicPartition, options?: CallOptions): Promise<number> {
+  position(partition: TopicPartition, options?: CallbackOptions): Promise<number> {
     return this.#call(options, (deadlineMs, signal) => this.#position(partition, deadlineMs, signal));
   }
 
@@ -511,7 +512,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    */
   committed(
     partitions: readonly TopicPartition[],
-    options?: CallOptions,
+    options?: CallbackOptions,
   ): Promise<(PartitionOffset | undefined)[]> {
     return this.#call(options, (deadlineMs, signal) =>
       this.#lookups.committed(listOf('committed', partitions), deadlineMs, signal),

@@ -15,7 +15,7 @@ import type { ProducerRecord, RecordMetadata } from '../producer/record.ts';
 import { headersOf } from '../producer/record-serializer.ts';
 import { type Deserializer, type TextOrBytes, tagOf, textOrBytes } from '../serde.ts';
 import { TokenSource } from '../token-source.ts';
-import { atMostUntil, bounded, type CallOptions } from '../waiting.ts';
+import { atMostUntil, bounded, type CallbackOptions, type CallOptions } from '../waiting.ts';
 import { LiveConnection } from './connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './lookups.ts';
 import { checkOptions, type DefaultValue, type SubscribeOptions, type TableOptions } from './options.ts';
@@ -188,7 +188,7 @@ export class LiveClient<E extends number = number> {
    * @throws DeliveryError if the record was rejected, after `deliveryTimeoutMs` or `timeoutMs`, or if `signal` fires
    * @throws ClientError `INVALID_RECORD`, `BUFFER_EXHAUSTED` or `CLOSED`
    */
-  async send(record: LiveRecord, options?: CallOptions): Promise<RecordMetadata> {
+  async send(record: LiveRecord, options?: CallbackOptions): Promise<RecordMetadata> {
     const connection = this.#open();
     const { deliveryTimeoutMs = 30_000, bufferBytesMax = 8_388_608 } = this.#options;
     const input = serialize(record, Math.floor(connection.runtime.clock.wallMs()));

@@ -8,7 +8,13 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied } from '../producer/record-serializer.ts';
 import { forClient, json, type Serde } from '../serde.ts';
-import { bounded, boundedIteration, type CallOptions, timeoutError } from '../waiting.ts';
+import {
+  bounded,
+  boundedIteration,
+  type CallbackOptions,
+  type CallOptions,
+  timeoutError,
+} from '../waiting.ts';
 import { WriteDeadline, type WriteTimeout, within } from '../write-deadline.ts';
 import type {
   AddedJob,
@@ -118,7 +124,8 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /**
-   * Adds several jobs in order. It is atomic only in a transaction.
+   * Adds several jobs in order. It is atomic only in a transaction. A `signal` drops all jobs or, once one of them is
+   * on its way, none.
    *
    * @throws AddManyError if any job fails; its `results` has the outcome of each job
    */
@@ -159,20 +166,20 @@ export class Queue<V = unknown, R = unknown> {
    */
   getJob<P = unknown, Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
     id: string,
-    options?: CallOptions,
+    options?: CallbackOptions,
   ): Promise<NoInfer<Found> | undefined>;
   /** The signature that a stub or a mock must satisfy: it may return only a status. Calls use the first signature. */
   getJob<P = unknown, _Found extends JobStatus<R, P> = JobRecord<V, R, P>>(
     id: string,
-    options?: CallOptions,
+    options?: CallbackOptions,
   ): Promise<(JobStatus<R, P> & Partial<JobRecord<V, R, P>>) | undefined>;
   // TypeScript erases the type parameters of overloads when it checks a stub, so `Found` accepts any result there.
-  getJob(id: string, options?: CallOptions): Promise<JobRecord<V, R> | undefined> {
+  getJob(id: string, options?: CallbackOptions): Promise<JobRecord<V, R> | undefined> {
     return this.#bounded(id, options, ({ records }, signal) => records.until(signal).get(id));
   }
 
   /** Returns the lines that handlers have logged for a tracked job, oldest first. Requires feature level 21. */
-  getJobLogs(id: string, options?: CallOptions): Promise<string[]> {
+  getJobLogs(id: string, options?: CallbackOptions): Promise<string[]> {
     return this.#bounded(id, options, ({ tracked }, signal) => tracked.logOf(id, signal));
   }
 
@@ -212,12 +219,12 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /** Ends the delay or backoff of a job, and returns false if it has none. Requires feature level 18. */
-  promote(id: string, options?: CallOptions): Promise<boolean> {
+  promote(id: string, options?: CallbackOptions): Promise<boolean> {
     return this.#bounded(id, options, ({ records }, signal) => records.until(signal).promote(id));
   }
 
   /** Runs a dead letter or a finished tracked job again, from its first attempt. Returns false for any other job. */
-  retry(id: string, options?: CallOptions): Promise<boolean> {
+  retry(id: string, options?: CallbackOptions): Promise<boolean> {
     return this.#bounded(id, options, ({ records }, signal) => records.until(signal).retry(id));
   }
 
@@ -332,7 +339,7 @@ export class Queue<V = unknown, R = unknown> {
    * Creates the queue if necessary and stores its settings, which take effect for running workers too. `work`
    * does the same, so this is needed only to change settings or to prepare a queue for other clients.
    */
-  async configure(settings: QueueSettings = {}, options?: CallOptions): Promise<void> {
+  async configure(settings: QueueSettings = {}, options?: CallbackOptions): Promise<void> {
     checkOptions('configure', settings);
     await this.#bounded(settings, options, (engine, signal, kept) => engine.configure(kept, signal));
   }

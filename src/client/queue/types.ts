@@ -5,7 +5,7 @@ import type { Backoff } from '../backoff-option.ts';
 import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
-import type { Abortable, CallOptions } from '../waiting.ts';
+import type { Abortable, CallbackOptions, CallOptions } from '../waiting.ts';
 import type { DeclaredQueues, Guard } from './guard.ts';
 import type { JobStatus } from './tracking/job-status.ts';
 import type { Omissible } from './unchecked-types.ts';
@@ -147,12 +147,12 @@ export interface WorkerJobContext {
    * value is sent, and the promise rejects only for `options`. For a job that is not tracked, it stores nothing.
    * If the value is larger or has no JSON form, the call throws `SERIALIZATION_FAILED`, or with `options` rejects with it.
    */
-  readonly progress: (value: unknown, options?: CallOptions) => Promise<void>;
+  readonly progress: (value: unknown, options?: CallbackOptions) => Promise<void>;
   /**
    * Appends a line to the log of a tracked job, which `queue.getJobLogs` returns. It need not be awaited, and the
    * promise rejects only for `options`. For a job that is not tracked, it has no effect. Requires feature level 21.
    */
-  readonly log: (line: string, options?: CallOptions) => Promise<void>;
+  readonly log: (line: string, options?: CallbackOptions) => Promise<void>;
   /**
    * Ends the attempt by throwing, and runs the job again after `delayMs`. The attempt is not counted.
    *
@@ -161,7 +161,7 @@ export interface WorkerJobContext {
    */
   readonly postpone: (delayMs: number, options?: PostponeOptions) => never;
   /** Replaces the value of a tracked job for its later attempts, for example with a cursor. Requires feature level 18. */
-  readonly update: (value: unknown, options?: CallOptions) => Promise<void>;
+  readonly update: (value: unknown, options?: CallbackOptions) => Promise<void>;
   /**
    * Resolves if the job has no unfinished children. Otherwise it ends the attempt by throwing, and the job runs again
    * once they have finished. That attempt is not counted. Requires feature level 18.

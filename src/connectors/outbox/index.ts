@@ -12,6 +12,7 @@ import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { JobOptions } from '../../client/queue/adding/add-types.ts';
 import { deduplicationOf } from '../../client/queue/adding/job-options.ts';
 import type { JobPriority } from '../../client/queue/types.ts';
+import type { Omissible } from '../../client/queue/unchecked-types.ts';
 import { string, tagOf, text } from '../../client/serde.ts';
 import type { Tracing } from '../../client/tracing.ts';
 import { clamped } from '../../integrations/bullmq/jobs.ts';
@@ -106,6 +107,9 @@ export interface TransactionOutbox extends Outbox {
   bullmq<Data = unknown>(queue: string, options?: BullMqQueueOptions): BullMqOutbox<Data>;
 }
 
+/** A `TransactionOutbox` that may lack the methods that an `Outbox` lacks. */
+type StubbedOutbox = Outbox & Omissible<Omit<TransactionOutbox, keyof Outbox>>;
+
 type Content = Pick<OutboxRecord, 'value' | 'headers'>;
 
 /**
@@ -118,6 +122,16 @@ type Content = Pick<OutboxRecord, 'value' | 'headers'>;
  * ```
  * @throws ClientError `INVALID_CONFIG` for an invalid option, or for a pool if a transaction is required
  */
+export function outbox<Box extends Outbox = TransactionOutbox>(
+  transaction: OutboxTransaction,
+  options?: OutboxOptions,
+): NoInfer<Box>;
+/** The signature that a stub or a mock must satisfy: it may return only an `Outbox`. Calls use the first signature. */
+export function outbox<_Box extends Outbox = TransactionOutbox>(
+  transaction: OutboxTransaction,
+  options?: OutboxOptions,
+): StubbedOutbox;
+// TypeScript erases the type parameters of overloads when it checks a stub, so `Box` accepts any result there.
 export function outbox(transaction: OutboxTransaction, options: OutboxOptions = {}): TransactionOutbox {
   const { table, prefix = DEFAULT_PREFIX, edition, tracing } = options;
   const { requireTransaction, requireSource } = withEdition(edition, 'outbox', options);

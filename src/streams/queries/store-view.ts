@@ -1,6 +1,6 @@
 /** The query methods of `app.store()`. */
 
-import type { CallOptions } from '../../client/waiting.ts';
+import type { CallbackOptions, CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
 import { idOf, type Key, keyFrom } from '../state/keys.ts';
 import type { StoreQuery, StoreRow } from '../topology/types.ts';
@@ -37,12 +37,12 @@ export class StoreView<V, K = string> {
   }
 
   /** Returns the value of a key, or undefined. For a windowed store, it is the value of the latest open window. */
-  async get(key: NonNullable<Key>, options?: CallOptions): Promise<V | undefined> {
+  async get(key: NonNullable<Key>, options?: CallbackOptions): Promise<V | undefined> {
     return (await this.windows(key, options)).at(-1)?.value;
   }
 
   /** Returns the open windows of a key, oldest first. */
-  async windows(key: NonNullable<Key>, options?: CallOptions): Promise<KeyedRow<V, K>[]> {
+  async windows(key: NonNullable<Key>, options?: CallbackOptions): Promise<KeyedRow<V, K>[]> {
     let id: string | null = null;
     try {
       id = idOf(key);
