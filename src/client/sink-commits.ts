@@ -10,6 +10,18 @@ export const DEAD_LETTERS_PREFIX = 'dead letters since ';
 export const FAILURE_PREFIX = 'sink failed: ';
 /** Precedes the number of the partition's records that the destination keeps until they fit their table. */
 export const DEFERRED_PREFIX = 'sink deferred: ';
+/**
+ * Replaces `SINK_COMMIT` once the destination has received records of the topic, because offsets also advance without
+ * a write. It has this form so that release 1.0.0 recognizes the group of a sink, and shows no problem.
+ */
+export const WRITTEN_COMMIT = `${DEFERRED_PREFIX}0`;
+/** Follows a failure that has replaced `WRITTEN_COMMIT`. Release 1.0.0 shows it as a part of the remedy. */
+export const WRITTEN_SUFFIX = ' (The sink has written records before.)';
+
+/** True if this metadata shows that the destination has received records. Release 1.0.0 never commits it. */
+export const showsWrite = (metadata: string | null): boolean =>
+  metadata === WRITTEN_COMMIT ||
+  (!!metadata?.startsWith(FAILURE_PREFIX) && metadata.endsWith(WRITTEN_SUFFIX));
 
 /** True if a sink committed this metadata. */
 export const isSinkCommit = (metadata: string): boolean =>

@@ -5,7 +5,6 @@ import {
   DEFERRED_PREFIX,
   deferredOf,
   NEXT_FILE_PREFIX,
-  SINK_COMMIT,
   withPause,
 } from '../../client/sink-commits.ts';
 import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
@@ -62,12 +61,13 @@ export function shownMetadata(
 
 /**
  * Returns the offset that the group should have, or undefined if that is not known yet. `position` is that of the
- * consumer.
+ * consumer, and `plain` is the metadata if there are neither dead letters nor deferred records to show.
  */
 export function groupOffsetOf(
   { read, stored, committed, mark, pause }: AssignedPartition,
   position: number | undefined,
   deferredCount: number,
+  plain: string,
 ): GroupOffset | undefined {
   // The consumer is still looking up where `from` starts.
   if (read === 0 && position === undefined) return committed;
@@ -76,5 +76,5 @@ export function groupOffsetOf(
   const deferred = mark === null ? deferredCount : 0;
   if (committed && offset <= committed.offset && (pause || deferred === deferredOf(committed.metadata)))
     return committed;
-  return { offset, metadata: mark ?? (deferred > 0 ? DEFERRED_PREFIX + deferred : SINK_COMMIT) };
+  return { offset, metadata: mark ?? (deferred > 0 ? DEFERRED_PREFIX + deferred : plain) };
 }

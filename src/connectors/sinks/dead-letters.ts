@@ -4,7 +4,7 @@ import { lineageOf } from '../../client/cluster/lineage.ts';
 import { ensureTopic } from '../../client/ensure-topic.ts';
 import { hasCode, sendFitted } from '../../client/fitted-send.ts';
 import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
-import { DEAD_LETTERS_PREFIX, SINK_COMMIT } from '../../client/sink-commits.ts';
+import { DEAD_LETTERS_PREFIX } from '../../client/sink-commits.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
@@ -69,17 +69,14 @@ export class DeadLetters {
     this.#transactionalId = `${topic}-${Buffer.from(nodeRandom.bytes(8)).toString('hex')}`;
   }
 
-  /**
-   * Produces the dead letters and commits the offset `next` in one transaction. `mark` is the metadata of
-   * that offset.
-   */
+  /** Produces the dead letters and commits the offset `next`, with `metadata`, in one transaction. */
   send(
     partition: SinkPartition,
     rejected: readonly RejectedRecord[],
     next: number,
-    mark: string | null,
+    metadata: string,
   ): Promise<void> {
-    const sent = this.#last.then(() => this.#send(partition, rejected, next, mark));
+    const sent = this.#last.then(() => this.#send(partition, rejected, next, metadata));
     this.#last = sent.catch(() => {});
     return sent;
   }
@@ -96,12 +93,18 @@ export class DeadLetters {
     partition: SinkPartition,
     rejected: readonly RejectedRecord[],
     next: number,
-    mark: string | null,
+    metadata: string,
   ): Promise<void> {
     for (const form of FORMS) {
       try {
         const send = (bytesMax = Number.POSITIVE_INFINITY) =>
-          this.#transact(partition, rejected, (record) => this.#letter(record, form, bytesMax), next, mark);
+          this.#transact(
+            partition,
+            rejected,
+            (record) => this.#letter(record, form, bytesMax),
+            next,
+            metadata,
+          );
         await (rejected.length === 1 ? sendFitted(this.#ports.client.admin(), this.#topic, send) : send());
         if (form === 'reference') this.#reportOmitted(rejected);
         return;
@@ -112,8 +115,13 @@ export class DeadLetters {
       // The dead-letter topic rejected the batch, but the error does not identify the record. Send each half
       // separately to isolate it, so that only that record has to be sent without its timestamp or content.
       const later = rejected.slice(rejected.length >> 1);
-      await this.#send(partition, rejected.slice(0, -later.length), later[0]?.source.offset ?? next, mark);
-      return this.#send(partition, later, next, mark);
+      await this.#send(
+        partition,
+        rejected.slice(0, -later.length),
+        later[0]?.source.offset ?? next,
+        metadata,
+      );
+      return this.#send(partition, later, next, metadata);
     }
   }
 
@@ -132,7 +140,7 @@ export class DeadLetters {
     rejected: readonly RejectedRecord[],
     letterOf: (record: RejectedRecord) => ProducerRecord<TextOrBytes, TextOrBytes>,
     next: number,
-    mark: string | null,
+    metadata: string,
   ): Promise<void> {
     this.#producer ??= this.#open();
     try {
@@ -151,7 +159,7 @@ export class DeadLetters {
           .filter(
             (commit) => commit.topicId === partition.topicId && commit.partition === partition.partition,
           )
-          .map((commit) => ({ ...commit, offset: next, leaderEpoch: -1, metadata: mark ?? SINK_COMMIT }));
+          .map((commit) => ({ ...commit, offset: next, leaderEpoch: -1, metadata }));
         await tx.sendOffsets({ consumed: () => ({ ...consumed, commits }) });
       });
     } catch (error) {

@@ -5,7 +5,7 @@
 
 import { hasCode } from '../../client/fitted-send.ts';
 import type { Consumer, Odradek } from '../../client/node.ts';
-import { isSinkCommit, withoutPause } from '../../client/sink-commits.ts';
+import { isSinkCommit, showsWrite, withoutPause } from '../../client/sink-commits.ts';
 import { hasLostKeys } from '../runtime/topic-offsets.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import type { CopiedTopic, Store } from './store.ts';
@@ -54,14 +54,14 @@ export class DestinationChecks {
     const committed = await this.#consumer.committed(
       Array.from({ length: partitions }, (_, each) => ({ topic, partition: each })),
     );
+    const metadata = committed.flatMap((each) => (each?.offset ? (withoutPause(each.metadata) ?? []) : []));
     return {
       topic,
       topicId,
       partitions,
       origins: lineage.origins,
-      hasProgress: committed.some(
-        (each) => each !== undefined && each.offset > 0 && isSinkCommit(withoutPause(each.metadata) ?? ''),
-      ),
+      hasProgress: metadata.some(isSinkCommit),
+      wasWritten: metadata.some(showsWrite),
       mayLackKeys: () =>
         hasLostKeys(this.#client, topic).catch((error: unknown) => {
           if (hasCode(error, ['TOPIC_AUTHORIZATION_FAILED'])) return true;

@@ -7,11 +7,14 @@ import { lineageOf } from '../../client/cluster/lineage.ts';
 import { isRetriable } from '../../client/errors.ts';
 import { ClientError, type Consumer, type Odradek, type TopicPartition } from '../../client/node.ts';
 import {
-  deferredOf,
+  DEFERRED_PREFIX,
   FAILURE_PREFIX,
   isSinkCommit,
   NEXT_FILE_PREFIX,
   SINK_COMMIT,
+  showsWrite,
+  WRITTEN_COMMIT,
+  WRITTEN_SUFFIX,
   withoutPause,
 } from '../../client/sink-commits.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
@@ -365,8 +368,10 @@ export class Sink {
     const committed = await this.#consumer.committed(partitions);
     const free =
       committed.find((each) => withoutPause(each?.metadata)?.startsWith(FAILURE_PREFIX)) ??
-      committed.find((each) => each?.metadata === SINK_COMMIT || deferredOf(each?.metadata) > 0);
-    if (free) await this.#consumer.commitSync([{ ...free, metadata: `${FAILURE_PREFIX}${code}: ${advice}` }]);
+      committed.find((each) => each?.metadata === SINK_COMMIT || each?.metadata?.startsWith(DEFERRED_PREFIX));
+    if (!free) return;
+    const suffix = showsWrite(withoutPause(free.metadata)) ? WRITTEN_SUFFIX : '';
+    await this.#consumer.commitSync([{ ...free, metadata: `${FAILURE_PREFIX}${code}: ${advice}${suffix}` }]);
   }
 
   async #finish(owned: AssignedPartition): Promise<Written | undefined> {
@@ -537,9 +542,9 @@ export class Sink {
     // A mark would make the next owner resume before the destination's position.
     const isBehind = stored <= owned.recheckEnd;
     const mark = isBehind ? null : markOf(await this.#callStore(owned, () => this.#store.position(owned)));
-    await this.#retrying(async () => this.#deadLetters?.send(owned, rejected, stored, mark));
+    const metadata = mark ?? this.#plainMetadataOf(owned);
+    await this.#retrying(async () => this.#deadLetters?.send(owned, rejected, stored, metadata));
     meter.counter(SINK_METRICS.rejected, topic).add(rejected.length);
-    const metadata = mark ?? SINK_COMMIT;
     Object.assign(owned, { mark, stored, committed: { offset: stored, metadata }, published: metadata });
   }
 
@@ -598,8 +603,17 @@ export class Sink {
     );
     return partitions.map((owned) => [
       owned,
-      groupOffsetOf(owned, positions.get(keyOf(owned)), this.#ports.store.deferredCount?.(owned) ?? 0),
+      groupOffsetOf(
+        owned,
+        positions.get(keyOf(owned)),
+        this.#ports.store.deferredCount?.(owned) ?? 0,
+        this.#plainMetadataOf(owned),
+      ),
     ]);
+  }
+
+  #plainMetadataOf({ topic }: TopicPartition): string {
+    return this.#ports.store.hasWritten?.(topic) ? WRITTEN_COMMIT : SINK_COMMIT;
   }
 
   #ownedOf(partitions: readonly TopicPartition[]): AssignedPartition[] {

@@ -25,8 +25,10 @@ export interface CopiedTopic extends Pick<TopicLineage, 'origins'> {
   readonly topic: string;
   readonly topicId: string;
   readonly partitions: number;
-  /** True if a sink, and not an operator, has committed an offset above 0 for any partition. */
+  /** True if a sink has committed an offset above 0 for any partition, which it also does without a write. */
   readonly hasProgress: boolean;
+  /** True if the group's offsets show that `Store.hasWritten` was true. If false, records may still have been written. */
+  readonly wasWritten: boolean;
   /** True if retention may have deleted the newest record of a key. */
   mayLackKeys(): Promise<boolean>;
 }
@@ -119,6 +121,8 @@ export interface Store {
    * @throws SinkError if the destination is gone, and the store cannot get the topic again
    */
   reconcile?(topic: CopiedTopic): Promise<readonly number[]>;
+  /** True if the destination is known to have received records of the topic. The group's offsets then record that. */
+  hasWritten?(topic: string): boolean;
   /**
    * Returns the offset to resume at, for stores that keep it with their data. If undefined, the group's
    * committed offset is used.

@@ -36,13 +36,23 @@ describe.skipIf(!hasPostgres)('the destination of a sink (needs PostgreSQL)', { 
     const rows = () => run('SELECT n FROM @.t ORDER BY n').then(String, () => 'no table');
     await client
       .admin()
-      .createTopic({ name: topic, partitions: 2, configs: { 'cleanup.policy': 'compact' } });
+      .createTopic({
+        name: topic,
+        partitions: 2,
+        configs: { 'cleanup.policy': 'compact', 'keep.tombstones': 'true' },
+      });
     await run('CREATE SCHEMA @');
     for (const n of [1, 2]) await send(n);
     const first = await start();
     await expect.poll(rows, WAIT).toBe('1,2');
     const expectRows = (expected: string) => expect.poll(rows, WAIT).toBe(expected);
-    return { topic, first, start, send, run, rows, expectRows, warnings };
+    /** Leaves what 1.0.0 does if its offsets have advanced without a write. */
+    const commitAsOf1_0 = async () => {
+      const offsets = [0, 1].map((partition) => ({ topic, partition, offset: 1, metadata: 'sink' }));
+      await client.admin().alterOffsets(topic, offsets);
+      await run('DELETE FROM @.odradek_positions');
+    };
+    return { topic, commitAsOf1_0, first, start, send, run, rows, expectRows, warnings };
   }
 
   const INSERT = { mode: 'insert' };
@@ -96,6 +106,20 @@ describe.skipIf(!hasPostgres)('the destination of a sink (needs PostgreSQL)', { 
     await sinks.client().admin().resetOffsets(t.topic, { to: 'shift', by: 0 });
     await t.start();
     await t.expectRows('1,2,3');
+  });
+
+  test.each([
+    ['inserts', INSERT, 'UPDATE @.t SET n = n + 10', '3,11,12', 'continues at the offsets'],
+    ['upserts', UPSERT, 'UPDATE @.t SET n = n + 10', '3,11,12', 'continues at the offsets'],
+    ['no rows', INSERT, 'TRUNCATE @.t', '1,2,3', 'copies the topic again'],
+  ])('has %s, and offsets of 1.0.0 without positions', async (_, config, change, expected, warning) => {
+    const t = await copied(config);
+    await t.first.stop();
+    await t.commitAsOf1_0();
+    await t.run(change);
+    await t.send(3);
+    await Promise.race([(await t.start()).done, t.expectRows(expected)]);
+    expect(t.warnings).toEqual([expect.stringContaining(warning)]);
   });
 
   test.each([

@@ -2,7 +2,13 @@
 
 import type { MirrorStatus } from '../../../client/admin/operation-types.ts';
 import type { CommittedOffset } from '../../../client/admin/types.ts';
-import { deferredOf, FAILURE_PREFIX, pauseOf, withoutPause } from '../../../client/sink-commits.ts';
+import {
+  deferredOf,
+  FAILURE_PREFIX,
+  pauseOf,
+  WRITTEN_SUFFIX,
+  withoutPause,
+} from '../../../client/sink-commits.ts';
 import {
   type Gap,
   type OutboxStatus,
@@ -128,7 +134,7 @@ export function sinkOf(
   const failed = processes > 0 ? [] : offsets.filter(({ metadata }) => metadata?.startsWith(FAILURE_PREFIX));
   const problems = failed.slice(0, STATUS_ENTRIES_MAX).map(({ topic, partition, offset, metadata }) => {
     const [, cause = 'failed', repair = null] =
-      /^(\w+): (.*)$/s.exec(metadata?.slice(FAILURE_PREFIX.length) ?? '') ?? [];
+      /^(\w+): (.*)$/s.exec(metadata?.slice(FAILURE_PREFIX.length).replace(WRITTEN_SUFFIX, '') ?? '') ?? [];
     return cause === 'RECORD_REJECTED'
       ? problemOf(cause, `The sink stopped at offset ${offset}. Its log has the reason.`, {
           subject: `${topic}-${partition}`,

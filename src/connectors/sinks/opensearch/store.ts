@@ -46,6 +46,7 @@ export class OpenSearchStore implements Store {
   readonly #startsAtLatest: boolean;
   /** The topics whose index must exist, because the group has written to it. */
   readonly #indexed = new Set<string>();
+  readonly #reconciled = new Set<string>();
   /** False for indexes with a time in their name, which are meant to expire, and if the user may not look for an index. */
   #checksIndex: boolean;
 
@@ -74,11 +75,22 @@ export class OpenSearchStore implements Store {
     }
   }
 
-  async reconcile({ topic, hasProgress }: CopiedTopic): Promise<never[]> {
-    // With `from: latest`, the group has offsets before the first document.
-    if (hasProgress && !this.#startsAtLatest) this.#indexed.add(topic);
-    await this.#checkIndex(topic);
+  async reconcile({ topic, hasProgress, wasWritten }: CopiedTopic): Promise<never[]> {
+    // A sink with `from: latest` does not promise earlier records.
+    if (wasWritten && !this.#startsAtLatest) this.#indexed.add(topic);
+    const isFirst = !this.#reconciled.has(topic);
+    if (this.#indexed.has(topic)) await this.#checkIndex(topic);
+    else if (isFirst && hasProgress && !this.#startsAtLatest && (await this.#isMissing(topic)))
+      this.#ports.logger.warn(
+        { topic, index: indexOf(this.#target.index, topic, '') },
+        'The index does not exist, although the group has already read records. If they were written, and you want them again, give the sink a new group, or a new name in a declaration',
+      );
+    this.#reconciled.add(topic);
     return [];
+  }
+
+  hasWritten(topic: string): boolean {
+    return this.#indexed.has(topic);
   }
 
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
@@ -111,7 +123,7 @@ export class OpenSearchStore implements Store {
       else if (result instanceof Error || !isConflict(result)) applied.push(operation);
       else conflicts.set(operation, result.error?.reason);
     });
-    if (applied.length > 0) this.#indexed.add(partition.topic);
+    if (applied.length > unmatched.length) this.#indexed.add(partition.topic);
     const superseded = supersededAmong([...failed.keys(), ...conflicts.keys()], applied);
     for (const { record } of [...applied, ...conflicts.keys(), ...superseded]) written.add(record.offset);
     for (const operation of superseded) {
@@ -152,10 +164,18 @@ export class OpenSearchStore implements Store {
    * @throws SinkError if the index is gone
    */
   async #checkIndex(topic: string): Promise<void> {
-    if (!this.#checksIndex || !this.#indexed.has(topic)) return;
+    if (!this.#indexed.has(topic) || !(await this.#isMissing(topic))) return;
+    throw new SinkError(
+      'STORE_REFUSES',
+      `the index ${indexOf(this.#target.index, topic, '')} does not exist, but the group has already written records of ${topic}. To copy them again, give the sink a new group, or a new name in a declaration. To continue without them, create the index`,
+    );
+  }
+
+  async #isMissing(topic: string): Promise<boolean> {
+    if (!this.#checksIndex) return false;
     const index = indexOf(this.#target.index, topic, '');
     try {
-      if ((await this.#ports.client.indices.exists({ index })).body) return;
+      return !(await this.#ports.client.indices.exists({ index })).body;
     } catch (error) {
       if (statusOf(error) !== 403) throw failureOf(error);
       if (this.#checksIndex)
@@ -164,12 +184,8 @@ export class OpenSearchStore implements Store {
           'The user may not look for the index, so the sink cannot notice its loss',
         );
       this.#checksIndex = false;
-      return;
+      return false;
     }
-    throw new SinkError(
-      'STORE_REFUSES',
-      `the index ${index} does not exist, but the group has already read records of ${topic}. To copy them again, give the sink a new group, or a new name in a declaration. To continue without them, create the index`,
-    );
   }
 
   #report(conflicts: ReadonlyMap<Operation, string | undefined>): void {

@@ -37,8 +37,17 @@ interface Found {
   readonly positions: readonly Position[];
 }
 
-/** What the destination has lost. */
-type Loss = 'table' | 'positions';
+/** What the destination has lost. It is `unknown` if the group may never have written, and the rows may be those of others. */
+type Loss = 'table' | 'positions' | 'unknown';
+
+const WARNINGS = {
+  again:
+    'The table or its positions are gone, so the sink copies the topic again, as far as retention has kept it',
+  latest:
+    'The table or its positions are missing. With from: latest, the sink does not copy earlier records again',
+  unknown:
+    'The group has offsets, but the database has no position. The sink continues at the offsets of the group. If the table lacks earlier records, give the sink a new group, or a new name in a declaration',
+};
 
 interface Names {
   readonly positions: string;
@@ -101,13 +110,13 @@ export class Destination {
     const { group, mode, from } = this.#settings;
     const table = this.#names.tableOf(topic);
     const loss = await this.#lossOf(copied, found);
-    const copiesAgain = loss !== undefined && from !== 'latest';
+    const copiesAgain = loss !== undefined && loss !== 'unknown' && from !== 'latest';
     if (copiesAgain && loss === 'positions' && mode === 'insert' && (await this.#mayHaveRows(table, found))) {
       // The rows may be those of a process that has just begun to copy again.
       if ((await this.#find(copied)).recorded !== found.recorded) return;
       throw new SinkError(
         'STORE_REFUSES',
-        `the group ${group} has read records of ${topic}, but ${this.#names.positions} has no position, so the sink cannot tell which of them ${table} has. Empty the table to copy the topic again. If the table is complete, run "odradek groups reset-offsets ${group} --shift-by 0"`,
+        `the group ${group} has written records of ${topic}, but ${this.#names.positions} has no position, so the sink cannot tell which of them ${table} has. To copy the topic again, name a new table. If the table is complete, run "odradek groups reset-offsets ${group} --shift-by 0"`,
       );
     }
     const { positions } = this.#names;
@@ -126,17 +135,18 @@ export class Destination {
     if (isDone && loss)
       this.#logger.warn(
         { group, topic, table, lost: loss },
-        copiesAgain
-          ? 'The table or its positions are gone, so the sink copies the topic again, as far as retention has kept it'
-          : 'The table or its positions are missing. With from: latest, the sink does not copy earlier records again',
+        WARNINGS[loss === 'unknown' ? loss : copiesAgain ? 'again' : 'latest'],
       );
   }
 
   async #lossOf(copied: CopiedTopic, found: Found): Promise<Loss | undefined> {
     const { oid, recorded, positions } = found;
     if (recorded === GONE) return 'table';
-    if (recorded === undefined && positions.length === 0)
-      return copied.hasProgress || this.#checked.has(copied.topic) ? 'positions' : undefined;
+    if (recorded === undefined && positions.length === 0) {
+      if (copied.wasWritten || this.#checked.has(copied.topic)) return 'positions';
+      if (!copied.hasProgress) return undefined;
+      return (await this.#mayHaveRows(this.#names.tableOf(copied.topic), found)) ? 'unknown' : 'table';
+    }
     if (recorded === NO_TABLE || positions.every(({ offset }) => offset === 0)) return undefined;
     if (recorded === undefined) return oid === NO_TABLE ? 'table' : undefined;
     // A dump and its restore, or a migration that copies the rows, also change the OID.

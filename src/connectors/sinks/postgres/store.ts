@@ -46,6 +46,7 @@ export class PostgresStore implements Store {
   readonly #logger: Logger;
   readonly #positionsTable: string;
   readonly #positions = new Map<string, number | undefined>();
+  readonly #writtenTopics = new Set<string>();
   readonly #tables: Tables;
   readonly #destination: Destination;
   readonly #deferred: DeferredRecords;
@@ -95,7 +96,12 @@ export class PostgresStore implements Store {
   }
 
   reconcile(topic: CopiedTopic): Promise<number[]> {
+    if (topic.wasWritten) this.#writtenTopics.add(topic.topic);
     return this.#destination.reconcile(topic).catch((error: unknown) => this.#rethrow(error));
+  }
+
+  hasWritten(topic: string): boolean {
+    return this.#writtenTopics.has(topic);
   }
 
   async position(partition: SinkPartition): Promise<number | undefined> {
@@ -314,6 +320,7 @@ export class PostgresStore implements Store {
       if (position !== to) return { stored: position, isOvertaken: true };
     }
     this.#positions.set(key, to);
+    this.#writtenTopics.add(partition.topic);
     return undefined;
   }
 

@@ -28,7 +28,7 @@ test('an empty directory is reported if the group has already read records', asy
   const start = async (hasProgress: boolean) => {
     const store = storeOn(objectStore, {}, { ...silentLogger, warn });
     const copied = { ...partition, partitions: 1, origins: [], mayLackKeys: async () => false };
-    await store.reconcile({ ...copied, hasProgress });
+    await store.reconcile({ ...copied, hasProgress, wasWritten: false });
     return store;
   };
   await start(false);

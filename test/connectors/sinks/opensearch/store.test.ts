@@ -62,15 +62,16 @@ describe('documents', () => {
     partitions: 1,
     origins: [],
     hasProgress: true,
+    wasWritten: true,
     mayLackKeys: async () => false,
   };
   const GONE = { code: 'STORE_REFUSES', message: expect.stringContaining('index orders does not exist') };
 
-  test('are not written to a new index once the group has read records, or after earlier ones', async () => {
+  test('are not written to a new index once the group has written records, or after earlier ones', async () => {
     server.indexStatus = 404;
     await expect((await open()).reconcile?.(copied)).rejects.toMatchObject(GONE);
     const store = await open();
-    await store.reconcile?.({ ...copied, hasProgress: false });
+    await store.reconcile?.({ ...copied, hasProgress: false, wasWritten: false });
     await store.write(partition, [recordAt(0, '{}')]);
     await expect(store.write(partition, [recordAt(1, '{}')])).rejects.toMatchObject(GONE);
     server.indexStatus = 200;
