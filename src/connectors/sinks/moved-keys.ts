@@ -19,7 +19,7 @@ const UNUSED_MS = 60_000;
 const METADATA_AGE_MS_MAX = 5_000;
 
 interface Scan {
-  /** Undefined if the config of the topic shows that no key has moved. */
+  /** Undefined if the topic lacks `keep.tombstones`. */
   readonly reader: Promise<TombstoneReader | undefined>;
   usedAtMs: number;
 }
@@ -28,6 +28,7 @@ export class MovedKeys {
   readonly #client: Odradek;
   readonly #logger: Logger;
   readonly #scans = new Map<string, Scan>();
+  readonly #warnedTopics = new Set<string>();
   #refreshAtMs = 0;
 
   constructor(client: Odradek, logger: Logger) {
@@ -76,17 +77,28 @@ export class MovedKeys {
     await scan.reader.then((reader) => reader?.close()).catch(() => {});
   }
 
-  /** Adding partitions sets `keep.tombstones`. Without it, the producer merely has another partitioner. */
+  /** Without `keep.tombstones`, the producer may merely have another partitioner, which must not cost a second read. */
   async #open(topic: string, partitions: number): Promise<TombstoneReader | undefined> {
     try {
       const configs = await this.#client.admin().describeConfigs({ topic });
-      if (!configs.some(({ name, value }) => name === 'keep.tombstones' && value === 'true'))
+      if (!configs.some(({ name, value }) => name === 'keep.tombstones' && value === 'true')) {
+        this.#warnOnce(topic);
         return undefined;
+      }
     } catch (error) {
       if (!hasCode(error, ['TOPIC_AUTHORIZATION_FAILED'])) throw error;
     }
     const consumer = this.#client.consumer({ isolationLevel: 'read_committed', autoOffsetReset: 'earliest' });
     return new TombstoneReader(consumer, topic, partitions, this.#logger);
+  }
+
+  #warnOnce(topic: string): void {
+    if (this.#warnedTopics.has(topic)) return;
+    this.#warnedTopics.add(topic);
+    this.#logger.warn(
+      { topic },
+      'The topic has keys outside their default partition. If partitions were added, or producers use different partitioners, deleted keys can reappear in the destination. To prevent that, set keep.tombstones=true on the topic, and restart the sink',
+    );
   }
 }
 

@@ -28,6 +28,8 @@ async function grown(topic: string) {
   return {
     written,
     warnings,
+    admin,
+    client,
     remove: () =>
       client.producer().send({ topic, partition: 1, key: DELETED, value: null, timestamp: timestamp + 1 }),
     start(duringWrite?: () => Promise<unknown>) {
@@ -66,4 +68,15 @@ test('a sink reports a key that was deleted in its new partition while the value
   t.start(t.remove);
   await expect.poll(t.offset, WAIT).toBe(2);
   expect(t.warnings).toEqual([expect.stringContaining('may have brought them back')]);
+});
+
+test('a sink warns once of moved keys in a topic that does not keep its tombstones', async () => {
+  const topic = 'grown-earlier';
+  const t = await grown(topic);
+  await t.admin.alterConfigs({ topic }, { 'keep.tombstones': 'false' });
+  t.start();
+  await expect.poll(t.offset, WAIT).toBe(2);
+  await t.client.producer().send({ topic, partition: 0, key: KEPT, value: '2' });
+  await expect.poll(t.offset, WAIT).toBe(3);
+  expect(t.warnings).toEqual([expect.stringContaining('keep.tombstones=true')]);
 });
