@@ -15,7 +15,7 @@ import { sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { withConnection } from '../connection.ts';
 import { credentialsOf } from '../credentials.ts';
-import { DEFAULT_BOOTSTRAP as bootstrap } from '../options.ts';
+import { BOOTSTRAP_ENV, DEFAULT_BOOTSTRAP as bootstrap } from '../options.ts';
 import { note, say } from '../output.ts';
 import { MultilineError, run, UsageError } from '../run.ts';
 import { onStopSignal } from '../stop-requests.ts';
@@ -41,7 +41,10 @@ export async function develop([, file = '', ...flags]: readonly string[]): Promi
   const stopping = once(signal, 'abort');
   await run('odradek', async () => {
     // The node has no users, so it would reject the credentials of another cluster.
-    const target = await loadTarget(() => loadApp(file), bootstrap, withoutCredentials(readEnvFile()));
+    const variables = withoutCredentials(readEnvFile());
+    // A file without a cluster is for this node, even if that advertises an address other than loopback.
+    const own = { ...variables, [BOOTSTRAP_ENV]: variables[BOOTSTRAP_ENV] || bootstrap };
+    const target = await loadTarget(() => loadApp(file), bootstrap, own);
     const { app, database, conflict } = target;
     try {
       signal.throwIfAborted();
