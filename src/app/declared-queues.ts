@@ -2,13 +2,17 @@
 
 import type { Odradek } from '../client/node.ts';
 import { shown } from '../client/option-rules.ts';
-import type { DeclaredQueues } from '../client/queue/guard.ts';
+import type { DeclaredQueues, Guard } from '../client/queue/guard.ts';
 import { type Declaration, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';
 import { clusterName, declaredName } from './prefix.ts';
 import { storable, UNCHECKED } from './schema.ts';
 
-export function declaredQueuesOf(declaration: Declaration, client: Odradek<2027>): DeclaredQueues {
+export function declaredQueuesOf(
+  declaration: Declaration,
+  client: Odradek<2027>,
+  guards: ReadonlyMap<string, Guard | undefined>,
+): DeclaredQueues {
   const schemas = new Map(stepsOf(declaration, 'queue').map(({ name, options }) => [name, options.value]));
   return {
     nameOf(queue) {
@@ -21,6 +25,7 @@ export function declaredQueuesOf(declaration: Declaration, client: Odradek<2027>
       client.internalCluster().warnOnce(problem);
       return queue;
     },
+    checkOwner: (name) => guards.get(name)?.(),
     valueIn: (name, value) => storable(schemas.get(name) ?? UNCHECKED, value, `a job of ${name}`),
   };
 }

@@ -44,10 +44,10 @@ export function handlesOf<D extends Declared>(
   client: Odradek<2027>,
   guardOf?: (topic: string) => Guard,
 ): Handles<D> {
-  const guards = new Map(stepsOf(declaration, 'topic').map(({ name }) => [name, guardOf?.(name)]));
+  const guards = new Map(stepsOf(declaration, 'topic', 'queue').map(({ name }) => [name, guardOf?.(name)]));
   // The producer keeps the order and the limits of the records that wait for their serializer.
   const producer = client.producer({ value: { ...bytes, prepare: (topic) => guards.get(topic)?.() } });
-  const declared = declaredQueuesOf(declaration, client);
+  const declared = declaredQueuesOf(declaration, client, guards);
   const byName = <S extends Step>(steps: S[], handleOf: (step: S) => unknown) =>
     Object.fromEntries(steps.map((step) => [declaredName(declaration, step.name), handleOf(step)])) as never;
   return {
@@ -67,7 +67,7 @@ export function handlesOf<D extends Declared>(
     queues: byName(stepsOf(declaration, 'queue'), ({ name, options }) =>
       client.queue(name, {
         ...picked(options, { track: true, partitions: true, replicationFactor: true }),
-        guard: guardOf?.(name),
+        guard: guards.get(name),
         declared,
         ...(options.value !== UNCHECKED && { value: serdeOf(options.value, `a job of ${name}`) }),
       }),

@@ -123,6 +123,36 @@ test('handles change nothing that another application owns', async () => {
   expect(await root.admin().describeQueue('invoices')).toMatchObject({ waiting: 0, paused: false });
 });
 
+test('a flow adds no child to a queue that another application owns', async () => {
+  const { root, client } = await setUp();
+  await applyApp(root, await shopOf('staging').describe());
+  const app = defineApp({ name: 'preview', edition: 2027 })
+    .queue('batches', { value })
+    .queue('invoices', { value });
+  await using handles = app.connect(client);
+  const { batches } = handles.queues;
+  const children = [{ queue: 'invoices', value: { n: 1 } }];
+  const rejection = { code: 'NOT_APPLIED' };
+  await expect(batches.addFlow({ value: { n: 0 }, children })).rejects.toMatchObject(rejection);
+  const { id } = await batches.addFlow({ value: { n: 0 }, open: true });
+  await expect(batches.addChildren(id, children)).rejects.toMatchObject(rejection);
+  expect(await root.admin().describeQueue('invoices')).toMatchObject({ waiting: 0 });
+});
+
+test('handles read a queue that another application owns', async () => {
+  const { root, connect } = await setUp();
+  await applyApp(root, await shopOf('staging').describe());
+  await connect(shopOf('staging')).queues.invoices.add({ n: 1 }, { jobId: 'a' });
+  const { invoices } = connect(shopOf('dashboard')).queues;
+  expect(await invoices.getJob('a')).toMatchObject({ value: { n: 1 } });
+  expect(await invoices.getJobLogs('a')).toEqual([]);
+  expect((await invoices.listJobs({ state: 'waiting' })).jobs).toMatchObject([{ id: 'a' }]);
+  expect(await invoices.countJobs()).toMatchObject({ waiting: 1 });
+  const events = invoices.events({ timeoutMs: 200 })[Symbol.asyncIterator]();
+  await expect(events.next()).rejects.toMatchObject({ code: 'TIMED_OUT' });
+  await expect(invoices.cancel('a')).rejects.toMatchObject({ code: 'NOT_APPLIED' });
+});
+
 test.each(['shop', 'other_'])(
   'writes that wait for the check keep their order, and close flushes them (%s)',
   async (applied) => {

@@ -21,6 +21,8 @@ export function guarded<T>(
 export interface DeclaredQueues {
   /** Returns the name that a child's `queue` has in the cluster. */
   nameOf(queue: string): string;
+  /** Runs the guard of a queue, given that name. */
+  checkOwner(name: string): ReturnType<Guard>;
   /** Returns what to store for a value, given that name. @throws Error if the queue's schema rejects it */
   valueIn(name: string, value: unknown): unknown;
 }

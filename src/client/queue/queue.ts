@@ -205,7 +205,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /** Deletes finished jobs with their dead letters, or cancels unfinished ones. Plain jobs require `allJobs`. Requires feature level 18. */
   clean(options: CleanJobsOptions): Promise<CleanedJobs> {
-    return this.#bounded(options, options, ({ records }, signal, kept) => records.until(signal).clean(kept));
+    return this.#change(options, options, ({ records }, signal, kept) => records.until(signal).clean(kept));
   }
 
   /**
@@ -213,19 +213,19 @@ export class Queue<V = unknown, R = unknown> {
    * if it is running and more than its value would change. Requires feature level 18.
    */
   updateJob(id: string, changes: JobChanges<V>, options?: CallOptions): Promise<boolean> {
-    return this.#bounded(changes, options, ({ records }, signal, kept) =>
+    return this.#change(changes, options, ({ records }, signal, kept) =>
       records.until(signal).update(id, kept),
     );
   }
 
   /** Ends the delay or backoff of a job, and returns false if it has none. Requires feature level 18. */
   promote(id: string, options?: CallbackOptions): Promise<boolean> {
-    return this.#bounded(id, options, ({ records }, signal) => records.until(signal).promote(id));
+    return this.#change(id, options, ({ records }, signal) => records.until(signal).promote(id));
   }
 
   /** Runs a dead letter or a finished tracked job again, from its first attempt. Returns false for any other job. */
   retry(id: string, options?: CallbackOptions): Promise<boolean> {
-    return this.#bounded(id, options, ({ records }, signal) => records.until(signal).retry(id));
+    return this.#change(id, options, ({ records }, signal) => records.until(signal).retry(id));
   }
 
   /**
@@ -258,7 +258,7 @@ export class Queue<V = unknown, R = unknown> {
    * For a flow that has failed, it cancels the descendants that are still unfinished, and returns true if there were any.
    */
   cancel(id: string, options: QueueWriteOptions & CallOptions = {}): Promise<boolean> {
-    return this.#bounded(id, options, ({ adder }, signal) => adder.cancel(id, limitedBy(signal, options)));
+    return this.#change(id, options, ({ adder }, signal) => adder.cancel(id, limitedBy(signal, options)));
   }
 
   /** Creates or replaces the schedule `id`, which adds a job with this value at each tick of a cron expression. */
@@ -270,9 +270,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /** Removes a schedule. Returns false if it does not exist. */
   unschedule(id: string, options: QueueWriteOptions & CallOptions = {}): Promise<boolean> {
-    return this.#bounded(id, options, ({ adder }, signal) =>
-      adder.unschedule(id, limitedBy(signal, options)),
-    );
+    return this.#change(id, options, ({ adder }, signal) => adder.unschedule(id, limitedBy(signal, options)));
   }
 
   /** Yields the jobs that are not due yet. */
@@ -341,12 +339,12 @@ export class Queue<V = unknown, R = unknown> {
    */
   async configure(settings: QueueSettings = {}, options?: CallbackOptions): Promise<void> {
     checkOptions('configure', settings);
-    await this.#bounded(settings, options, (engine, signal, kept) => engine.configure(kept, signal));
+    await this.#change(settings, options, (engine, signal, kept) => engine.configure(kept, signal));
   }
 
   /** Stops all workers of the queue from starting jobs, until `resume`. Running jobs finish, and jobs can be added. */
   pause(options?: CallOptions): Promise<void> {
-    return this.#bounded(undefined, options, async (engine, signal) => {
+    return this.#change(undefined, options, async (engine, signal) => {
       await engine.create();
       return this.#admin.setQueuePaused(this.name, true, { signal });
     });
@@ -354,7 +352,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /** Lets the workers of a paused queue start jobs again. */
   resume(options?: CallOptions): Promise<void> {
-    return this.#bounded(undefined, options, async (engine, signal) => {
+    return this.#change(undefined, options, async (engine, signal) => {
       await engine.create();
       return this.#admin.setQueuePaused(this.name, false, { signal });
     });
@@ -362,7 +360,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /** Removes the jobs that wait for a worker or for a retry. Running jobs, dead letters and schedules stay. */
   drain(options: DrainOptions = {}): Promise<DrainedJobs> {
-    return this.#bounded(undefined, options, async (engine, signal) => {
+    return this.#change(undefined, options, async (engine, signal) => {
       await engine.create();
       return this.#admin.drainQueue(this.name, limitedBy(signal, options));
     });
@@ -415,9 +413,18 @@ export class Queue<V = unknown, R = unknown> {
     call: (engine: QueueEngine<V, R>, signal: AbortSignal | undefined, input: I) => Promise<T>,
   ): Promise<T> {
     return bounded(this.#cluster, options, ({ signal }) =>
-      this.#call(input, (engine, kept) =>
-        guarded(this.#options.guard, this.#cluster, { signal }, () => call(engine, signal, kept)),
-      ),
+      this.#call(input, (engine, kept) => call(engine, signal, kept)),
+    );
+  }
+
+  /** Like `#bounded`, once the guard allows changes. */
+  #change<I, T>(
+    input: I,
+    options: CallOptions | undefined,
+    call: (engine: QueueEngine<V, R>, signal: AbortSignal | undefined, input: I) => Promise<T>,
+  ): Promise<T> {
+    return this.#bounded(input, options, (engine, signal, kept) =>
+      guarded(this.#options.guard, this.#cluster, { signal }, () => call(engine, signal, kept)),
     );
   }
 

@@ -145,6 +145,7 @@ export class FlowAdder<V> {
     const idCheck: IdCheck = () => idChecks.find((check) => check?.())?.();
     for (const node of nodes) {
       const { job, queue, parent } = node;
+      if (typeof queue === 'string' && !contexts.has(queue)) await this.#declared?.checkOwner(queue);
       const context = contexts.get(queue) ?? (await this.#resolve(queue ?? ''));
       contexts.set(queue, context);
       const serializer =

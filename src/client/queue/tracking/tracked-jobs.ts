@@ -117,7 +117,9 @@ export class TrackedJobs<R> {
   }
 
   events(options: JobEventsOptions = {}): AsyncGenerator<JobEvent> {
-    return followEvents(this.sessionOf(), () => this.#queue.ensure('status'), options, this.#closing.signal);
+    // Unlike `ensure`, this lets an application follow a queue that another one owns.
+    const prepare = () => (this.isKnown ? undefined : this.#queue.create('status'));
+    return followEvents(this.sessionOf(), prepare, options, this.#closing.signal);
   }
 
   /** Returns the context of this queue, or of another one with JSON values. */
