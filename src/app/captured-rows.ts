@@ -45,6 +45,7 @@ export class RowInspector {
   readonly #schema: Schema;
   readonly #queryText: string;
   readonly #warn: Warn;
+  readonly #newestColumns: readonly string[];
   readonly #columns = new Set<string>();
   readonly #reportedFields = new Set<string>();
   readonly #checkedTimes = new Set<string>();
@@ -53,11 +54,18 @@ export class RowInspector {
   /** For `typed` rows: the accessors that stand in for the fields which the query may read in vain. */
   readonly #watched = new Map<string, PropertyDescriptor>();
 
-  constructor(table: string, schema: Schema, query: unknown, warn: Warn) {
+  constructor(
+    table: string,
+    schema: Schema,
+    query: unknown,
+    warn: Warn,
+    newestColumns: readonly string[] = [],
+  ) {
     this.#table = table;
     this.#schema = schema;
     this.#queryText = String(query);
     this.#warn = warn;
+    this.#newestColumns = newestColumns;
     if (schema === UNCHECKED) for (const [field] of this.#queryText.matchAll(FIELD)) this.#watch(field);
   }
 
@@ -97,9 +105,9 @@ export class RowInspector {
     });
   }
 
-  /** A row from before a migration can lack a column, so only another spelling proves a mistake. */
+  /** A row from before a migration can lack a column or have its former name, so only another spelling that is still in use proves a mistake. */
   #onMissing(field: string, row: Row): void {
-    const column = columnFor(field, row);
+    const column = this.#newestColumns.includes(field) ? undefined : columnFor(field, row);
     // A function that uses both names may be prepared for a rename.
     if (column !== undefined && this.#queryText.includes(field) && !this.#queryText.includes(column))
       throw new AppError(

@@ -44,14 +44,19 @@ export class ViewRevision {
 
   /**
    * Returns the revision under which the view runs. Release 1.0.0 named an unreadable query by its text alone. State of
-   * that name is kept until the digest changes, which the commits record for that purpose.
+   * that name is kept even if the digest changes, because the digest can include a host name or a start time.
    */
   given(commits: Commits): Revision {
     const digest = this.#text;
     if (this.unreadable === undefined || commits.length === 0) return { text: digest };
     const text = digestOf(String(this.#step.options.query));
-    const isSame = recordedIn(commits).every((recorded) => (recorded.digest ?? digest) === digest);
-    return isSame && this.fits(text, commits) ? { text, digest } : { text: digest };
+    return this.fits(text, commits) ? { text, digest } : { text: digest };
+  }
+
+  /** True if the view keeps its state although its digest differs from the one that the commits have recorded. */
+  ignoresChange(commits: Commits): boolean {
+    const { digest } = this.given(commits);
+    return digest !== undefined && recordedIn(commits).some((each) => (each.digest ?? digest) !== digest);
   }
 
   /** Returns the revision that has built the state. The commits of release 1.0.0 do not name it. */

@@ -25,23 +25,30 @@ interface Outline {
   readonly usesHistory: boolean;
 }
 
+/** How a running view compares the rows of its tables with their declared types. */
+interface Inspection {
+  /** Receives the disagreements. */
+  readonly warn: Warn;
+  readonly newestColumns?: ReadonlyMap<string, readonly string[]>;
+}
+
 /** The suffix keeps the grant of the prefix `ID-` from covering another view. */
 export const applicationIdOf = ({ options }: Declaration, { name }: Step<'view'>): string =>
   `${options.name}.${name}.view`;
 
-/** Adds a view to `builder`. `warn` receives the disagreements between the rows of a table and their declared type. */
+/** Adds a view to `builder`. */
 export function buildView(
   declaration: Declaration,
   view: Step<'view'>,
   builder: operators.StreamsBuilder,
-  warn: Warn = () => {},
+  inspection: Inspection = { warn() {} },
 ): Outline {
   const readable = stepsOf(declaration, 'topic', 'table', 'view');
   const used = new Map<Input, unknown>();
   const inputs = {};
   for (const input of readable.slice(0, readable.indexOf(view)))
     Object.defineProperty(inputs, declaredName(declaration, input.name), {
-      get: () => used.get(input) ?? used.set(input, read(builder, input, view, warn)).get(input),
+      get: () => used.get(input) ?? used.set(input, read(builder, input, view, inspection)).get(input),
     });
   const invalid = (problem: string, options?: ErrorOptions) =>
     new AppError('INVALID_CONFIG', `view "${view.name}": ${problem}`, options);
@@ -88,13 +95,18 @@ export function skipRecords(
   }
 }
 
-function read(builder: operators.StreamsBuilder, input: Input, view: Step<'view'>, warn: Warn): unknown {
+function read(
+  builder: operators.StreamsBuilder,
+  input: Input,
+  view: Step<'view'>,
+  { warn, newestColumns }: Inspection,
+): unknown {
   const { name } = input;
   if (input.kind === 'view') return builder.table(name);
   const schema = input.kind === 'table' ? rowSchemaOf(input.options.value, name) : input.options.value;
   if (!isKeyed(input)) return builder.stream(name, { value: serdeOf(schema, `a record of ${name}`) });
   const captured = (): unknown => {
-    const inspector = new RowInspector(name, schema, view.options.query, warn);
+    const inspector = new RowInspector(name, schema, view.options.query, warn, newestColumns?.get(name));
     return capturedTableOf<Record<string, unknown>>(graphOf(builder), name, {}, (row) =>
       inspector.inspect(row),
     );

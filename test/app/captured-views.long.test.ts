@@ -65,6 +65,31 @@ describe.skipIf(!hasPostgres)('a view of a captured table (needs PostgreSQL)', (
     ]);
   });
 
+  test('rows from before the rename of a column do not stop a view with the new name', async () => {
+    await postgres.sql(
+      `CREATE TABLE seats (id int PRIMARY KEY, "tenantId" text); INSERT INTO seats VALUES (1, 'acme')`,
+    );
+    const seats = shop().table('seats', { value: typed<{ tenantId: string; tenant_id: string }>() });
+    dropSlotLater(seats);
+    const { deploy, warnings } = await securedCluster();
+    const pinned = { revision: '1' };
+    const old = await deploy(
+      seats.view('tenants', ({ seats }) => seats.map((seat) => [seat.tenantId]), pinned),
+    );
+    await expect.poll(rowOf(old.views.tenants, '1')).toEqual(['acme']);
+    await old.close();
+    await postgres.sql(
+      `ALTER TABLE seats RENAME "tenantId" TO tenant_id; INSERT INTO seats VALUES (2, 'zeta')`,
+    );
+    const renamed = seats.view('tenants', ({ seats }) => seats.map((seat) => [seat.tenant_id]), pinned);
+    const source = await deploy(renamed, { only: ['source'] });
+    await expect.poll(rowOf(source.tables.seats, '2')).toEqual({ id: 2, tenant_id: 'zeta' });
+    const { views, done } = await deploy(renamed, { only: ['views'] });
+    await Promise.race([done, expect.poll(rowOf(views.tenants, '2')).toEqual(['zeta'])]);
+    await expect.poll(rowOf(views.tenants, '1')).toEqual(['acme']);
+    expect(warnings.join()).toContain('"field":"tenant_id"');
+  });
+
   test('a time without a zone that is read as local time, and a NULL that becomes a date, are reported', async () => {
     vi.stubEnv('TZ', 'Europe/Berlin');
     onTestFinished(() => void vi.unstubAllEnvs());

@@ -133,8 +133,8 @@ test('a plan rejects the options and the partition counts that a view would reje
   ]);
 });
 
-test('a constant beside an unreadable helper counts, also for state that is named by the text of its query', async () => {
-  const { root, deploy } = await securedCluster();
+test('a constant beside an unreadable helper counts, but only warns if the text of the query names the state', async () => {
+  const { root, deploy, warnings } = await securedCluster();
   const Cents = z.int();
   const checked = (cents: number) => Cents.parse(cents);
   const priced = (rate: number, options?: { revision: string }) =>
@@ -154,8 +154,22 @@ test('a constant beside an unreadable helper counts, also for state that is name
   await upgraded.close();
   expect(await check(root, priced(1))).toMatchObject({ revision, steps: [] });
 
-  expect((await check(root, priced(2))).text).toContain('will be rebuilt');
-  await expect.poll(rowOf((await deploy(priced(2))).views.totals, 'ada')).toBe(4_000);
+  expect(warnings.join()).not.toContain('keeps its state');
+
+  // The constant may as well be a host name that a helper logs.
+  const changed = await check(root, priced(2));
+  expect(changed).toMatchObject({ revision, steps: [], text: expect.not.stringContaining('rebuilt') });
+  expect(changed.text).toContain('keeps its state');
+  const restarted = await deploy(priced(2));
+  await restarted.topics.orders.send(ORDER);
+  await expect.poll(rowOf(restarted.views.totals, 'ada')).toBe(4_000);
+  expect(warnings.join()).toContain('keeps its state');
+  await restarted.close();
+
+  const rebuilt = await deploy(priced(2, { revision: 'other' }));
+  await expect.poll(rowOf(rebuilt.views.totals, 'ada')).toBe(6_000);
+  await rebuilt.close();
+  expect((await check(root, priced(3))).revision).not.toBe((await check(root, priced(4))).revision);
 });
 
 test('a rebuild that is interrupted keeps the old result, and the next instance completes it', async () => {

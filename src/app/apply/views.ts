@@ -92,6 +92,10 @@ class ViewPlanner {
       notes.push(
         `Warning: that digest can miss a change, because ${revision.unreadable}. State the revision, and change it with the code.`,
       );
+    if (revision.ignoresChange(commits))
+      notes.push(
+        `Warning: the view ${name} keeps its state, although a value or a function that its query uses has changed. If that changes its results, declare a new revision.`,
+      );
     const inputs = view.inputs.filter((input) => this.#observed.topics.has(input));
     if (commits.length === 0) {
       const truncated = await firstTruncated(this.#admin, inputs, this.#keyed);

@@ -7,6 +7,7 @@ import { graphOf } from '../../streams/dsl/builder.ts';
 import { OverlapError, StreamsError } from '../../streams/runtime/failures.ts';
 import { sourceConfigOf } from '../connector-configs.ts';
 import { type Declaration, isKeyed, picked, STREAMS, type Step, stepsOf } from '../declaration.ts';
+import { UNCHECKED } from '../schema.ts';
 import {
   countRecords,
   firstTruncated,
@@ -17,6 +18,7 @@ import {
 } from '../truncated.ts';
 import { ViewRevision } from '../view-revision.ts';
 import { applicationIdOf, buildView, outlineOf, skipRecords } from '../view-topology.ts';
+import { readNewestColumns } from './newest-columns.ts';
 import type { PartContext } from './part.ts';
 import { findReplacedRows } from './replaced-rows.ts';
 import { firstUncaptured } from './uncaptured.ts';
@@ -41,6 +43,11 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
     );
   const committed = await admin.fetchOffsets(applicationId);
   logger.info({ view: view.name, revision: revision.given(committed).text }, 'The view starts');
+  if (revision.ignoresChange(committed))
+    logger.warn(
+      { view: view.name },
+      'The view keeps its state, although a value or a function that its query uses has changed. If that changes its results, declare a new revision',
+    );
   const truncated = committed.length === 0 && (await firstTruncated(admin, inputs, keyed));
   if (truncated)
     logger.warn(
@@ -53,6 +60,10 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
     await awaitCapture(context, view, capturedOf(declaration, unread));
   }
   let isReplaced = await findReplacedRows(client, compactable, committed, signal);
+  const typedTables = stepsOf(declaration, 'table').flatMap(({ name, options }) =>
+    options.value === UNCHECKED && inputs.includes(name) ? name : [],
+  );
+  const newestColumns = await readNewestColumns(client, typedTables, signal);
   let isWaiting = false;
   for (let resets = 0; !signal.aborted; await sleep(cluster.runtime.timers, POLL_MS, signal)) {
     const commits = await admin.fetchOffsets(applicationId);
@@ -62,9 +73,10 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
     const app = streams(client, { applicationId, ...picked(view.options, STREAMS) });
     graphOf(app).revision = revision.given(commits);
     graphOf(app).withholdsOutputs = hasResult;
-    buildView(declaration, view, app, (fields, message) =>
-      logger.warn({ view: view.name, ...fields }, message),
-    );
+    buildView(declaration, view, app, {
+      warn: (fields, message) => logger.warn({ view: view.name, ...fields }, message),
+      newestColumns,
+    });
     skipRecords(app, compactable, isReplaced);
     app.on('state', ({ state }) => (state === 'restoring' || state === 'running') && report('running'));
     app.on('recovery', ({ error }) => report(undefined, error.message));
