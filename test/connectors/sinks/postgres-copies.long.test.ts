@@ -3,6 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { stateOf } from '../../../src/connectors/postgres/sql-states.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../../src/connectors/sinks/store.ts';
@@ -73,6 +74,12 @@ function historyOf(given: Steps, retypes: boolean) {
   return { logs, type: type(), expected: expected.sort() };
 }
 
+/** The owner and the stalled process can deadlock. The sink then repeats the call that PostgreSQL has aborted. */
+const despiteDeadlocks = <T>(call: () => Promise<T>): Promise<T> =>
+  call().catch((error: unknown) =>
+    stateOf(error) === '40P01' ? despiteDeadlocks(call) : Promise.reject(error),
+  );
+
 describe.skipIf(!hasPostgres)('the copy of a table (needs PostgreSQL)', () => {
   const server = usePostgres();
   let runs = 0;
@@ -116,7 +123,10 @@ describe.skipIf(!hasPostgres)('the copy of a table (needs PostgreSQL)', () => {
             log.some((later) => String(later.source.key) === String(source.key));
           const records = log.splice(0, size).filter((record) => !compacts || !isReplaced(record));
           await owner.position?.(partition);
-          const [written] = await Promise.all([owner.write(partition, records), retry(stalled, partition)]);
+          const [written] = await Promise.all([
+            despiteDeadlocks(() => owner.write(partition, records)),
+            despiteDeadlocks(() => retry(stalled, partition)),
+          ]);
           expect(written.rejected ?? []).toEqual([]);
         }
         const state = async (): Promise<string[]> => {
