@@ -114,7 +114,18 @@ test('sizes and times may have a unit', () => {
 });
 
 test('every duration and size accepts a unit in a file, in the environment and in --set', () => {
-  const keys = [...configKeys().values()].filter(({ type }) => type === 'integer');
+  const keys = [...configKeys().values()]
+    .filter(({ type }) => type === 'integer')
+    .map((key) => ({
+      ...key,
+      name: key.name.replace('.NAME.', '.staff.'),
+      env: key.env.replace('_NAME_', '_STAFF_'),
+    }));
+  const issuer = [
+    `security.issuers.staff.secret=${'s'.repeat(32)}`,
+    `security.clusterSecret=${'c'.repeat(32)}`,
+    'security.issuers.staff.expectedAudience=odradek',
+  ];
   const withUnits = keys.flatMap((key) => {
     const words = key.env.split('_');
     if (words.includes('MS')) return { key, text: `${key.default ?? key.min}ms` };
@@ -136,13 +147,17 @@ test('every duration and size accepts a unit in a file, in the environment and i
   const unitless = withUnits
     .filter(({ key }) => key.default === undefined)
     .map(({ key }) => `${key.name}=${key.min}`);
-  const { config: defaults } = resolveConfig({ file: minimalFile, set: unitless });
+  const { config: defaults } = resolveConfig({ file: minimalFile, set: [...issuer, ...unitless] });
   for (const sources of [
     { file: file(minimalFile.text + sections.join('')) },
     { env: Object.fromEntries(withUnits.map(({ key, text }) => [key.env, text])) },
     { set: withUnits.map(({ key, text }) => `${key.name}=${text}`) },
   ]) {
-    const { config, origins } = resolveConfig({ file: minimalFile, ...sources });
+    const { config, origins } = resolveConfig({
+      file: minimalFile,
+      ...sources,
+      set: [...issuer, ...(sources.set ?? [])],
+    });
     expect(config).toEqual(defaults);
     expect(withUnits.filter(({ key }) => !origins.has(key.name))).toEqual([]);
   }
