@@ -154,7 +154,7 @@ test('other claimable jobs are added, run and read while a flow is removed', asy
   const reused = late.session.change('add', { jobs: [job] });
   const counts = claimableQueue(t, 'jobs').session.query('counts', {});
   await other.add(['second']);
-  expect([await other.claim(), await other.claim()]).toEqual(['first', undefined]);
+  expect(await other.claim()).toBe('first');
   await other.finish('first', 'completed');
   expect(await other.statesOf(['first', 'second'])).toEqual(['completed', 'waiting']);
   expect(removal.isDone).toBe(false);
@@ -166,6 +166,29 @@ test('other claimable jobs are added, run and read while a flow is removed', asy
     undefined,
   ]);
   expect(removal.isDone).toBe(true);
+});
+
+test('the jobs behind those of a removed flow run in their order before it is gone', async () => {
+  const t = await setUp(1);
+  const [remover, other] = [claimableQueue(t, 'jobs'), claimableQueue(t, 'jobs')];
+  const add = (id: string, priority: number) =>
+    t.run(other.session.change('add', { jobs: [{ id, name: 'n', value: '0', addedAt: 0, priority }] }));
+  const claimed: string[] = [];
+  async function claimAll() {
+    for (let tries = 0; tries < 10; tries++) claimed.push((await other.claim()) ?? '');
+  }
+  await t.run(remover.session.add({ jobs: flowOf('jobs:root', idsOf('jobs:a', CHILDREN)) }));
+  await add('low', 9);
+  await add('behind', 0);
+  const removal = await duringCascade(t, () =>
+    remover.session.change('remove', { id: 'root', withChildren: true }),
+  );
+  await claimAll();
+  await add('last', 9);
+  await add('urgent', 1);
+  await claimAll();
+  expect(claimed.filter(Boolean)).toEqual(['behind', 'low', 'urgent', 'last']);
+  expect(removal.isDone).toBe(false);
 });
 
 test('a session that shares its request with the removal of a flow does not wait for it', async () => {

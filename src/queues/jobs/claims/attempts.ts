@@ -20,7 +20,7 @@ import {
   THROTTLED,
   throttledMs,
 } from './limits.ts';
-import { isAffected } from './overtaking.ts';
+import { nextWaiting } from './overtaking.ts';
 import { expire } from './removal.ts';
 import { advanceAfter } from './schedules.ts';
 import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
@@ -28,8 +28,8 @@ import { delay, enqueue, firstDueAt, promoteDue } from './waiting.ts';
 const NO_LOCK = '0';
 /** Running jobs stay in memory. A queue that lacks it may still run this many, so that it can recover. */
 const SCARCE_MEMORY = { running: 100, retryMs: 250 };
-/** The pause of a worker whose next job is about to be removed with its flow. */
-const CASCADE_RETRY_MS = 100;
+/** The pauses of a worker that has found only jobs which are about to be removed with their flow. */
+const CASCADE_RETRY_MS = { searching: 1, skipped: 100 };
 const MINUTE_MS = 60_000;
 /** BullMQ's default: a job fails once it has lost its worker more often. */
 const STALLS_MAX = 1;
@@ -68,9 +68,9 @@ export function claim(store: ClaimStore, request: ClaimRequest): Claimed {
   const waitMs = ownThrottledMs(store, limit?.jobs);
   if (waitMs > 0) return { throttledMs: waitMs };
   if (!hasRoom(store)) return {};
-  const job = store.lists.waiting.first;
+  const job = nextWaiting(store);
   if (!job) return { dueAt: firstDueAt(store) };
-  if (isAffected(store, job.id)) return { throttledMs: CASCADE_RETRY_MS };
+  if (typeof job === 'string') return { throttledMs: CASCADE_RETRY_MS[job] };
   if (store.lists.running.size >= SCARCE_MEMORY.running && store.rules.lacksMemory())
     return { throttledMs: SCARCE_MEMORY.retryMs };
   const denied = store.others?.take(limit !== undefined && job.failsFor === undefined);
@@ -132,8 +132,10 @@ function endAttempt(store: ClaimStore, job: ClaimableJob, args: ChangeArgs<'fini
 function claimNext(store: ClaimStore, next: ClaimRequest | undefined): Claimed {
   settle(store);
   if (!next) return {};
-  if (next.advancesSchedule) promoteDue(store);
-  return next.advancesSchedule && store.lists.waiting.first?.tick ? {} : claim(store, next);
+  if (!next.advancesSchedule) return claim(store, next);
+  promoteDue(store);
+  const job = nextWaiting(store);
+  return typeof job === 'string' || job?.tick ? {} : claim(store, next);
 }
 
 export function finish(store: ClaimStore, args: ChangeArgs<'finish'>): Claimed {

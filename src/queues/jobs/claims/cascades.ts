@@ -5,6 +5,7 @@
 
 import * as z from 'zod';
 import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
+import type { Ranked } from './ranked-list.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 const change = z.enum(['removed', 'orphaned', 'idle']);
@@ -36,6 +37,8 @@ export class Cascades {
   steps = 0;
   /** Grows whenever tasks are stored, which shows whether a call has left any. */
   saves = 0;
+  /** The waiting jobs before this place belong to the stored tasks, so claims need not read them again. */
+  skippedUntil: Pick<Ranked, 'rank' | 'order'> | undefined;
   /** The bottom of the stack, by height. */
   readonly #stored: StoredMap<Task>;
   readonly #top: Task[] = [];
@@ -68,6 +71,12 @@ export class Cascades {
     this.#added.push(task);
   }
 
+  /** Lets claims find a job that has begun to wait among the skipped ones. */
+  noteWaiting({ rank, order }: Ranked): void {
+    const until = this.skippedUntil;
+    if (until && (rank - until.rank || order - until.order) < 0) this.skippedUntil = { rank, order };
+  }
+
   /** Requires `isPending`. */
   take(): Task {
     this.steps++;
@@ -84,6 +93,7 @@ export class Cascades {
 
   /** Writes the remaining tasks, in the batch of the changes that have caused them. */
   save(): void {
+    if (!this.isPending) this.skippedUntil = undefined;
     if (!this.hasUnsaved) return;
     this.saves++;
     this.#subjects = undefined;

@@ -348,6 +348,7 @@ export class ClaimStore {
     job.rank = job.wantedRank;
     job.order = isFirst ? -++this.counters.sequence : ++this.counters.sequence;
     this.rows.index(job);
+    if (state === 'waiting') this.cascades.noteWaiting(job);
     this.save(job);
   }
 

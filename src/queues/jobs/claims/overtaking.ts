@@ -12,9 +12,12 @@ import type {
 } from '../../../protocol/queues/job-calls.ts';
 import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
+import type { ClaimableJob } from './claimable-job.ts';
 
 /** A job with more ancestors counts as affected. That also ends the search in a flow with a cycle. */
 const LEVELS_MAX = 100;
+/** Skipping a job only reads it, so one claim skips as many as this number of slices would remove. */
+const SKIPPED_SLICES = 4;
 
 export type ParsedQuery = { [Name in JobQuery]: { name: Name; args: QueryArgs<Name> } }[JobQuery];
 export type ParsedChange = { [Name in JobChange]: { name: Name; args: ChangeArgs<Name> } }[JobChange];
@@ -29,6 +32,24 @@ export function isAffected(store: ClaimStore, id: string, queue = store.rules.qu
     job = job.queue === store.rules.queue ? store.get(job.id)?.parent : undefined;
   }
   return false;
+}
+
+/**
+ * Returns the first waiting job that no stored cascade affects. After a bounded number of the flow's jobs it returns
+ * `searching`, and the next call continues there. `skipped` means that only jobs of the flow wait.
+ */
+export function nextWaiting(store: ClaimStore): ClaimableJob | 'searching' | 'skipped' | undefined {
+  const { cascades, lists, rules } = store;
+  const { first } = lists.waiting;
+  if (!first || !isAffected(store, first.id)) return first;
+  if (!cascades.subjects(rules.queue)) return 'skipped';
+  let count = 0;
+  for (const job of lists.waiting.walk(cascades.skippedUntil?.rank, cascades.skippedUntil?.order)) {
+    cascades.skippedUntil = { rank: job.rank, order: job.order };
+    if (!isAffected(store, job.id)) return job;
+    if (++count === SKIPPED_SLICES * rules.sliceJobs) return 'searching';
+  }
+  return 'skipped';
 }
 
 /** A call that can reach any job, such as `clean`, must wait. `claim` checks its job itself. */

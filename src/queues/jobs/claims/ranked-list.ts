@@ -37,8 +37,8 @@ export class RankedList {
       .map(({ key: [rank, order], value: id }) => ({ id, rank, order }) as Ranked);
   }
 
-  /** Yields the jobs from a rank on. The list may change meanwhile. */
-  *walk(rank = Number.NEGATIVE_INFINITY): Generator<ClaimableJob> {
-    for (const { value } of this.#index.walk([rank])) yield this.#rows.require(value);
+  /** Yields the jobs from a place on. The list may change meanwhile. */
+  *walk(rank = Number.NEGATIVE_INFINITY, order = Number.NEGATIVE_INFINITY): Generator<ClaimableJob> {
+    for (const { value } of this.#index.walk([rank, order])) yield this.#rows.require(value);
   }
 }
